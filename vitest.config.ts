@@ -1,6 +1,6 @@
 import { defineConfig } from 'vitest/config';
-import { Order } from './tools/tests/order.ts';
-import { Times } from './tools/tests/times.ts';
+import { TestSequencer } from './tools/tests/order.ts';
+import { DurationReporter } from './tools/tests/times.ts';
 
 // Unit and integration tests are separate projects, so that the fast ones can run on their own after every change.
 // There are two workers, because the target hosts have two cores, and a three-member etcd per integration file already
@@ -24,8 +24,8 @@ const MALLOC_TUNABLES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=3355
 export default defineConfig({
   test: {
     maxWorkers: 2,
-    sequence: { sequencer: Order },
-    reporters: ['default', new Times(), ...(REPORT === undefined ? [] : [['json', { outputFile: REPORT }] as const])],
+    sequence: { sequencer: TestSequencer },
+    reporters: ['default', new DurationReporter(), ...(REPORT === undefined ? [] : [['json', { outputFile: REPORT }] as const])],
     projects: [
       {
         test: {

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { MEMORY_FLAGS } from '../src/memory-flags.ts';
 import { program } from '../tools/programs.ts';
 import { startGateway } from '../test/support/gateway.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, bytesUnder, startWithDatabase } from './databases.ts';
-import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, bytesUnder, startWithDatabase } from './databases.ts';
+import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, measureBackup } from './warden.ts';
 
 /** The limits that the README promises. */
@@ -22,7 +22,7 @@ const TO_S3: ReadonlySet<string> = new Set(['etcd-warden, to S3', 'etcdctl, sha2
 
 /** Compares backups to disk and to S3 with the equivalent manual commands. They run alternately, so background load affects all of them. */
 export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   await using cluster = await startWithDatabase(gib);
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
   await gateway.createBucket('bench');
@@ -83,10 +83,10 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   let stored = 0;
   for (let round = 1; round <= rounds; round++) {
     for (const name of names) {
-      for (const left of [store, join(gateway.root, 'bench/ours'), join(gateway.root, 'bench/by-hand'), file, `${file}.zst`])
-        removeFolder(left);
+      for (const leftover of [store, join(gateway.root, 'bench/ours'), join(gateway.root, 'bench/by-hand'), file, `${file}.zst`])
+        removeDirectory(leftover);
       mkdirSync(store);
-      await settle();
+      await syncDisks();
       const run = await candidates[name]();
       runs[name].push(run);
       if (name === 'etcd-warden, to disk') stored = bytesUnder(store);
@@ -108,7 +108,7 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   });
   console.log(table(['', 'median s', 'min s', 'max s', 'MiB/s', 'CPU s', 'peak RSS MiB'], rows));
 
-  const ratio = (ours: Name, anchor: Name): number => (seconds[ours]?.median ?? NaN) / (seconds[anchor]?.median ?? NaN);
+  const ratio = (ours: Name, baseline: Name): number => (seconds[ours]?.median ?? NaN) / (seconds[baseline]?.median ?? NaN);
   const all: [string, number, number | undefined][] = [
     ['to disk : etcdctl snapshot save', ratio('etcd-warden, to disk', 'etcdctl snapshot save'), LIMITS.localToEtcdctl],
     ['to disk : without checks', ratio('etcd-warden, to disk', 'to disk, without checks'), undefined],
@@ -119,9 +119,9 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   console.log(
     `\n${table(
       ['ratio of medians', 'limit'],
-      checks.map(([what, value, limit]) => [what, verdict(value, limit)]),
+      checks.map(([label, value, limit]) => [label, verdict(value, limit)]),
     )}`,
   );
-  removeFolder(work);
+  removeDirectory(work);
   return checks.every(([, value, limit]) => limit === undefined || value <= limit);
 }

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { createSealer } from '../src/archive/sealer.ts';
+import { createArchiveWriter } from '../src/archive/sealer.ts';
 import { encodeEnd, encodeHeader, encodeRecordStart, encodeTime, SEGMENT_SCHEMA } from '../src/changes/frames.ts';
 import { segmentKey } from '../src/changes/segments.ts';
 import type { Manifest } from '../src/format/types.ts';
@@ -14,9 +14,9 @@ import { encodeKeyValue } from '../src/mvcc/key-value.ts';
 import { encodeRevision } from '../src/mvcc/revision.ts';
 import { startCluster } from '../test/support/cluster.ts';
 import { freePorts } from '../test/support/ports.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder } from './databases.ts';
-import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory } from './databases.ts';
+import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
 /** The tool used for comparison replays changes through a server at 2 630 revisions per second. */
@@ -26,19 +26,19 @@ const KEYS = 100_000;
 const VALUE_BYTES = 1_010;
 /** The size of a merged segment. One day of changes takes tens of objects. */
 const SEGMENT_BYTES = 64 * MIB;
-const ALONE = 'database build only';
+const BUILD_ONLY = 'database build only';
 /** Part of the directory name. Change it whenever the generated data changes. */
-const RECIPE = 'r1';
+const DATA_VERSION = 'r1';
 
 /** @returns whether all limits were met */
-export async function benchBuilding({ rounds }: { readonly rounds: number }): Promise<boolean> {
-  const store = await recorded();
-  const manifest = manifestIn(store);
+export async function benchPointInTime({ rounds }: { readonly rounds: number }): Promise<boolean> {
+  const store = await prepareStore();
+  const manifest = readManifest(store);
   const revision = BigInt(manifest.revision) + BigInt(REVISIONS);
-  const out = temporaryFolder('bench', benchFolder());
+  const out = temporaryDirectory('bench', benchDirectory());
   // A restore probes both addresses for a running cluster.
   const [endpoint, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
-  const ways = [
+  const variants = [
     {
       name: 'restore --revision',
       words: [
@@ -58,17 +58,17 @@ export async function benchBuilding({ rounds }: { readonly rounds: number }): Pr
     { name: 'export --revision', words: ['export', 'latest', join(out, 'snapshot.db'), '--revision', String(revision)] },
     { name: 'get --revision', words: ['get', 'latest', '/bench/00000001', '--revision', String(revision)] },
     // The other variants then re-read the whole database: to find the key, or to verify the database and write it to its destination.
-    { name: ALONE, words: [] },
+    { name: BUILD_ONLY, words: [] },
   ];
-  const runs = ways.map((): Run[] => []);
+  const runs = variants.map((): Run[] => []);
   try {
     for (let round = 1; round <= rounds; round += 1) {
-      for (const [i, { name, words }] of ways.entries()) {
-        removeFolder(out);
+      for (const [i, { name, words }] of variants.entries()) {
+        removeDirectory(out);
         mkdirSync(out);
-        await settle();
+        await syncDisks();
         const state = join(out, 'state');
-        const run = await (name === ALONE
+        const run = await (name === BUILD_ONLY
           ? measure(process.execPath, [...MEMORY_FLAGS, join(import.meta.dirname, 'build-moment.ts'), store, String(revision), state])
           : measure(EXECUTABLE, [...words, '--from', store, '--state-dir', state, '--json', '--quiet']));
         runs[i]!.push(run);
@@ -76,36 +76,36 @@ export async function benchBuilding({ rounds }: { readonly rounds: number }): Pr
       }
     }
   } finally {
-    removeFolder(out);
+    removeDirectory(out);
   }
-  let kept = true;
-  const rows = ways.map(({ name }, i) => {
+  let withinLimits = true;
+  const rows = variants.map(({ name }, i) => {
     const { median, min, max } = summarize(runs[i]!.map(({ seconds }) => seconds));
     const rss = Math.max(...runs[i]!.map(({ peakRssMiB }) => peakRssMiB));
     const perSecond = REVISIONS / median;
-    const isQuick = perSecond >= LIMITS.perSecond;
-    kept &&= (name !== ALONE || isQuick) && rss <= LIMITS.rssMiB;
+    const isFastEnough = perSecond >= LIMITS.perSecond;
+    withinLimits &&= (name !== BUILD_ONLY || isFastEnough) && rss <= LIMITS.rssMiB;
     return [
       name,
       ...[median, min, max].map((value) => value.toFixed(2)),
       summarize(runs[i]!.map(({ cpuSeconds }) => cpuSeconds)).median.toFixed(1),
-      `${Math.round(perSecond)}${name === ALONE ? ` ${isQuick ? '>=' : '< UNDER'} ${LIMITS.perSecond}` : ''}`,
+      `${Math.round(perSecond)}${name === BUILD_ONLY ? ` ${isFastEnough ? '>=' : '< UNDER'} ${LIMITS.perSecond}` : ''}`,
       verdict(rss, LIMITS.rssMiB),
     ];
   });
   console.log(
     `\n${table(['1 GiB, a million revisions', 'median s', 'min s', 'max s', 'CPU s', 'revisions per second', 'peak RSS MiB'], rows)}`,
   );
-  return kept;
+  return withinLimits;
 }
 
-function manifestIn(store: string): Manifest {
-  const folder = join(store, 'default');
+function readManifest(store: string): Manifest {
+  const directory = join(store, 'default');
   return JSON.parse(
     readFileSync(
       join(
-        folder,
-        readdirSync(folder).find((name) => name.endsWith('.json'))!,
+        directory,
+        readdirSync(directory).find((name) => name.endsWith('.json'))!,
       ),
       'utf8',
     ),
@@ -113,26 +113,26 @@ function manifestIn(store: string): Manifest {
 }
 
 /** Returns a store with one backup and the segments that follow it. The store is created once and cached. */
-async function recorded(): Promise<string> {
-  const folder = join(benchFolder(), `changes-${RECIPE}`);
-  if (existsSync(folder)) return folder;
-  const making = `${folder}.making`;
-  removeFolder(making);
-  mkdirSync(making, { recursive: true });
+async function prepareStore(): Promise<string> {
+  const directory = join(benchDirectory(), `changes-${DATA_VERSION}`);
+  if (existsSync(directory)) return directory;
+  const staging = `${directory}.making`;
+  removeDirectory(staging);
+  mkdirSync(staging, { recursive: true });
   {
     await using cluster = await startCluster({ minor: '3.6', members: 1 });
     await cluster.etcdctl(['put', 'first', '1']);
-    await measureBackup({ endpoint: cluster.endpoints[0]!, to: making });
+    await measureBackup({ endpoint: cluster.endpoints[0]!, to: staging });
   }
   console.log('recording a million revisions (first run only)');
-  await writeSegments(making, manifestIn(making));
-  renameSync(making, folder);
-  return folder;
+  await writeSegments(staging, readManifest(staging));
+  renameSync(staging, directory);
+  return directory;
 }
 
 async function writeSegments(store: string, { lineage, clusterId, revision: newest }: Manifest): Promise<void> {
   const from = BigInt(newest);
-  const seen = new Map<number, { readonly created: bigint; version: bigint }>();
+  const keyStates = new Map<number, { readonly created: bigint; version: bigint }>();
   // The values compress about five to one, like Kubernetes objects.
   const noise = randomBytes(MIB).toString('base64');
   const text = '{"kind":"Lease","apiVersion":"coordination.k8s.io/v1","metadata":{"namespace":"kube-node-lease"}} '.repeat(10);
@@ -145,15 +145,15 @@ async function writeSegments(store: string, { lineage, clusterId, revision: newe
     for (; bytes < SEGMENT_BYTES && done < REVISIONS; done += 1) {
       const main = from + BigInt(done) + 1n;
       const id = (done * 7_919) % KEYS;
-      const known = seen.get(id) ?? { created: main, version: 0n };
-      known.version += 1n;
-      seen.set(id, known);
+      const keyState = keyStates.get(id) ?? { created: main, version: 0n };
+      keyState.version += 1n;
+      keyStates.set(id, keyState);
       const at = (done * 131) % (noise.length - 200);
       const record = encodeKeyValue({
         key: Buffer.from(`/bench/${String(id).padStart(8, '0')}`),
-        createRevision: known.created,
+        createRevision: keyState.created,
         modRevision: main,
-        version: known.version,
+        version: keyState.version,
         value: Buffer.from((noise.slice(at, at + 150) + text).slice(0, VALUE_BYTES)),
         lease: 0n,
         unknown: [],
@@ -168,8 +168,13 @@ async function writeSegments(store: string, { lineage, clusterId, revision: newe
     entries.push(encodeTime(Date.now(), last), encodeEnd(last, records));
     const path = join(store, segmentKey('default', { lineage, first, last, encrypted: false }, randomBytes));
     mkdirSync(join(path, '..'), { recursive: true });
-    const sealer = await createSealer({ spoolPath: path, maxPlainBytes: 2 * bytes, recipients: [], signal: AbortSignal.timeout(60_000) });
-    await sealer.write(Buffer.concat(entries));
-    await sealer.finish();
+    const writer = await createArchiveWriter({
+      spoolPath: path,
+      maxPlainBytes: 2 * bytes,
+      recipients: [],
+      signal: AbortSignal.timeout(60_000),
+    });
+    await writer.write(Buffer.concat(entries));
+    await writer.finish();
   }
 }

@@ -9,7 +9,7 @@ export async function load<Module>(path: string): Promise<Module> {
 
 type MemberModule = typeof import('../src/etcd/member.ts');
 
-export async function clientOf(endpoint: string): Promise<InstanceType<MemberModule['MemberClient']>> {
+export async function createClient(endpoint: string): Promise<InstanceType<MemberModule['MemberClient']>> {
   const { MemberClient } = await load<MemberModule>('etcd/member.js');
   const limits = { requestTimeoutMs: 10_000, dialTimeoutMs: 5_000, streamIdleTimeoutMs: 30_000 };
   return new MemberClient({ name: 'bench', endpoints: [endpoint], ...limits, discover: false }, endpoint);

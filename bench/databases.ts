@@ -17,7 +17,7 @@ import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { run } from '../test/support/processes.ts';
 
 /** Part of the directory name. Change it whenever the generated data changes. */
-const RECIPE = 'r1';
+const DATA_VERSION = 'r1';
 const VALUE_BYTES = 10 * 1024;
 const GIB = 1024 ** 3;
 const MIB = 1024 ** 2;
@@ -31,10 +31,10 @@ const START_TIMEOUT_MS = 180_000;
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=10'];
 
 /** All benchmark data is on one disk: databases, backups and the buckets of the S3 gateway. */
-export function benchFolder(): string {
-  const folder = join(manifest.cacheFolder(), 'bench');
-  mkdirSync(folder, { recursive: true });
-  return folder;
+export function benchDirectory(): string {
+  const directory = join(manifest.cacheFolder(), 'bench');
+  mkdirSync(directory, { recursive: true });
+  return directory;
 }
 
 /**
@@ -43,14 +43,14 @@ export function benchFolder(): string {
  * database, followed by free pages.
  */
 export async function startWithDatabase(gib: number, options: { sparse?: boolean } = {}): Promise<Cluster> {
-  return startOver(options.sparse === true ? await sparseData(gib) : await filledData(gib));
+  return startOnDataDir(options.sparse === true ? await prepareSparseData(gib) : await prepareFilledData(gib));
 }
 
-async function startOver(dataDir: string): Promise<Cluster> {
+async function startOnDataDir(dataDir: string): Promise<Cluster> {
   const cluster = await startCluster({
     minor: '3.6',
     dataDir,
-    dataRoot: benchFolder(),
+    dataRoot: benchDirectory(),
     quotaBackendBytes: QUOTA,
     flags: FLAGS,
     fsync: true,
@@ -61,15 +61,21 @@ async function startOver(dataDir: string): Promise<Cluster> {
   return cluster;
 }
 
-async function filledData(gib: number): Promise<string> {
-  const folder = join(benchFolder(), `etcd-3.6-${gib}gib-${RECIPE}`);
-  if (existsSync(folder)) return folder;
-  const making = `${folder}.making`;
-  rmSync(making, { recursive: true, force: true });
+async function prepareFilledData(gib: number): Promise<string> {
+  const directory = join(benchDirectory(), `etcd-3.6-${gib}gib-${DATA_VERSION}`);
+  if (existsSync(directory)) return directory;
+  const staging = `${directory}.making`;
+  rmSync(staging, { recursive: true, force: true });
   // Each value starts on its own 4 KiB page and takes three pages.
   const keys = Math.round((gib * GIB) / (3 * 4096));
   console.log(`filling a ${gib} GiB database (first run only): ${keys} keys of ${VALUE_BYTES} bytes`);
-  const cluster = await startCluster({ minor: '3.6', dataDir: making, dataRoot: benchFolder(), quotaBackendBytes: QUOTA, flags: FLAGS });
+  const cluster = await startCluster({
+    minor: '3.6',
+    dataDir: staging,
+    dataRoot: benchDirectory(),
+    quotaBackendBytes: QUOTA,
+    flags: FLAGS,
+  });
   let reported = 0;
   try {
     await cluster.fill({
@@ -85,8 +91,8 @@ async function filledData(gib: number): Promise<string> {
   } finally {
     await cluster.stop();
   }
-  renameSync(making, folder);
-  return folder;
+  renameSync(staging, directory);
+  return directory;
 }
 
 /** The three databases for benchmarks that read every record. */
@@ -99,12 +105,12 @@ export const KINDS: readonly Kind[] = ['large values', 'small values', 'churned'
  */
 export async function startWithKind(kind: Kind): Promise<Cluster> {
   if (kind === 'large values') return startWithDatabase(2);
-  return startOver(kind === 'small values' ? await smallValues() : await churned());
+  return startOnDataDir(kind === 'small values' ? await prepareSmallValues() : await prepareChurned());
 }
 
 /** Key and value take 400 bytes together. */
-function smallValues(): Promise<string> {
-  return madeOnce('small', 'a database with 2 million keys of 400 bytes', async (cluster) => {
+function prepareSmallValues(): Promise<string> {
+  return createOnce('small', 'a database with 2 million keys of 400 bytes', async (cluster) => {
     await cluster.fill({ keys: 2_000_000, valueBytes: 386, prefix: '/fill/' });
   });
 }
@@ -113,8 +119,8 @@ function smallValues(): Promise<string> {
  * Each round rewrites four fifths of the keys in a different order and compacts the old revisions, so new pages reuse
  * free pages all over the file. The last round is not compacted, so that the database has history.
  */
-function churned(): Promise<string> {
-  return madeOnce('churned', 'a churned 2 GiB database', async (cluster) => {
+function prepareChurned(): Promise<string> {
+  return createOnce('churned', 'a churned 2 GiB database', async (cluster) => {
     const keys = 130_000;
     const step = 10;
     await cluster.fill({ keys, valueBytes: VALUE_BYTES, prefix: '/fill/' });
@@ -139,8 +145,8 @@ const NAMESPACES = 25;
 /** Starts a member with 200 000 Kubernetes objects of 700 bytes each. */
 export async function startWithObjects(): Promise<Cluster> {
   const each = 200_000 / OBJECTS.length / NAMESPACES;
-  return startOver(
-    await madeOnce('objects', 'a database with 200 000 Kubernetes objects', async (cluster) => {
+  return startOnDataDir(
+    await createOnce('objects', 'a database with 200 000 Kubernetes objects', async (cluster) => {
       for (const kind of OBJECTS)
         for (let namespace = 0; namespace < NAMESPACES; namespace++)
           await cluster.fill({ keys: each, valueBytes: 700, prefix: `/registry/${kind}/team-${namespace}/web-` });
@@ -148,32 +154,38 @@ export async function startWithObjects(): Promise<Cluster> {
   );
 }
 
-async function madeOnce(name: string, what: string, make: (cluster: Cluster) => Promise<void>): Promise<string> {
-  const folder = join(benchFolder(), `etcd-3.6-${name}-${RECIPE}`);
-  if (existsSync(folder)) return folder;
-  const making = `${folder}.making`;
-  rmSync(making, { recursive: true, force: true });
-  console.log(`filling ${what} (first run only)`);
-  const cluster = await startCluster({ minor: '3.6', dataDir: making, dataRoot: benchFolder(), quotaBackendBytes: QUOTA, flags: FLAGS });
+async function createOnce(name: string, description: string, make: (cluster: Cluster) => Promise<void>): Promise<string> {
+  const directory = join(benchDirectory(), `etcd-3.6-${name}-${DATA_VERSION}`);
+  if (existsSync(directory)) return directory;
+  const staging = `${directory}.making`;
+  rmSync(staging, { recursive: true, force: true });
+  console.log(`filling ${description} (first run only)`);
+  const cluster = await startCluster({
+    minor: '3.6',
+    dataDir: staging,
+    dataRoot: benchDirectory(),
+    quotaBackendBytes: QUOTA,
+    flags: FLAGS,
+  });
   try {
     await make(cluster);
   } finally {
     await cluster.stop();
   }
-  renameSync(making, folder);
-  return folder;
+  renameSync(staging, directory);
+  return directory;
 }
 
-async function sparseData(gib: number): Promise<string> {
-  const folder = join(benchFolder(), `etcd-3.6-${gib}gib-sparse-${RECIPE}`);
-  if (existsSync(folder)) return folder;
-  const full = await filledData(2);
-  const making = `${folder}.making`;
-  rmSync(making, { recursive: true, force: true });
-  await run('cp', ['--archive', '--reflink=auto', full, making], { timeoutMs: 600_000 });
-  raiseHighWaterMark(join(making, 'member/snap/db'), gib * GIB);
-  renameSync(making, folder);
-  return folder;
+async function prepareSparseData(gib: number): Promise<string> {
+  const directory = join(benchDirectory(), `etcd-3.6-${gib}gib-sparse-${DATA_VERSION}`);
+  if (existsSync(directory)) return directory;
+  const full = await prepareFilledData(2);
+  const staging = `${directory}.making`;
+  rmSync(staging, { recursive: true, force: true });
+  await run('cp', ['--archive', '--reflink=auto', full, staging], { timeoutMs: 600_000 });
+  raiseHighWaterMark(join(staging, 'member/snap/db'), gib * GIB);
+  renameSync(staging, directory);
+  return directory;
 }
 
 /**
@@ -207,8 +219,8 @@ function fnv1a(data: Buffer): bigint {
 }
 
 /** Returns the total size of all files under a directory. */
-export function bytesUnder(folder: string): number {
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
+export function bytesUnder(directory: string): number {
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 }

@@ -7,9 +7,9 @@ import { parseKey } from '../src/format/keys.ts';
 import type { Cluster } from '../test/support/cluster.ts';
 import { until } from '../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, startWithDatabase } from './databases.ts';
-import { childrenOf, processUsage, table, verdict } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, startWithDatabase } from './databases.ts';
+import { listChildren, processUsage, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 /** The backup interval of the simulated clusters. */
@@ -17,10 +17,10 @@ const INTERVAL_S = 15 * 60;
 /** Each cluster has 20 MB. */
 const GIB = 0.02;
 const LIMITS = { memoryMiB: 700, latestSeconds: INTERVAL_S, growth: 1.1 };
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** The round is over when no job has run for this long. */
-const QUIET_MS = 5_000;
-const START_MS = 600_000;
+const IDLE_PERIOD_MS = 5_000;
+const START_TIMEOUT_MS = 600_000;
 
 export interface FleetBenchOptions {
   readonly sizes: readonly number[];
@@ -31,13 +31,13 @@ export interface FleetBenchOptions {
 interface Round {
   readonly clusters: number;
   readonly peakMiB: number;
-  readonly restMiB: number;
+  readonly idleMiB: number;
   /** The time from when all backups were due until the last backup started, and until the last job finished. */
   readonly latestSeconds: number;
   readonly roundSeconds: number;
   readonly cpuSeconds: number;
   /** CPU usage between the rounds, in percent of one core. */
-  readonly restPercent: number;
+  readonly idlePercent: number;
   readonly backups: number;
   readonly warnings: readonly string[];
 }
@@ -55,7 +55,7 @@ export async function benchFleet({ sizes, recorded }: FleetBenchOptions): Promis
     for (const warning of round.warnings) console.log(`  ${warning}`);
   }
   const first = rounds[0]!;
-  const shareOf = ({ cpuSeconds, restPercent }: Round): number => (cpuSeconds / INTERVAL_S) * 100 + restPercent;
+  const shareOf = ({ cpuSeconds, idlePercent }: Round): number => (cpuSeconds / INTERVAL_S) * 100 + idlePercent;
   const growth = (round: Round): number => shareOf(round) / round.clusters / (shareOf(first) / first.clusters);
   console.log(`\nall backups are due in the same second; ${recorded} clusters also record a change log\n`);
   console.log(
@@ -64,7 +64,7 @@ export async function benchFleet({ sizes, recorded }: FleetBenchOptions): Promis
       rounds.map((round) => [
         String(round.clusters),
         verdict(round.peakMiB, LIMITS.memoryMiB),
-        round.restMiB.toFixed(0),
+        round.idleMiB.toFixed(0),
         verdict(round.latestSeconds, LIMITS.latestSeconds),
         verdict(round.roundSeconds, INTERVAL_S),
         `${shareOf(round).toFixed(1)} %`,
@@ -82,7 +82,7 @@ export async function benchFleet({ sizes, recorded }: FleetBenchOptions): Promis
 }
 
 async function measureRound(cluster: Cluster, clusters: number, recorded: number): Promise<Round> {
-  const work = temporaryFolder('bench-fleet', benchFolder());
+  const work = temporaryDirectory('bench-fleet', benchDirectory());
   const store = join(work, 'store');
   const names = Array.from({ length: clusters }, (_, index) => `c${index + 1}`);
   const config = (schedule: string): Record<string, unknown> => {
@@ -111,54 +111,55 @@ async function measureRound(cluster: Cluster, clusters: number, recorded: number
   try {
     await using daemon = await startDaemon(config('0 0 1 1 *'), { program: EXECUTABLE, timeoutMs: 2 * INTERVAL_S * 1000 });
     // A cluster without a backup gets its first backup immediately.
-    await untilQuiet(daemon, () => startsIn(store).length >= clusters);
-    const restMiB = memoryOf(daemon.pid);
-    const idle = cpuOf(daemon.pid);
+    await untilIdle(daemon, () => listBackupStarts(store).length >= clusters);
+    const restMiB = readMemoryMiB(daemon.pid);
+    const idle = readCpuSeconds(daemon.pid);
     await delay(60_000);
-    const restPercent = ((cpuOf(daemon.pid) - idle) / 60) * 100;
-    const known = new Set(startsIn(store).map(({ id }) => id));
+    const restPercent = ((readCpuSeconds(daemon.pid) - idle) / 60) * 100;
+    const known = new Set(listBackupStarts(store).map(({ id }) => id));
     const due = new Date(Math.ceil((Date.now() + 5_000) / 1000) * 1000);
-    const before = cpuOf(daemon.pid);
+    const before = readCpuSeconds(daemon.pid);
     daemon.reload(config(`${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} * * *`));
     let peakMiB = 0;
-    const watching = setInterval(() => (peakMiB = Math.max(peakMiB, memoryOf(daemon.pid))), LOOK_MS);
-    const fresh = (): readonly Start[] => startsIn(store).filter(({ id, timeMs }) => !known.has(id) && timeMs >= due.getTime());
+    const sampler = setInterval(() => (peakMiB = Math.max(peakMiB, readMemoryMiB(daemon.pid))), POLL_INTERVAL_MS);
+    const fresh = (): readonly BackupStart[] =>
+      listBackupStarts(store).filter(({ id, timeMs }) => !known.has(id) && timeMs >= due.getTime());
     try {
-      await untilQuiet(daemon, () => fresh().length >= clusters);
+      await untilIdle(daemon, () => fresh().length >= clusters);
     } finally {
-      clearInterval(watching);
+      clearInterval(sampler);
     }
-    const roundSeconds = (Date.now() - QUIET_MS - due.getTime()) / 1000;
-    const cpuSeconds = cpuOf(daemon.pid) - before;
+    const roundSeconds = (Date.now() - IDLE_PERIOD_MS - due.getTime()) / 1000;
+    const cpuSeconds = readCpuSeconds(daemon.pid) - before;
     const warnings = daemon.log().flatMap(({ level, message, error }) => {
-      const why = typeof error === 'object' && error !== null && 'message' in error ? `: ${String(error.message)}` : '';
-      return level === 'warn' || level === 'error' ? [`${String(message)}${why}`] : [];
+      const cause = typeof error === 'object' && error !== null && 'message' in error ? `: ${String(error.message)}` : '';
+      return level === 'warn' || level === 'error' ? [`${String(message)}${cause}`] : [];
     });
     await daemon.stop();
     const starts = fresh();
     return {
       clusters,
       peakMiB,
-      restMiB,
+      idleMiB: restMiB,
       latestSeconds: (Math.max(...starts.map(({ timeMs }) => timeMs)) - due.getTime()) / 1000,
       roundSeconds,
       cpuSeconds: cpuSeconds - (restPercent / 100) * roundSeconds,
-      restPercent,
+      idlePercent: restPercent,
       backups: starts.length,
       warnings: [...new Set(warnings)].slice(0, 5),
     };
   } finally {
-    removeFolder(work);
+    removeDirectory(work);
   }
 }
 
-interface Start {
+interface BackupStart {
   readonly id: string;
   readonly timeMs: number;
 }
 
 /** Lists the complete backups in the store. A backup ID begins with its start time. */
-function startsIn(store: string): readonly Start[] {
+function listBackupStarts(store: string): readonly BackupStart[] {
   try {
     return readdirSync(store, { recursive: true, encoding: 'utf8' }).flatMap((key) => {
       const parsed = parseKey(key);
@@ -170,36 +171,36 @@ function startsIn(store: string): readonly Start[] {
 }
 
 /** Resolves when the condition holds and no job has been running or queued for a few seconds. */
-async function untilQuiet(daemon: Daemon, condition: () => boolean): Promise<void> {
+async function untilIdle(daemon: Daemon, condition: () => boolean): Promise<void> {
   let busyMs = Date.now();
   await until(
     async () => {
       const jobs = (await daemon.metric('etcd_warden_jobs_queued'))! + (await daemon.metric('etcd_warden_jobs_running'))!;
-      if (jobs > (await recordings(daemon))) busyMs = Date.now();
-      return Date.now() - busyMs >= QUIET_MS && condition();
+      if (jobs > (await countRecorders(daemon))) busyMs = Date.now();
+      return Date.now() - busyMs >= IDLE_PERIOD_MS && condition();
     },
     () => `the daemon does not become idle:\n${daemon.output().slice(-5000)}`,
-    { timeoutMs: START_MS + INTERVAL_S * 1000, everyMs: 2_000 },
+    { timeoutMs: START_TIMEOUT_MS + INTERVAL_S * 1000, everyMs: 2_000 },
   );
 }
 
 /** Counts the change log recorders, whose jobs never finish. */
-async function recordings(daemon: Daemon): Promise<number> {
+async function countRecorders(daemon: Daemon): Promise<number> {
   const { body } = await daemon.get('/metrics');
   return body.split('\n').filter((line) => line.startsWith('etcd_warden_changes_waiting_bytes{')).length;
 }
 
 /** Returns the CPU seconds that the daemon and all its jobs have used, including jobs that have exited. */
-function cpuOf(pid: number): number {
+function readCpuSeconds(pid: number): number {
   // Fields 16 and 17 of proc(5), after the name in parentheses.
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
-  const ended = (Number(fields[13]) + Number(fields[14])) / 100;
-  return ended + [pid, ...childrenOf(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
+  const exitedSeconds = (Number(fields[13]) + Number(fields[14])) / 100;
+  return exitedSeconds + [pid, ...listChildren(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
 }
 
 /** Returns the memory of the daemon and its jobs. Shared pages, such as those of the binary, count once. */
-function memoryOf(pid: number): number {
-  const kib = [pid, ...childrenOf(pid)].map((one) => {
+function readMemoryMiB(pid: number): number {
+  const kib = [pid, ...listChildren(pid)].map((one) => {
     try {
       return Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${one}/smaps_rollup`, 'utf8'))?.[1] ?? 0);
     } catch {

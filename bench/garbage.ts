@@ -12,9 +12,9 @@ const LIVE_SHARE = 0.6;
  * A compaction has finished when the size in use has not dropped for this many consecutive polls. Concurrent writes and
  * transactions change it by less than `STILL_BYTES`.
  */
-const STILL_LOOKS = 4;
+const STABLE_POLLS = 4;
 const STILL_BYTES = 256 * 1024;
-const LOOK_MS = 400;
+const POLL_INTERVAL_MS = 400;
 
 /** Writes about `gib` x 0.6 of keys, without any reclaimable space yet. */
 export async function fillLive(cluster: Cluster, gib: number): Promise<void> {
@@ -29,7 +29,7 @@ export async function fillLive(cluster: Cluster, gib: number): Promise<void> {
 export async function fragment(cluster: Cluster, gib: number, seed: number): Promise<void> {
   const { revision } = await cluster.fill({ keys: keysOf(gib * (1 - LIVE_SHARE)), valueBytes: VALUE_BYTES, seed });
   await cluster.etcdctl(['compact', '--physical', String(revision)], { timeoutMs: 120_000 });
-  await compacted(cluster);
+  await untilCompacted(cluster);
   for (const member of cluster.members) {
     const { dbSize, dbSizeInUse } = await member.status();
     if (dbSize - dbSizeInUse < dbSize / 3)
@@ -38,18 +38,18 @@ export async function fragment(cluster: Cluster, gib: number, seed: number): Pro
 }
 
 /** Waits until all members have compacted. etcd waits only for the member that received the request. */
-export async function compacted(cluster: Cluster): Promise<void> {
+export async function untilCompacted(cluster: Cluster): Promise<void> {
   let last: readonly number[] = [];
-  let still = 0;
+  let stablePolls = 0;
   await until(
     async () => {
       const now = (await Promise.all(cluster.members.map((member) => member.status()))).map(({ dbSizeInUse }) => dbSizeInUse);
-      still = now.every((bytes, index) => bytes > (last[index] ?? Infinity) - STILL_BYTES) ? still + 1 : 0;
+      stablePolls = now.every((bytes, index) => bytes > (last[index] ?? Infinity) - STILL_BYTES) ? stablePolls + 1 : 0;
       last = now;
-      return still >= STILL_LOOKS;
+      return stablePolls >= STABLE_POLLS;
     },
     'the compaction did not finish',
-    { timeoutMs: 300_000, everyMs: LOOK_MS },
+    { timeoutMs: 300_000, everyMs: POLL_INTERVAL_MS },
   );
 }
 

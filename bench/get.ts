@@ -1,10 +1,10 @@
 import { startGateway } from '../test/support/gateway.ts';
 import { configMapValue } from '../test/support/kubernetes.ts';
 import { startS3FaultProxy } from '../test/support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { encode } from '../test/support/wire.ts';
-import { benchFolder, startWithDatabase } from './databases.ts';
-import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
+import { benchDirectory, startWithDatabase } from './databases.ts';
+import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE, measureBackup } from './warden.ts';
 
 /** The limits that the README promises: bytes downloaded, and the time from process start to output. */
@@ -21,7 +21,7 @@ export interface GetBenchOptions {
 
 /** Reads one key and one Kubernetes object from a backup in S3. The bucket holds only this backup. */
 export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
   await gateway.createBucket('bench');
   const keys: string[] = [];
@@ -36,14 +36,14 @@ export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolea
     for (let i = 0; i < rounds; i += 1) keys.push(found[Math.floor((i * found.length) / rounds)]!);
   }
 
-  function get(words: readonly string[], endpoint: string): Promise<Run> {
+  function get(args: readonly string[], endpoint: string): Promise<Run> {
     const flags = ['--to', 's3://bench/ours', '--s3-endpoint', endpoint, '--s3-region', gateway.region, '--quiet'];
-    return measure(EXECUTABLE, ['get', 'latest', ...words, ...flags], awsEnvironment(gateway));
+    return measure(EXECUTABLE, ['get', 'latest', ...args, ...flags], awsEnvironment(gateway));
   }
 
   async function report(name: string, commands: readonly (readonly string[])[], limit: number): Promise<boolean> {
     const runs: Run[] = [];
-    for (const words of commands) runs.push(await get(words, gateway.endpoint));
+    for (const args of commands) runs.push(await get(args, gateway.endpoint));
     const seconds = summarize(runs.map((run) => run.seconds));
     // Run once more through a proxy, to add up the sizes of the range requests.
     await using proxy = await startS3FaultProxy(gateway.endpoint);
@@ -65,14 +65,14 @@ export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolea
     return seconds.median <= limit && fetched / MIB <= FETCHED_MIB;
   }
 
-  await settle();
+  await syncDisks();
   const rawKeys = keys.map((key) => [key, '--raw']);
-  const kept = [
+  const withinLimits = [
     await report('one key', rawKeys, KEY_SECONDS),
     await report('one object', Array<readonly string[]>(rounds).fill(OBJECT.words), OBJECT_SECONDS),
   ];
-  removeFolder(work);
-  return !kept.includes(false);
+  removeDirectory(work);
+  return !withinLimits.includes(false);
 }
 
 /** Only a manifest or a check is read without a range, and these take at most 8 KiB. */

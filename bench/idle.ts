@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../test/support/processes.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, startWithDatabase } from './databases.ts';
-import { childrenOf, processUsage, table, verdict } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, startWithDatabase } from './databases.ts';
+import { listChildren, processUsage, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const LIMITS = { rssMiB: 100, cpuPercent: 0.2 };
@@ -12,7 +12,7 @@ const MINUTE_MS = 60_000;
 
 /** Measures a daemon's memory one minute after a backup, and its CPU usage during the next minute. */
 export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   await using cluster = await startWithDatabase(gib);
   await using daemon = await startDaemon(
     {
@@ -31,7 +31,7 @@ export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
   );
   await delay(MINUTE_MS);
   const before = processUsage(daemon.pid)!;
-  const children = childrenOf(daemon.pid);
+  const children = listChildren(daemon.pid);
   await delay(MINUTE_MS);
   const after = processUsage(daemon.pid)!;
   const cpuPercent = ((after.cpuSeconds - before.cpuSeconds) / (MINUTE_MS / 1000)) * 100;
@@ -42,7 +42,7 @@ export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
   ];
   console.log(table(['a minute after a backup', ''], rows));
   await daemon.stop();
-  removeFolder(work);
+  removeDirectory(work);
   return before.rssMiB <= LIMITS.rssMiB && cpuPercent <= LIMITS.cpuPercent && children.length === 0;
 }
 

@@ -1,8 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, type Kind, KINDS, startWithKind } from './databases.ts';
-import { settle, summarize, table, verdict, type Run } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, type Kind, KINDS, startWithKind } from './databases.ts';
+import { syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { measureBackup } from './warden.ts';
 
 const LIMITS = { toBackup: 1.5, rssMiB: 200 };
@@ -14,10 +14,10 @@ export interface IndexBenchOptions {
 
 /** Measures what building the key index adds to a backup. Backups with and without the index run alternately. */
 export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   const store = join(work, 'store');
   const rows: string[][] = [];
-  let kept = true;
+  let withinLimits = true;
   for (const kind of kinds) {
     await using cluster = await startWithKind(kind);
     const endpoint = cluster.endpoints[0]!;
@@ -28,9 +28,9 @@ export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): 
         [without, false],
         [withIndex, true],
       ] as const) {
-        removeFolder(store);
+        removeDirectory(store);
         mkdirSync(store);
-        await settle();
+        await syncDisks();
         runs.push(await measureBackup({ endpoint, to: store, index }));
       }
       console.log(
@@ -38,20 +38,20 @@ export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): 
       );
     }
     const plain = summarize(without.map((run) => run.seconds));
-    const more = summarize(withIndex.map((run) => run.seconds));
-    const ratio = (more.median - plain.median) / plain.median;
+    const indexed = summarize(withIndex.map((run) => run.seconds));
+    const ratio = (indexed.median - plain.median) / plain.median;
     const rss = Math.max(...withIndex.map((run) => run.peakRssMiB));
-    kept &&= ratio <= LIMITS.toBackup && rss <= LIMITS.rssMiB;
+    withinLimits &&= ratio <= LIMITS.toBackup && rss <= LIMITS.rssMiB;
     rows.push([
       kind,
       plain.median.toFixed(2),
-      (more.median - plain.median).toFixed(2),
+      (indexed.median - plain.median).toFixed(2),
       verdict(ratio, LIMITS.toBackup),
       verdict(rss, LIMITS.rssMiB),
       Math.max(...without.map((run) => run.peakRssMiB)).toFixed(0),
     ]);
   }
-  removeFolder(work);
+  removeDirectory(work);
   console.log(`\n${table(['database', 'backup s', 'index s', 'index : backup', 'peak RSS MiB', 'RSS without index'], rows)}`);
-  return kept;
+  return withinLimits;
 }

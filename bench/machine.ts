@@ -7,16 +7,16 @@ import { processUsage } from './measure.ts';
 /** USER_HZ, as in measure.ts. */
 const TICKS_PER_SECOND = 100;
 /** A share of all cores. The measured processes idle at a few percent. */
-const QUIET_SHARE = 0.2;
-const LOOK_MS = 2_000;
+const IDLE_SHARE = 0.2;
+const POLL_INTERVAL_MS = 2_000;
 
 /** Waits until the host has been nearly idle for two seconds. After the timeout, the benchmark proceeds regardless. */
-export async function quiet(limitMs: number): Promise<void> {
-  const until = performance.now() + limitMs;
-  while (performance.now() < until) {
-    const before = busySeconds();
-    await delay(LOOK_MS);
-    if ((busySeconds() - before) / (LOOK_MS / 1000) / availableParallelism() < QUIET_SHARE) return;
+export async function untilHostIdle(timeoutMs: number): Promise<void> {
+  const deadline = performance.now() + timeoutMs;
+  while (performance.now() < deadline) {
+    const before = readBusySeconds();
+    await delay(POLL_INTERVAL_MS);
+    if ((readBusySeconds() - before) / (POLL_INTERVAL_MS / 1000) / availableParallelism() < IDLE_SHARE) return;
   }
 }
 
@@ -26,21 +26,21 @@ export async function quiet(limitMs: number): Promise<void> {
  * @returns a function that returns the background load since the start, as a share of all cores from 0 to 1. Its
  *   argument is any further CPU seconds that belong to the measurement.
  */
-export function others(pids: readonly number[]): (alsoOurs: number) => number {
+export function measureBackgroundLoad(pids: readonly number[]): (extraOwnSeconds: number) => number {
   const ours = (): number => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6 + pids.reduce((sum, pid) => sum + (processUsage(pid)?.cpuSeconds ?? 0), 0);
   };
-  const start = { at: performance.now(), busy: busySeconds(), ours: ours() };
-  return (alsoOurs) => {
+  const start = { at: performance.now(), busy: readBusySeconds(), ours: ours() };
+  return (extraOwnSeconds) => {
     const seconds = (performance.now() - start.at) / 1000;
-    const foreign = busySeconds() - start.busy - (ours() - start.ours) - alsoOurs;
+    const foreign = readBusySeconds() - start.busy - (ours() - start.ours) - extraOwnSeconds;
     return Math.max(0, foreign / seconds / availableParallelism());
   };
 }
 
 /** Returns the busy time of all cores since boot. On a VM, steal time counts as background load. */
-function busySeconds(): number {
+function readBusySeconds(): number {
   // The fields are user, nice, system, idle, iowait, irq, softirq and steal; see proc(5).
   const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0, steal = 0] = /^cpu +(.*)$/m
     .exec(readFileSync('/proc/stat', 'utf8'))![1]!

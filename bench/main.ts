@@ -1,7 +1,7 @@
 /** Implements `npm run bench -- NAME`. See bench/README.md. */
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
-import { benchBuilding } from './building.ts';
+import { benchPointInTime } from './building.ts';
 import { benchCompaction } from './compaction.ts';
 import { type Kind, KINDS } from './databases.ts';
 import { benchDefrag } from './defrag.ts';
@@ -19,7 +19,7 @@ import { benchSampling } from './sampling.ts';
 import { benchStall } from './stall.ts';
 import { benchVerify } from './verify.ts';
 import { benchWatch } from './watch.ts';
-import { makeWarden } from './warden.ts';
+import { buildWarden } from './warden.ts';
 
 const USAGE = `npm run bench -- NAME
 
@@ -67,10 +67,10 @@ const { positionals, values } = parseArgs({
     keep: { type: 'boolean', default: false },
   },
 });
-const gib = (usual: number): number => Number(values.gib ?? usual);
-const sizes = (usual: string): number[] => (values.sizes ?? usual).split(',').map(Number);
+const gib = (fallback: number): number => Number(values.gib ?? fallback);
+const sizes = (fallback: string): number[] => (values.sizes ?? fallback).split(',').map(Number);
 const benches: Record<string, () => Promise<boolean>> = {
-  backup: () => benchBackup({ rounds: Number(values.rounds), gib: gib(2), only: sideOf(values.only) }),
+  backup: () => benchBackup({ rounds: Number(values.rounds), gib: gib(2), only: parseOnly(values.only) }),
   rss: () => benchRss({ sizes: sizes('0.1,0.5,2') }),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
   index: () => benchIndex({ rounds: Number(values.rounds) }),
@@ -79,22 +79,22 @@ const benches: Record<string, () => Promise<boolean>> = {
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),
   page: () => benchPage({ gib: gib(0.5), clusters: Number(values.clusters ?? 20), backups: Number(values.backups ?? 500) }),
   watch: () => benchWatch({ clusters: Number(values.clusters ?? 300), backups: Number(values.backups ?? 20) }),
-  verify: () => benchVerify({ rounds: Number(values.rounds), kinds: kindsOf(values.kinds) }),
+  verify: () => benchVerify({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds) }),
   stall: () => benchStall({ rounds: Number(values.rounds), gib: gib(0.6) }),
   defrag: () => benchDefrag({ rounds: Number(values.rounds), gib: gib(0.6) }),
   compaction: () => benchCompaction({ rounds: Number(values.rounds), millions: Number(values.millions) }),
   sampling: () => benchSampling({ rounds: Number(values.rounds), seconds: Number(values.seconds) }),
   restore: () =>
-    benchRestore({ rounds: Number(values.rounds), kinds: kindsOf(values.kinds), only: sideOf(values.only), keep: values.keep }),
+    benchRestore({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds), only: parseOnly(values.only), keep: values.keep }),
   changes: async () => {
     const rounds = Number(values.rounds);
-    const built = values.only === 'recording' || (await benchBuilding({ rounds }));
+    const built = values.only === 'recording' || (await benchPointInTime({ rounds }));
     return (values.only === 'building' || (await benchRecording({ rounds, seconds: Number(values.seconds) }))) && built;
   },
-  proof: () => benchProof({ rounds: Number(values.rounds), kinds: kindsOf(values.kinds) }),
+  proof: () => benchProof({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds) }),
 };
 
-function kindsOf(text: string): Kind[] {
+function parseKinds(text: string): Kind[] {
   return text.split(',').map((name) => {
     const kind = KINDS.find((one) => one === name.trim());
     if (kind === undefined) throw new Error(`--kinds: ${name} is not one of ${KINDS.join(', ')}`);
@@ -102,7 +102,7 @@ function kindsOf(text: string): Kind[] {
   });
 }
 
-function sideOf(text: string | undefined): 'disk' | 's3' | undefined {
+function parseOnly(text: string | undefined): 'disk' | 's3' | undefined {
   if (text === undefined || text === 'disk' || text === 's3') return text;
   throw new Error(`--only: ${text} is neither disk nor s3`);
 }
@@ -112,6 +112,6 @@ if (bench === undefined || positionals.length > 1) {
   console.error(USAGE);
   process.exitCode = 2;
 } else {
-  await makeWarden();
+  await buildWarden();
   process.exitCode = (await bench()) ? 0 : 1;
 }

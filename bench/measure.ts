@@ -14,7 +14,7 @@ export interface Run {
 }
 
 /** How often /proc is read. The peak only grows, so only allocations just before the exit can be missed. */
-const SAMPLE_MS = 10;
+const SAMPLE_INTERVAL_MS = 10;
 /** USER_HZ, the unit of the times in /proc/PID/stat, is 100 on every Linux architecture that Node supports. */
 const TICKS_PER_SECOND = 100;
 const MIB = 1024 * 1024;
@@ -36,14 +36,14 @@ export async function measure(command: string, args: readonly string[], env: Rea
   const timer = setInterval(() => {
     const { pid = 0 } = child;
     usage = processUsage(pid) ?? usage;
-    peakOfJobs = Math.max(peakOfJobs, ...childrenOf(pid).map((job) => processUsage(job)?.peakRssMiB ?? 0));
-  }, SAMPLE_MS);
-  let ended = 0;
-  child.once('exit', () => (ended = performance.now()));
+    peakOfJobs = Math.max(peakOfJobs, ...listChildren(pid).map((job) => processUsage(job)?.peakRssMiB ?? 0));
+  }, SAMPLE_INTERVAL_MS);
+  let exitedAt = 0;
+  child.once('exit', () => (exitedAt = performance.now()));
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
   clearInterval(timer);
   if (code !== 0) throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
-  return { seconds: (ended - started) / 1000, cpuSeconds: usage.cpuSeconds, peakRssMiB: Math.max(usage.peakRssMiB, peakOfJobs), stdout };
+  return { seconds: (exitedAt - started) / 1000, cpuSeconds: usage.cpuSeconds, peakRssMiB: Math.max(usage.peakRssMiB, peakOfJobs), stdout };
 }
 
 /** Returns undefined if the process has exited. */
@@ -63,7 +63,7 @@ export function processUsage(pid: number): { cpuSeconds: number; peakRssMiB: num
 }
 
 /** Returns the direct children of a process, or none if it has exited. */
-export function childrenOf(pid: number): number[] {
+export function listChildren(pid: number): number[] {
   try {
     return readdirSync(`/proc/${pid}/task`).flatMap((task) =>
       readFileSync(`/proc/${pid}/task/${task}/children`, 'utf8').split(' ').filter(Boolean).map(Number),
@@ -74,7 +74,7 @@ export function childrenOf(pid: number): number[] {
 }
 
 /** Flushes all pending writes to disk, so that no run pays for the previous one. */
-export async function settle(): Promise<void> {
+export async function syncDisks(): Promise<void> {
   await measure('sync', []);
 }
 

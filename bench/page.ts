@@ -10,8 +10,8 @@ import { writeBackup } from '../test/support/many-clusters.ts';
 import { sampleManifest } from '../test/support/manifests.ts';
 import { until } from '../test/support/processes.ts';
 import { startDaemon, type Daemon } from '../test/support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, startWithDatabase } from './databases.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, startWithDatabase } from './databases.ts';
 import { processUsage, summarize, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
@@ -24,8 +24,8 @@ const REQUESTS = 100;
 const PAUSE_MS = 1_100;
 const HOURS_BETWEEN_BACKUPS = 4;
 /** On a busy host, the first inventories and doctor runs of all clusters take minutes. */
-const START_MS = 600_000;
-const DAEMON_MS = 3 * START_MS;
+const START_TIMEOUT_MS = 600_000;
+const DAEMON_TIMEOUT_MS = 3 * START_TIMEOUT_MS;
 const REAL = 'real';
 
 export interface PageBenchOptions {
@@ -46,7 +46,7 @@ interface Series {
 
 /** Measures the status page of a daemon with many clusters, one of which has a real etcd: when idle, and during back-to-back backups. */
 export async function benchPage({ gib, clusters, backups }: PageBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   await using cluster = await startWithDatabase(gib);
   const store = join(work, 'store');
   const clusterId = hex((await cluster.members[0]!.status()).clusterId);
@@ -57,17 +57,17 @@ export async function benchPage({ gib, clusters, backups }: PageBenchOptions): P
   const off = { schedule: 'off' };
   // startDaemon would disable the doctor runs, whose results the page also shows.
   const doctor = { schedule: '17 4 * * *' };
-  const usual = { retention: { keepLast: backups }, index: { enabled: false }, verify: off, drill: off, doctor };
+  const common = { retention: { keepLast: backups }, index: { enabled: false }, verify: off, drill: off, doctor };
   const closed: Record<string, object> = {};
-  for (const name of others) closed[name] = { ...usual, endpoints: [await closedEndpoint()], backup: { schedule: 'off' } };
+  for (const name of others) closed[name] = { ...common, endpoints: [await closedEndpoint()], backup: { schedule: 'off' } };
   const config = (realSchedule: string): Record<string, unknown> => ({
-    clusters: { [REAL]: { ...usual, endpoints: [cluster.endpoints[0]], backup: { schedule: realSchedule } }, ...closed },
+    clusters: { [REAL]: { ...common, endpoints: [cluster.endpoints[0]], backup: { schedule: realSchedule } }, ...closed },
     stores: { disk: { type: 'local', path: store } },
   });
 
-  await using daemon = await startDaemon(config('off'), { program: EXECUTABLE, timeoutMs: DAEMON_MS });
+  await using daemon = await startDaemon(config('off'), { program: EXECUTABLE, timeoutMs: DAEMON_TIMEOUT_MS });
   await untilAllShown(daemon, clusters, backups);
-  const atRest = await requestPages(daemon);
+  const idle = await requestPages(daemon);
   daemon.reload(config('* * * * * *'));
   await until(
     async () => ((await daemon.metric('etcd_warden_backups_total', { cluster: REAL, outcome: 'complete' })) ?? 0) > 0,
@@ -76,13 +76,13 @@ export async function benchPage({ gib, clusters, backups }: PageBenchOptions): P
   );
   const busy = await requestPages(daemon);
   await daemon.stop();
-  removeFolder(work);
+  removeDirectory(work);
   if (busy.duringBackup === 0) throw new Error('no backup ran during the requests');
 
   console.log(`${clusters} clusters with ${backups} backups each, ${REQUESTS} requests\n`);
   const header = ['status page', 'median, ms', '95th percentile, ms', 'slowest, ms', 'after gzip, KiB', 'daemon RSS, MiB'];
-  console.log(table(header, [rowOf('idle', atRest), rowOf(`during a backup (${busy.duringBackup} of ${REQUESTS})`, busy)]));
-  return [atRest, busy].every(
+  console.log(table(header, [rowOf('idle', idle), rowOf(`during a backup (${busy.duringBackup} of ${REQUESTS})`, busy)]));
+  return [idle, busy].every(
     ({ times, kib }) => summarize(times).median <= LIMITS.ms && percentile95(times) <= LIMITS.ms && kib <= LIMITS.kib,
   );
 }
@@ -103,14 +103,14 @@ function percentile95(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.ceil(values.length * 0.95) - 1]!;
 }
 
-interface Wanted {
+interface StoreContent {
   readonly name: string;
   readonly clusterId: string;
   readonly backups: number;
 }
 
 /** Writes complete manifests with a few bytes of data. */
-function fillStore(store: string, { name, clusterId, backups }: Wanted): void {
+function fillStore(store: string, { name, clusterId, backups }: StoreContent): void {
   const nowMs = Date.now();
   for (let index = 0; index < backups; index++) {
     const manifest = sampleManifest({
@@ -148,7 +148,7 @@ async function untilAllShown(daemon: Daemon, clusters: number, backups: number):
       return count(`<td>${backups}</td>`) === clusters && count('Last doctor run') === clusters;
     },
     () => `${count(`<td>${backups}</td>`)} of ${clusters} clusters show their backups, ${count('Last doctor run')} show a doctor run`,
-    { timeoutMs: START_MS, everyMs: 1_000 },
+    { timeoutMs: START_TIMEOUT_MS, everyMs: 1_000 },
   );
 }
 

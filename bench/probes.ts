@@ -8,18 +8,18 @@ import { decode, encode, integer, messages, type Message } from '../test/support
 /** The pause between two probes through the same member. */
 const PAUSE_MS = 2;
 /** A pending probe delays the next one by at most this long. A request that is lost in a leadership transfer gets no response for 7 s. */
-const PATIENCE_MS = 25;
+const RESPONSE_WAIT_MS = 25;
 /** The timeout of one write. It exceeds any measured pause, so that the probe itself aborts nothing. */
 const PROBE_TIMEOUT_MS = 60_000;
 /** Probing continues for this long after the operation, so that blocked requests can complete. */
-const AFTER_MS = 300;
+const MARGIN_MS = 300;
 const LEASE_ID = 0x5741n;
 /** A client with all endpoints fails over after this timeout, and gives up after five attempts, as etcdctl does after 5 s. */
-const ATTEMPT_MS = 1_000;
+const ATTEMPT_TIMEOUT_MS = 1_000;
 const ATTEMPTS = 5;
 
 /** All durations are in milliseconds. */
-export interface Felt {
+export interface ClientImpact {
   /** The longest time in which no member accepted a write. */
   readonly write: number;
   /** The longest time in which no member renewed a lease. */
@@ -41,12 +41,12 @@ export async function grantProbeLease(cluster: Cluster): Promise<void> {
 }
 
 /** Runs an operation while the probes are active. Call `grantProbeLease` first. */
-export async function feel<T>(cluster: Cluster, run: () => Promise<T>): Promise<{ felt: Felt; result: T }> {
+export async function measureImpact<T>(cluster: Cluster, run: () => Promise<T>): Promise<{ impact: ClientImpact; result: T }> {
   const stop = new AbortController();
   const writes = gapMeter();
   const renewals = gapMeter();
   const endpoints = new Map(cluster.members.map((member) => [member.name, gapMeter()]));
-  const latencies = slowest();
+  const latencies = latencyMeter();
   const counts = { clientErrors: 0, failedAttempts: 0, clientWrites: 0 };
   const probing = cluster.members.flatMap((member, index) => [
     write(member, stop.signal, latencies, () => {
@@ -54,23 +54,23 @@ export async function feel<T>(cluster: Cluster, run: () => Promise<T>): Promise<
       endpoints.get(member.name)!.note();
     }),
     keepAlive(member.endpoint, stop.signal, () => renewals.note()),
-    knowingAll(cluster.members, index, stop.signal, counts),
+    runFailoverClient(cluster.members, index, stop.signal, counts),
   ]);
-  await delay(AFTER_MS);
+  await delay(MARGIN_MS);
   for (const meter of [writes, renewals, ...endpoints.values()]) meter.begin();
   latencies.begin();
   Object.assign(counts, { clientErrors: 0, failedAttempts: 0, clientWrites: 0 });
   try {
     const result = await run();
-    await delay(AFTER_MS);
-    const felt: Felt = {
+    await delay(MARGIN_MS);
+    const impact: ClientImpact = {
       write: writes.longest(),
       renewal: renewals.longest(),
       endpoints: new Map([...endpoints].map(([name, meter]) => [name, meter.longest()])),
       slowestWrite: latencies.longest(),
       ...counts,
     };
-    return { felt, result };
+    return { impact, result };
   } finally {
     stop.abort();
     await Promise.all(probing);
@@ -101,7 +101,7 @@ function gapMeter(): GapMeter {
   };
 }
 
-interface Slowest {
+interface LatencyMeter {
   begin(): void;
   /** @returns a function to call when the response arrives */
   start(): () => void;
@@ -109,7 +109,7 @@ interface Slowest {
 }
 
 /** Tracks the longest duration among concurrent operations. */
-function slowest(): Slowest {
+function latencyMeter(): LatencyMeter {
   const open = new Set<{ readonly started: number }>();
   let longest = 0;
   return {
@@ -127,18 +127,18 @@ function slowest(): Slowest {
 }
 
 /** Writes continuously to one member. A rejected write does not count. */
-async function write(member: Member, signal: AbortSignal, latencies: Slowest, accepted: () => void): Promise<void> {
+async function write(member: Member, signal: AbortSignal, latencies: LatencyMeter, accepted: () => void): Promise<void> {
   const put = encode([1, `/probe/${member.name}`], [2, 'x']);
   while (!signal.aborted) {
     const ended = latencies.start();
-    const answer = member.rpc.call('etcdserverpb.KV/Put', put, { timeoutMs: PROBE_TIMEOUT_MS }).then(
+    const response = member.rpc.call('etcdserverpb.KV/Put', put, { timeoutMs: PROBE_TIMEOUT_MS }).then(
       () => {
         ended();
         accepted();
       },
       () => ended(),
     );
-    await Promise.race([answer, delay(PATIENCE_MS)]);
+    await Promise.race([response, delay(RESPONSE_WAIT_MS)]);
     await delay(PAUSE_MS);
   }
 }
@@ -148,25 +148,25 @@ async function keepAlive(endpoint: string, signal: AbortSignal, renewed: () => v
   const client = new Client(new URL(endpoint).host, credentials.createInsecure());
   const request = encode([1, LEASE_ID]);
   let stream: ClientDuplexStream<Buffer, Message> | undefined;
-  let answered = (): void => {};
+  let onResponse = (): void => {};
   function open(): ClientDuplexStream<Buffer, Message> {
     const opened = client.makeBidiStreamRequest('/etcdserverpb.Lease/LeaseKeepAlive', (bytes: Buffer) => bytes, decode, new Metadata());
     opened.on('data', (reply: Message) => {
       // A response without a TTL means that the lease has expired, and one without a header is not valid.
       if (integer(reply, 3) > 0n && messages(reply, 1).length > 0) renewed();
-      answered();
+      onResponse();
     });
     opened.on('error', () => {
       if (stream === opened) stream = undefined;
-      answered();
+      onResponse();
     });
     return opened;
   }
   while (!signal.aborted) {
-    const answer = new Promise<void>((resolve) => (answered = resolve));
+    const response = new Promise<void>((resolve) => (onResponse = resolve));
     stream ??= open();
     stream.write(request);
-    await Promise.race([answer, delay(PATIENCE_MS)]);
+    await Promise.race([response, delay(RESPONSE_WAIT_MS)]);
     await delay(PAUSE_MS);
   }
   stream?.cancel();
@@ -174,24 +174,26 @@ async function keepAlive(endpoint: string, signal: AbortSignal, renewed: () => v
 }
 
 /** Simulates a client that has all endpoints and fails over to the next one after an error. */
-async function knowingAll(
+async function runFailoverClient(
   members: readonly Member[],
   first: number,
   signal: AbortSignal,
   counts: { clientErrors: number; failedAttempts: number; clientWrites: number },
 ): Promise<void> {
   const put = encode([1, `/client/${first}`], [2, 'x']);
-  let use = first;
+  let current = first;
   while (!signal.aborted) {
     counts.clientWrites++;
     for (let attempt = 1; ; attempt++) {
-      const accepted = await members[use % members.length]!.rpc.call('etcdserverpb.KV/Put', put, { timeoutMs: ATTEMPT_MS }).then(
+      const accepted = await members[current % members.length]!.rpc.call('etcdserverpb.KV/Put', put, {
+        timeoutMs: ATTEMPT_TIMEOUT_MS,
+      }).then(
         () => true,
         () => false,
       );
       if (accepted) break;
       counts.failedAttempts++;
-      use++;
+      current++;
       if (attempt === ATTEMPTS) {
         counts.clientErrors++;
         break;

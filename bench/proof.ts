@@ -1,9 +1,9 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { program } from '../tools/programs.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, type Kind, KINDS, startWithKind } from './databases.ts';
-import { measure, settle, summarize, table, verdict, type Run } from './measure.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, type Kind, KINDS, startWithKind } from './databases.ts';
+import { measure, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { measureBackup } from './warden.ts';
 
 const LIMITS = { toSave: 1.35, rssMiB: 200 };
@@ -15,10 +15,10 @@ export interface ProofBenchOptions {
 
 /** Compares a backup to disk, scanned and checked against the member's HashKV, with `etcdctl snapshot save`. They run alternately. */
 export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   const [store, plain] = [join(work, 'store'), join(work, 'plain.db')];
   const rows: string[][] = [];
-  let kept = true;
+  let withinLimits = true;
   for (const kind of kinds) {
     await using cluster = await startWithKind(kind);
     const endpoint = cluster.endpoints[0]!;
@@ -33,9 +33,9 @@ export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): 
     await candidates['etcdctl snapshot save']();
     for (let round = 1; round <= rounds; round++) {
       for (const name of names) {
-        for (const left of [store, plain]) removeFolder(left);
+        for (const leftover of [store, plain]) removeDirectory(leftover);
         mkdirSync(store);
-        await settle();
+        await syncDisks();
         runs[name].push(await candidates[name]());
         console.log(`${kind}, round ${round} of ${rounds}  ${name}: ${runs[name].at(-1)!.seconds.toFixed(2)} s`);
       }
@@ -47,7 +47,7 @@ export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): 
       const cpu = summarize(runs[name].map((run) => run.cpuSeconds)).median;
       const rss = Math.max(...runs[name].map((run) => run.peakRssMiB));
       const ours = name === 'backup with proof';
-      if (ours) kept &&= ratio <= LIMITS.toSave && rss <= LIMITS.rssMiB;
+      if (ours) withinLimits &&= ratio <= LIMITS.toSave && rss <= LIMITS.rssMiB;
       rows.push([
         kind,
         name,
@@ -59,6 +59,6 @@ export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): 
     }
   }
   console.log(`\n${table(['database', '', 'median s', 'min s', 'max s', 'CPU s', 'ratio of medians', 'peak RSS MiB'], rows)}`);
-  removeFolder(work);
-  return kept;
+  removeDirectory(work);
+  return withinLimits;
 }

@@ -49,7 +49,7 @@ export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBy
   const marks: Mark[] = [];
   let [sent, confirmed, markedMs] = [0, 0, 0];
   let failure: Error | undefined;
-  const answered = new Set<number>();
+  const responded = new Set<number>();
   readFrames(socket, (type, flags, stream, payload) => {
     if (type === FRAME.settings && (flags & ACK) === 0) socket.write(frame(FRAME.settings, ACK, 0));
     else if (type === FRAME.ping && (flags & ACK) === 0) socket.write(frame(FRAME.ping, ACK, 0, payload));
@@ -57,25 +57,25 @@ export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBy
     else if (type === FRAME.goAway || (type === FRAME.reset && payload.readUInt32BE() !== 0))
       failure ??= new Error(`etcd aborted ${type === FRAME.reset ? 'a write' : 'the connection'}: ${payload.toString('hex')}`);
     else if (type === FRAME.data && payload.length > 5 && (flags & PADDED) === 0) {
-      answered.add(stream);
+      responded.add(stream);
       const now = Date.now();
       if (now - markedMs < TICK_MS) return;
       markedMs = now;
       marks.push({ timeMs: now, revision: Number(integer(messages(decode(payload.subarray(5)), 1)[0]!, 3)) });
     } else if (type === FRAME.headers && (flags & END_STREAM) !== 0) {
       // An error response has no message before its trailers.
-      if (!answered.delete(stream)) failure ??= new Error(`write ${sent} failed: ${payload.toString('latin1')}`);
+      if (!responded.delete(stream)) failure ??= new Error(`write ${sent} failed: ${payload.toString('latin1')}`);
       confirmed += 1;
     }
   });
   socket.on('error', (error) => (failure ??= error));
   socket.write(Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), frame(FRAME.settings, 0, 0), wideWindow()]));
-  const begun = performance.now();
-  let passedMs = 0;
-  while (passedMs < seconds * 1000 || confirmed < sent) {
+  const started = performance.now();
+  let elapsedMs = 0;
+  while (elapsedMs < seconds * 1000 || confirmed < sent) {
     if (failure !== undefined) throw failure;
     const requests: Buffer[] = [];
-    const due = passedMs < seconds * 1000 ? (perSecond * passedMs) / 1000 : 0;
+    const due = elapsedMs < seconds * 1000 ? (perSecond * elapsedMs) / 1000 : 0;
     for (; sent - confirmed < inFlight && sent < due; sent += 1) {
       const message = encode([1, `/load/${sent % KEYS}`], [2, value]);
       const prefix = Buffer.alloc(5);
@@ -85,13 +85,13 @@ export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBy
     }
     if (requests.length > 0) socket.write(Buffer.concat(requests));
     await delay(perSecond === Infinity ? 1 : TICK_MS);
-    passedMs = performance.now() - begun;
+    elapsedMs = performance.now() - started;
   }
   socket.destroy();
-  return { writes: confirmed, seconds: passedMs / 1000, marks };
+  return { writes: confirmed, seconds: elapsedMs / 1000, marks };
 }
 
-function readFrames(socket: Socket, take: (type: number, flags: number, stream: number, payload: Buffer) => void): void {
+function readFrames(socket: Socket, onFrame: (type: number, flags: number, stream: number, payload: Buffer) => void): void {
   let rest = Buffer.alloc(0);
   socket.on('data', (chunk: Buffer) => {
     const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
@@ -99,7 +99,7 @@ function readFrames(socket: Socket, take: (type: number, flags: number, stream: 
     for (let end = 0; at + HEAD <= bytes.length; at = end) {
       end = at + HEAD + bytes.readUIntBE(at, 3);
       if (end > bytes.length) break;
-      take(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), bytes.subarray(at + HEAD, end));
+      onFrame(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), bytes.subarray(at + HEAD, end));
     }
     rest = Buffer.from(bytes.subarray(at));
   });

@@ -9,10 +9,10 @@ import { parseSegmentKey } from '../src/changes/segments.ts';
 import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { until } from '../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
-import { guardProcess, removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
+import { guardProcess, removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
-import { benchFolder } from './databases.ts';
-import { childrenOf, processUsage, summarize, table, verdict } from './measure.ts';
+import { benchDirectory } from './databases.ts';
+import { listChildren, processUsage, summarize, table, verdict } from './measure.ts';
 import { type Load, type Mark, putLoad } from './put-load.ts';
 import { EXECUTABLE } from './warden.ts';
 
@@ -21,10 +21,10 @@ const PER_SECOND = 5_000;
 const EVERY_S = 20;
 const LIMITS = { corePercent: 20, lagSeconds: EVERY_S + 5, slowerPercent: 3, growthMiB: 20 };
 /** How long each candidate runs without a write rate limit. */
-const FREE_SECONDS = 15;
+const UNTHROTTLED_SECONDS = 15;
 /** This is low enough that etcd waits for its disk rather than for the CPU, which it shares with the daemon here. */
 const IN_FLIGHT = 8;
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
 export interface RecordingBenchOptions {
   readonly rounds: number;
@@ -34,21 +34,21 @@ export interface RecordingBenchOptions {
 
 /** @returns whether all limits were met */
 export async function benchRecording({ rounds, seconds }: RecordingBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench-recording', benchFolder());
+  const work = temporaryDirectory('bench-recording', benchDirectory());
   mkdirSync(join(work, 'store'));
   try {
     await using cluster = await startCluster({
       minor: '3.6',
       members: 1,
       quotaBackendBytes: 16 * 2 ** 30,
-      dataRoot: benchFolder(),
+      dataRoot: benchDirectory(),
       fsync: true,
     });
-    const steady = await steadily(cluster, work, seconds);
-    const free = await inTurns(cluster, work, rounds);
-    const slower = (1 - free.recorded.perSecond / free.alone.perSecond) * 100;
+    const steady = await measureSteadyLoad(cluster, work, seconds);
+    const throughput = await measureThroughput(cluster, work, rounds);
+    const slower = (1 - throughput.recorded.perSecond / throughput.alone.perSecond) * 100;
     console.log(
-      `\n${seconds} s at ${PER_SECOND} writes per second, then ${rounds} rounds of ${FREE_SECONDS} s at etcd's maximum write rate\n`,
+      `\n${seconds} s at ${PER_SECOND} writes per second, then ${rounds} rounds of ${UNTHROTTLED_SECONDS} s at etcd's maximum write rate\n`,
     );
     console.log(
       table(
@@ -61,11 +61,11 @@ export async function benchRecording({ rounds, seconds }: RecordingBenchOptions)
           ['longest time until a write reached the store', verdict(steady.lagSeconds, LIMITS.lagSeconds, ' s')],
           [
             "etcd's writes per second: alone, with recording, with `etcdctl watch`",
-            [free.alone, free.recorded, free.watched].map(({ perSecond }) => perSecond.toFixed(0)).join(', '),
+            [throughput.alone, throughput.recorded, throughput.watched].map(({ perSecond }) => perSecond.toFixed(0)).join(', '),
           ],
           ['throughput loss with recording', verdict(slower, LIMITS.slowerPercent, ' %')],
-          ['extra etcd CPU time per write with recording', percentMore(free.recorded.cpu, free.alone.cpu)],
-          ['extra etcd CPU time per write with `etcdctl watch`', percentMore(free.watched.cpu, free.alone.cpu)],
+          ['extra etcd CPU time per write with recording', percentMore(throughput.recorded.cpu, throughput.alone.cpu)],
+          ['extra etcd CPU time per write with `etcdctl watch`', percentMore(throughput.watched.cpu, throughput.alone.cpu)],
         ],
       ),
     );
@@ -76,11 +76,11 @@ export async function benchRecording({ rounds, seconds }: RecordingBenchOptions)
       slower <= LIMITS.slowerPercent
     );
   } finally {
-    removeFolder(work);
+    removeDirectory(work);
   }
 }
 
-interface Steady {
+interface SteadyLoad {
   readonly perSecond: number;
   readonly corePercent: number;
   readonly rssMiB: number;
@@ -88,22 +88,22 @@ interface Steady {
   readonly lagSeconds: number;
 }
 
-async function steadily(cluster: Cluster, work: string, seconds: number): Promise<Steady> {
-  await using daemon = await record(cluster, work, true);
-  const before = usageOf(daemon);
+async function measureSteadyLoad(cluster: Cluster, work: string, seconds: number): Promise<SteadyLoad> {
+  await using daemon = await startBenchDaemon(cluster, work, true);
+  const before = readUsage(daemon);
   const stored = new Map<number, number>();
   const memory: number[] = [];
   const timer = setInterval(() => {
     for (const first of firstRevisions(work)) if (!stored.has(first)) stored.set(first, Date.now());
-    memory.push(usageOf(daemon).rssMiB);
-  }, LOOK_MS);
+    memory.push(readUsage(daemon).rssMiB);
+  }, POLL_INTERVAL_MS);
   let load: Load;
   try {
     load = await putLoad({ endpoint: cluster.endpoints[0]!, seconds, perSecond: PER_SECOND });
   } finally {
     clearInterval(timer);
   }
-  const spent = usageOf(daemon).cpuSeconds - before.cpuSeconds;
+  const spent = readUsage(daemon).cpuSeconds - before.cpuSeconds;
   await daemon.stop();
   const half = memory.slice(0, memory.length >> 1);
   return {
@@ -120,38 +120,38 @@ function writtenMs(marks: readonly Mark[], revision: number): number {
   return marks.find((mark) => mark.revision >= revision)?.timeMs ?? Infinity;
 }
 
-const CONTESTANTS = ['alone', 'recorded', 'watched'] as const;
+const CANDIDATES = ['alone', 'recorded', 'watched'] as const;
 
 /** Both values are medians. */
-interface Free {
+interface Throughput {
   readonly perSecond: number;
   /** etcd's CPU seconds per write. */
   readonly cpu: number;
 }
 
 /** With `watched`, etcd streams all changes to `etcdctl`, which shows what any watch costs. */
-async function inTurns(cluster: Cluster, work: string, rounds: number): Promise<Record<(typeof CONTESTANTS)[number], Free>> {
-  const found = { alone: [] as Free[], recorded: [] as Free[], watched: [] as Free[] };
+async function measureThroughput(cluster: Cluster, work: string, rounds: number): Promise<Record<(typeof CANDIDATES)[number], Throughput>> {
+  const results = { alone: [] as Throughput[], recorded: [] as Throughput[], watched: [] as Throughput[] };
   const [member] = cluster.members;
   const etcdSeconds = (): number => processUsage(member!.pid)!.cpuSeconds;
   for (let round = 0; round < rounds; round += 1) {
-    for (let turn = 0; turn < CONTESTANTS.length; turn += 1) {
-      const name = CONTESTANTS[(round + turn) % CONTESTANTS.length]!;
-      await using daemon = await record(cluster, work, name === 'recorded');
+    for (let turn = 0; turn < CANDIDATES.length; turn += 1) {
+      const name = CANDIDATES[(round + turn) % CANDIDATES.length]!;
+      await using daemon = await startBenchDaemon(cluster, work, name === 'recorded');
       const watch = name === 'watched' ? startWatch(cluster.endpoints[0]!) : undefined;
       const before = etcdSeconds();
-      const { writes, seconds } = await putLoad({ endpoint: cluster.endpoints[0]!, seconds: FREE_SECONDS, inFlight: IN_FLIGHT });
-      found[name].push({ perSecond: writes / seconds, cpu: (etcdSeconds() - before) / writes });
+      const { writes, seconds } = await putLoad({ endpoint: cluster.endpoints[0]!, seconds: UNTHROTTLED_SECONDS, inFlight: IN_FLIGHT });
+      results[name].push({ perSecond: writes / seconds, cpu: (etcdSeconds() - before) / writes });
       watch?.kill();
       await daemon.stop();
       console.log(`round ${round + 1} of ${rounds}, ${name}: ${(writes / seconds).toFixed(0)} writes per second`);
     }
   }
-  const median = (runs: readonly Free[]): Free => ({
+  const median = (runs: readonly Throughput[]): Throughput => ({
     perSecond: summarize(runs.map(({ perSecond }) => perSecond)).median,
     cpu: summarize(runs.map(({ cpu }) => cpu)).median,
   });
-  return { alone: median(found.alone), recorded: median(found.recorded), watched: median(found.watched) };
+  return { alone: median(results.alone), recorded: median(results.recorded), watched: median(results.watched) };
 }
 
 function startWatch(endpoint: string): ChildProcess {
@@ -160,12 +160,12 @@ function startWatch(endpoint: string): ChildProcess {
   return child;
 }
 
-function percentMore(value: number, than: number): string {
-  return `${((value / than - 1) * 100).toFixed(1)} %`;
+function percentMore(value: number, baseline: number): string {
+  return `${((value / baseline - 1) * 100).toFixed(1)} %`;
 }
 
 /** Starts a daemon. If it records, resolves once recording has started, after the backup that the change log requires. */
-async function record(cluster: Cluster, work: string, recorded: boolean): Promise<Daemon> {
+async function startBenchDaemon(cluster: Cluster, work: string, recorded: boolean): Promise<Daemon> {
   const daemon = await startDaemon(
     {
       clusters: {
@@ -206,8 +206,8 @@ function firstRevisions(work: string): number[] {
 }
 
 /** Returns the total usage of the daemon and its jobs. */
-function usageOf({ pid }: Daemon): { readonly cpuSeconds: number; readonly rssMiB: number } {
-  const all = [pid, ...childrenOf(pid)].flatMap((one) => processUsage(one) ?? []);
+function readUsage({ pid }: Daemon): { readonly cpuSeconds: number; readonly rssMiB: number } {
+  const all = [pid, ...listChildren(pid)].flatMap((one) => processUsage(one) ?? []);
   return {
     cpuSeconds: all.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0),
     rssMiB: all.reduce((sum, { rssMiB }) => sum + rssMiB, 0),

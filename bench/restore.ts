@@ -2,10 +2,10 @@ import { existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:f
 import { join } from 'node:path';
 import { type Gateway, startGateway } from '../test/support/gateway.ts';
 import { startS3FaultProxy } from '../test/support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
-import { benchFolder, bytesUnder, type Kind, KINDS, startWithKind } from './databases.ts';
-import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
+import { benchDirectory, bytesUnder, type Kind, KINDS, startWithKind } from './databases.ts';
+import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE, measureBackup } from './warden.ts';
 
 const LIMITS = { toTool: 1.0, rewritingToTool: 1.6, fromS3ToChain: 0.6, rssMiB: 200, readings: 1.05 };
@@ -13,7 +13,7 @@ const LIMITS = { toTool: 1.0, rewritingToTool: 1.6, fromS3ToChain: 0.6, rssMiB: 
 const FROM_S3: Kind = 'large values';
 
 /** A restore probes these addresses for a running member, so they are loopback addresses. */
-const THREE = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380', 'm3=http://127.0.0.4:2380'].join(',');
+const INITIAL_CLUSTER = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380', 'm3=http://127.0.0.4:2380'].join(',');
 
 export interface RestoreBenchOptions {
   readonly rounds: number;
@@ -25,7 +25,7 @@ export interface RestoreBenchOptions {
 }
 
 /** The inputs of a restore: a store with one backup, and an `etcdctl` snapshot of the same database. */
-interface Restored {
+interface RestoreInputs {
   readonly store: string;
   readonly plain: string;
 }
@@ -36,79 +36,82 @@ interface Restored {
  * restore from S3 is compared with download, decompression and etcdutl.
  */
 export async function benchRestore({ rounds, kinds = KINDS, only, keep = false }: RestoreBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench', benchFolder());
+  const work = temporaryDirectory('bench', benchDirectory());
   const out = join(work, 'out');
   const rows: string[][] = [];
-  let kept = true;
+  let withinLimits = true;
   try {
     for (const kind of only === 's3' ? kinds.filter((one) => one === FROM_S3) : kinds) {
-      const { store, plain } = await restored(kind, keep ? join(benchFolder(), `restore-${kind.replace(' ', '-')}`) : join(work, kind));
-      const contestants: readonly Contestant[] = [
-        { name: 'etcdutl snapshot restore', run: () => byTool(plain, out) },
+      const { store, plain } = await prepareInputs(
+        kind,
+        keep ? join(benchDirectory(), `restore-${kind.replace(' ', '-')}`) : join(work, kind),
+      );
+      const candidates: readonly Candidate[] = [
+        { name: 'etcdutl snapshot restore', run: () => restoreWithEtcdutl(plain, out) },
         { name: 'restore', limit: LIMITS.toTool, run: () => restore(store, out) },
         { name: 'restore --defragmented', limit: LIMITS.rewritingToTool, run: () => restore(store, out, ['--defragmented']) },
         { name: 'restore --only', limit: LIMITS.rewritingToTool, run: () => restore(store, out, ['--only', '/fill/']) },
       ];
-      if (only !== 's3') kept = (await takeTurns(kind, contestants, { rounds, out, rows })) && kept;
-      if (kind === FROM_S3 && only !== 'disk') kept = (await fromS3(work, { store, rounds, out, rows })) && kept;
-      removeFolder(join(work, kind));
+      if (only !== 's3') withinLimits = (await runAlternately(kind, candidates, { rounds, out, rows })) && withinLimits;
+      if (kind === FROM_S3 && only !== 'disk') withinLimits = (await benchFromS3(work, { store, rounds, out, rows })) && withinLimits;
+      removeDirectory(join(work, kind));
     }
   } finally {
-    removeFolder(work);
+    removeDirectory(work);
   }
   console.log(`\n${table(['database', '', 'median s', 'min s', 'max s', 'CPU s', 'ratio of medians', 'peak RSS MiB'], rows)}`);
-  return kept;
+  return withinLimits;
 }
 
-async function restored(kind: Kind, folder: string): Promise<Restored> {
-  const found = { store: join(folder, 'store'), plain: join(folder, 'plain.db') };
-  if (existsSync(folder)) return found;
-  const making = `${folder}.making`;
-  removeFolder(making);
-  mkdirSync(join(making, 'store'), { recursive: true });
+async function prepareInputs(kind: Kind, directory: string): Promise<RestoreInputs> {
+  const found = { store: join(directory, 'store'), plain: join(directory, 'plain.db') };
+  if (existsSync(directory)) return found;
+  const staging = `${directory}.making`;
+  removeDirectory(staging);
+  mkdirSync(join(staging, 'store'), { recursive: true });
   {
     await using cluster = await startWithKind(kind);
     const endpoint = cluster.endpoints[0]!;
-    await measureBackup({ endpoint, to: join(making, 'store') });
-    await measure(program('etcdctl', '3.6'), [`--endpoints=${endpoint}`, 'snapshot', 'save', join(making, 'plain.db')]);
+    await measureBackup({ endpoint, to: join(staging, 'store') });
+    await measure(program('etcdctl', '3.6'), [`--endpoints=${endpoint}`, 'snapshot', 'save', join(staging, 'plain.db')]);
   }
-  renameSync(making, folder);
+  renameSync(staging, directory);
   return found;
 }
 
-interface Contestant {
+interface Candidate {
   readonly name: string;
   /** The limit for the ratio of this median to that of the first candidate, which has no limit. */
   readonly limit?: number;
   readonly run: () => Promise<Run>;
 }
 
-interface Turns {
+interface RoundOptions {
   readonly rounds: number;
   readonly out: string;
   readonly rows: string[][];
 }
 
 /** @returns whether all limits were met */
-async function takeTurns(kind: string, contestants: readonly Contestant[], { rounds, out, rows }: Turns): Promise<boolean> {
-  const runs = contestants.map((): Run[] => []);
+async function runAlternately(kind: string, candidates: readonly Candidate[], { rounds, out, rows }: RoundOptions): Promise<boolean> {
+  const runs = candidates.map((): Run[] => []);
   for (let round = 1; round <= rounds; round++) {
-    for (const [i, { name, run }] of contestants.entries()) {
-      removeFolder(out);
+    for (const [i, { name, run }] of candidates.entries()) {
+      removeDirectory(out);
       mkdirSync(out);
-      await settle();
+      await syncDisks();
       runs[i]!.push(await run());
       console.log(`${kind}, round ${round} of ${rounds}  ${name}: ${runs[i]!.at(-1)!.seconds.toFixed(2)} s`);
     }
   }
-  removeFolder(out);
+  removeDirectory(out);
   const first = summarize(runs[0]!.map(({ seconds }) => seconds)).median;
-  let kept = true;
-  for (const [i, { name, limit }] of contestants.entries()) {
+  let withinLimits = true;
+  for (const [i, { name, limit }] of candidates.entries()) {
     const seconds = summarize(runs[i]!.map((run) => run.seconds));
     const rss = Math.max(...runs[i]!.map((run) => run.peakRssMiB));
     const ratio = seconds.median / first;
-    if (limit !== undefined) kept &&= ratio <= limit && rss <= LIMITS.rssMiB;
+    if (limit !== undefined) withinLimits &&= ratio <= limit && rss <= LIMITS.rssMiB;
     rows.push([
       kind,
       name,
@@ -118,10 +121,10 @@ async function takeTurns(kind: string, contestants: readonly Contestant[], { rou
       limit === undefined ? rss.toFixed(0) : verdict(rss, LIMITS.rssMiB),
     ]);
   }
-  return kept;
+  return withinLimits;
 }
 
-function byTool(file: string, out: string): Promise<Run> {
+function restoreWithEtcdutl(file: string, out: string): Promise<Run> {
   return measure(program('etcdutl', '3.6'), ['snapshot', 'restore', file, '--data-dir', join(out, 'theirs')]);
 }
 
@@ -136,7 +139,7 @@ function restore(
   return measure(EXECUTABLE, args, gateway === undefined ? {} : awsEnvironment(gateway as Gateway));
 }
 
-async function fromS3(work: string, { store, rounds, out, rows }: Turns & { readonly store: string }): Promise<boolean> {
+async function benchFromS3(work: string, { store, rounds, out, rows }: RoundOptions & { readonly store: string }): Promise<boolean> {
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
   await gateway.createBucket('bench');
   const environment = { ...awsEnvironment(gateway), HOME: work };
@@ -147,11 +150,11 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
   const file = join(work, 'fetched.db');
 
   async function chain(): Promise<Run> {
-    removeFolder(file);
+    removeDirectory(file);
     const steps = [
       await measure(program('aws'), [...aws, `s3://bench/ours/${object}`, `${file}.zst`], environment),
       await measure(program('zstd'), ['-d', '-q', '-f', '--rm', `${file}.zst`]),
-      await byTool(file, out),
+      await restoreWithEtcdutl(file, out),
     ];
     const sum = (of: (step: Run) => number): number => steps.reduce((total, step) => total + of(step), 0);
     return {
@@ -162,7 +165,7 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
     };
   }
 
-  const kept = await takeTurns(
+  const withinLimits = await runAlternately(
     `${FROM_S3}, S3`,
     [
       { name: 'aws s3 cp, zstd -d, etcdutl', run: chain },
@@ -174,7 +177,7 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
   // Restore three members on this host, through a proxy that counts the downloaded bytes.
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   mkdirSync(out);
-  const flags = ['--initial-cluster', THREE, '--member', 'all', '--data-dir', join(out, '{member}')];
+  const flags = ['--initial-cluster', INITIAL_CLUSTER, '--member', 'all', '--data-dir', join(out, '{member}')];
   const run = await restore('s3://bench/ours', out, flags, { ...gateway, endpoint: proxy.url });
   const fetched = proxy.requests.reduce((sum, { verb, path, headers }) => {
     if (verb !== 'Get' || !decodeURIComponent(path).includes(object)) return sum;
@@ -184,6 +187,6 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
   console.log(
     `\nthree members from S3: ${run.seconds.toFixed(2)} s, the ${(stored / MIB).toFixed(0)} MiB backup was read ${verdict(fetched / stored, LIMITS.readings)} times, ${(bytesUnder(out) / MIB).toFixed(0)} MiB written`,
   );
-  removeFolder(out);
-  return kept && fetched / stored <= LIMITS.readings;
+  removeDirectory(out);
+  return withinLimits && fetched / stored <= LIMITS.readings;
 }

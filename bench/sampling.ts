@@ -1,12 +1,12 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { lookAtCluster } from '../src/etcd/look.ts';
+import { probeCluster } from '../src/etcd/look.ts';
 import { maintain } from '../src/maintenance/maintain.ts';
 import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { product } from '../test/support/product.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { processUsage, summarize, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
@@ -16,8 +16,8 @@ const LIMIT_PERCENT = 0.1;
  * Rates per second: the daemon's usual rate, and the rate in this benchmark, which is high enough to stand out from the
  * members' own load.
  */
-const OBSERVATIONS = { usual: 1 / 60, here: 5 };
-const LOOKS = { usual: 1 / 600, here: 0.5 };
+const PROBE_RATES = { usual: 1 / 60, here: 5 };
+const CHECK_RATES = { usual: 1 / 600, here: 0.5 };
 /** The warm-up covers leader election and the first inventory of the stores. */
 const WARM_UP_MS = 15_000;
 
@@ -33,42 +33,42 @@ export interface SamplingBenchOptions {
  * too small to distinguish from noise.
  */
 export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): Promise<boolean> {
-  const work = temporaryFolder('bench-sampling');
+  const work = temporaryDirectory('bench-sampling');
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   await cluster.fill({ keys: 20_000, valueBytes: 1_000 });
-  const subject = product({ folder: work, cluster });
-  const contestants: Record<string, () => Promise<number>> = {
-    baseline: () => percentDuring(cluster, () => delay(seconds * 1000)),
-    'baseline, repeated': () => percentDuring(cluster, () => delay(seconds * 1000)),
-    [`probed ${OBSERVATIONS.here} times per second`]: () =>
-      percentDuring(cluster, () => repeat(OBSERVATIONS.here, seconds, () => lookAtCluster(cluster.access()))),
-    [`checked by maintenance every ${1 / LOOKS.here} s`]: () =>
-      percentDuring(cluster, () =>
-        repeat(LOOKS.here, seconds, async () => {
+  const subject = product({ directory: work, cluster });
+  const candidates: Record<string, () => Promise<number>> = {
+    baseline: () => measureCpuPercent(cluster, () => delay(seconds * 1000)),
+    'baseline, repeated': () => measureCpuPercent(cluster, () => delay(seconds * 1000)),
+    [`probed ${PROBE_RATES.here} times per second`]: () =>
+      measureCpuPercent(cluster, () => repeat(PROBE_RATES.here, seconds, () => probeCluster(cluster.access()))),
+    [`checked by maintenance every ${1 / CHECK_RATES.here} s`]: () =>
+      measureCpuPercent(cluster, () =>
+        repeat(CHECK_RATES.here, seconds, async () => {
           const { outcome } = await maintain({ cluster: 'main', work: { kind: 'routine' }, elected: false }, subject.context());
           // Any maintenance work beyond the check would distort the measurement.
           if (outcome !== 'nothing') throw new Error(`maintenance unexpectedly had work to do: ${outcome}`);
         }),
       ),
-    'with the daemon': () => besideDaemon(cluster, seconds),
+    'with the daemon': () => measureWithDaemon(cluster, seconds),
   };
-  const found: Record<string, number[]> = {};
+  const results: Record<string, number[]> = {};
   for (let round = 0; round < rounds; round++) {
-    for (const [name, run] of Object.entries(contestants)) (found[name] ??= []).push(await run());
+    for (const [name, run] of Object.entries(candidates)) (results[name] ??= []).push(await run());
   }
-  removeFolder(work);
-  const medians = Object.values(found).map((values) => summarize(values).median) as [number, number, number, number, number];
-  const [first, second, observed, looked, daemon] = medians;
-  const alone = (first + second) / 2;
-  const observation = (observed - alone) / OBSERVATIONS.here;
-  const look = (looked - alone) / LOOKS.here;
-  const cost = observation * OBSERVATIONS.usual + look * LOOKS.usual;
+  removeDirectory(work);
+  const medians = Object.values(results).map((values) => summarize(values).median) as [number, number, number, number, number];
+  const [first, second, probed, checked, daemon] = medians;
+  const baseline = (first + second) / 2;
+  const probeCost = (probed - baseline) / PROBE_RATES.here;
+  const checkCost = (checked - baseline) / CHECK_RATES.here;
+  const cost = probeCost * PROBE_RATES.usual + checkCost * CHECK_RATES.usual;
   const percent = (value: number): string => `${value.toFixed(3)} %`;
   console.log(`${seconds} s each, ${rounds} alternating rounds, three etcd 3.6 members\n`);
   console.log(
     table(
       ['CPU of all members, share of a core', 'median', 'min', 'max'],
-      Object.entries(found).map(([name, values]) => {
+      Object.entries(results).map(([name, values]) => {
         const { median, min, max } = summarize(values);
         return [name, percent(median), percent(min), percent(max)];
       }),
@@ -78,10 +78,10 @@ export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): 
     `\n${table(
       ['', ''],
       [
-        ['one probe, CPU ms', (observation * 10).toFixed(1)],
-        ['one maintenance check, CPU ms', (look * 10).toFixed(1)],
+        ['one probe, CPU ms', (probeCost * 10).toFixed(1)],
+        ['one maintenance check, CPU ms', (checkCost * 10).toFixed(1)],
         ['a probe every minute and a check every ten minutes', verdict(cost, LIMIT_PERCENT, ' %')],
-        ['with the daemon, minus baseline', percent(daemon - alone)],
+        ['with the daemon, minus baseline', percent(daemon - baseline)],
         ['noise: repeated baseline, minus baseline', percent(second - first)],
       ],
     )}`,
@@ -105,8 +105,8 @@ async function repeat(perSecond: number, seconds: number, once: () => Promise<un
   await delay(Math.max(0, -late * 1000));
 }
 
-async function besideDaemon(cluster: Cluster, seconds: number): Promise<number> {
-  const work = temporaryFolder('bench-daemon');
+async function measureWithDaemon(cluster: Cluster, seconds: number): Promise<number> {
+  const work = temporaryDirectory('bench-daemon');
   mkdirSync(join(work, 'store'), { mode: 0o700 });
   await using daemon = await startDaemon(
     {
@@ -117,14 +117,14 @@ async function besideDaemon(cluster: Cluster, seconds: number): Promise<number> 
     { program: EXECUTABLE },
   );
   await delay(WARM_UP_MS);
-  const percent = await percentDuring(cluster, () => delay(seconds * 1000));
+  const percent = await measureCpuPercent(cluster, () => delay(seconds * 1000));
   await daemon.stop();
-  removeFolder(work);
+  removeDirectory(work);
   return percent;
 }
 
 /** Returns the CPU usage of all members together, in percent of one core. */
-async function percentDuring(cluster: Cluster, run: () => Promise<unknown>): Promise<number> {
+async function measureCpuPercent(cluster: Cluster, run: () => Promise<unknown>): Promise<number> {
   const spent = (): number => cluster.members.reduce((sum, { pid }) => sum + processUsage(pid)!.cpuSeconds, 0);
   const started = performance.now();
   const before = spent();

@@ -2,15 +2,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hex } from '../src/etcd/ids.ts';
 import { MemberClient } from '../src/etcd/member.ts';
 import type { MemberStatus } from '../src/etcd/types.ts';
-import { askByPlan } from '../src/verify/proof/ask.ts';
+import { requestHashesByPlan } from '../src/verify/proof/ask.ts';
 import { planProof } from '../src/verify/proof/policy.ts';
 import { silentLogger } from '../src/telemetry/logger.ts';
 import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { summarize, table, verdict } from './measure.ts';
-import { feel, grantProbeLease, type Felt } from './probes.ts';
+import { measureImpact, grantProbeLease, type ClientImpact } from './probes.ts';
 
 /** The longest gap in writes or lease renewals that the README promises, in seconds. */
-const LIMIT = 0.25;
+const GAP_LIMIT_S = 0.25;
 const VALUE_BYTES = 10 * 1024;
 const GIB = 1024 ** 3;
 
@@ -26,23 +26,23 @@ export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<bo
   await cluster.fill({ keys, valueBytes: VALUE_BYTES });
   await grantProbeLease(cluster);
   const { dbSizeInUse } = await cluster.members[0]!.status();
-  const contestants: Record<string, () => Promise<unknown>> = {
+  const candidates: Record<string, () => Promise<unknown>> = {
     'no HashKV': () => delay(1_000),
-    'etcd-warden, one follower': () => ask(cluster, keys, 'follower'),
-    'etcd-warden, all members in turn': () => ask(cluster, keys, 'all'),
+    'etcd-warden, one follower': () => requestHashes(cluster, keys, 'follower'),
+    'etcd-warden, all members in turn': () => requestHashes(cluster, keys, 'all'),
     'etcdctl endpoint hashkv --cluster': () => cluster.etcdctl(['endpoint', 'hashkv', '--cluster']),
   };
-  const found: Record<string, Gaps[]> = {};
+  const results: Record<string, Gaps[]> = {};
   for (let round = 0; round < rounds; round++) {
-    for (const [name, run] of Object.entries(contestants)) (found[name] ??= []).push(gapsOf((await feel(cluster, run)).felt));
+    for (const [name, run] of Object.entries(candidates)) (results[name] ??= []).push(gapsOf((await measureImpact(cluster, run)).impact));
   }
-  const longest = (gaps: readonly Gaps[], what: keyof Gaps): number => Math.max(...gaps.map((one) => one[what])) / 1000;
+  const longest = (gaps: readonly Gaps[], field: keyof Gaps): number => Math.max(...gaps.map((one) => one[field])) / 1000;
   const seconds = (value: number): string => value.toFixed(3);
   console.log(`${(dbSizeInUse / GIB).toFixed(2)} GiB in use, three etcd 3.6 members on one host, ${rounds} alternating rounds\n`);
   console.log(
     table(
       ['', 'write gap, longest s', 'median s', 'renewal gap, longest s', 'median s', 'write gap on one endpoint, longest s'],
-      Object.entries(found).map(([name, gaps]) => [
+      Object.entries(results).map(([name, gaps]) => [
         name,
         seconds(longest(gaps, 'write')),
         seconds(summarize(gaps.map(({ write }) => write)).median / 1000),
@@ -52,35 +52,35 @@ export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<bo
       ]),
     ),
   );
-  const ours = found['etcd-warden, one follower']!;
+  const ours = results['etcd-warden, one follower']!;
   const worst = Math.max(longest(ours, 'write'), longest(ours, 'renewal'));
-  console.log(`\none follower: ${verdict(worst, LIMIT, ' s')}`);
-  return worst <= LIMIT;
+  console.log(`\none follower: ${verdict(worst, GAP_LIMIT_S, ' s')}`);
+  return worst <= GAP_LIMIT_S;
 }
 
 /** Requests hashes the way a backup does. */
-async function ask(cluster: Cluster, keys: number, members: 'follower' | 'all'): Promise<void> {
+async function requestHashes(cluster: Cluster, keys: number, members: 'follower' | 'all'): Promise<void> {
   const access = cluster.access();
-  const statuses = await Promise.all(cluster.members.map(({ endpoint, name }) => statusOf(cluster, endpoint, name)));
+  const statuses = await Promise.all(cluster.members.map(({ endpoint, name }) => fetchStatus(cluster, endpoint, name)));
   const config = { members, allEveryMs: 0, maxStallMs: 60_000 };
   const plan = planProof({
     statuses,
     keyCount: keys,
     history: [],
     sinceMs: undefined,
-    doubted: [],
+    disagreeing: [],
     config,
     nowMs: Date.now(),
     inWindow: true,
   });
   if (plan.kind !== 'ask') throw new Error(plan.reason);
-  const revision = statuses.reduce((least, status) => (status.revision < least ? status.revision : least), statuses[0]!.revision);
+  const revision = statuses.reduce((lowest, status) => (status.revision < lowest ? status.revision : lowest), statuses[0]!.revision);
   const context = { signal: new AbortController().signal, logger: silentLogger, progress: () => {} };
-  const asked = await askByPlan(plan, revision, { access, timeoutMs: 60_000, context });
-  if (asked.failures.length > 0) throw new Error(asked.failures[0]!.message);
+  const result = await requestHashesByPlan(plan, revision, { access, timeoutMs: 60_000, context });
+  if (result.failures.length > 0) throw new Error(result.failures[0]!.message);
 }
 
-async function statusOf(cluster: Cluster, endpoint: string, name: string): Promise<MemberStatus> {
+async function fetchStatus(cluster: Cluster, endpoint: string, name: string): Promise<MemberStatus> {
   const client = new MemberClient(cluster.access(), endpoint);
   try {
     const status = await client.status();
@@ -98,6 +98,6 @@ interface Gaps {
   readonly endpoint: number;
 }
 
-function gapsOf({ write, renewal, endpoints }: Felt): Gaps {
+function gapsOf({ write, renewal, endpoints }: ClientImpact): Gaps {
   return { write, renewal, endpoint: Math.max(...endpoints.values()) };
 }

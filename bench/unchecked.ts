@@ -2,15 +2,15 @@
  * Streams a snapshot into a file as a backup does: hashed, compressed and synced. It inspects no records, requests no
  * proof and publishes nothing, so the difference from a backup is the cost of those steps.
  */
-import { clientOf, load } from './compiled.ts';
+import { createClient, load } from './compiled.ts';
 
-const { createSealer } = await load<typeof import('../src/archive/sealer.ts')>('archive/sealer.js');
-const { takeSnapshot } = await load<typeof import('../src/archive/intake.ts')>('archive/intake.js');
+const { createArchiveWriter } = await load<typeof import('../src/archive/sealer.ts')>('archive/sealer.js');
+const { writeSnapshotStream } = await load<typeof import('../src/archive/intake.ts')>('archive/intake.js');
 
 const [endpoint, spoolPath, maxPlainBytes] = process.argv.slice(2) as [string, string, string];
 const { signal } = new AbortController();
-const client = await clientOf(endpoint);
-const sealer = await createSealer({ spoolPath, maxPlainBytes: Number(maxPlainBytes), recipients: [], signal });
-await takeSnapshot(client.snapshot({ signal }), sealer, { signal });
-await sealer.finish();
+const client = await createClient(endpoint);
+const writer = await createArchiveWriter({ spoolPath, maxPlainBytes: Number(maxPlainBytes), recipients: [], signal });
+await writeSnapshotStream(client.snapshot({ signal }), writer, { signal });
+await writer.finish();
 client.close();

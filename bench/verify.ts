@@ -1,8 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { program } from '../tools/programs.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder, bytesUnder, type Kind, KINDS, startWithKind } from './databases.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory, bytesUnder, type Kind, KINDS, startWithKind } from './databases.ts';
 import { measure, MIB, summarize, table, verdict, type Run } from './measure.ts';
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
@@ -20,9 +20,9 @@ export interface VerifyBenchOptions {
 export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions): Promise<boolean> {
   const etcdutl = program('etcdutl', '3.6');
   const rows: string[][] = [];
-  let kept = true;
+  let withinLimits = true;
   for (const kind of kinds) {
-    const work = temporaryFolder('bench', benchFolder());
+    const work = temporaryDirectory('bench', benchDirectory());
     const [store, plain] = [join(work, 'store'), join(work, 'plain.db')];
     mkdirSync(store);
     {
@@ -45,7 +45,7 @@ export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions)
     const median = (runs: readonly Run[], of: (run: Run) => number): number => summarize(runs.map(of)).median;
     const ratio = median(ours, (run) => run.seconds) / median(theirs, (run) => run.seconds);
     const rss = Math.max(...ours.map((run) => run.peakRssMiB));
-    kept &&= ratio <= LIMITS.toStatus && rss <= LIMITS.rssMiB;
+    withinLimits &&= ratio <= LIMITS.toStatus && rss <= LIMITS.rssMiB;
     for (const [name, runs] of [
       ['verify --level proved', ours],
       ['etcdutl snapshot status', theirs],
@@ -61,10 +61,10 @@ export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions)
       ]);
     }
     console.log(`${kind}: ${(bytesUnder(store) / MIB).toFixed(0)} MiB stored`);
-    removeFolder(work);
+    removeDirectory(work);
   }
   console.log(`\n${table(['database', '', 'median s', 'min s', 'max s', 'CPU s', 'ratio of medians', 'peak RSS MiB'], rows)}`);
-  return kept;
+  return withinLimits;
 }
 
 /** Measures from process start to exit. A missing proof from a member is not a failure here, because all other checks still run. */

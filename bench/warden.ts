@@ -1,18 +1,18 @@
 import { join } from 'node:path';
 import type { Gateway } from '../test/support/gateway.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { bundle } from '../tools/package/bundle.ts';
 import { makeExecutable } from '../tools/package/executable.ts';
-import { benchFolder } from './databases.ts';
+import { benchDirectory } from './databases.ts';
 import { measure, type Run } from './measure.ts';
 
 /** The executable that the Debian package installs. */
-export const EXECUTABLE = join(benchFolder(), 'etcd-warden');
+export const EXECUTABLE = join(benchDirectory(), 'etcd-warden');
 
-export async function makeWarden(): Promise<void> {
-  const work = temporaryFolder('bench-executable', benchFolder());
+export async function buildWarden(): Promise<void> {
+  const work = temporaryDirectory('bench-executable', benchDirectory());
   await makeExecutable({ bundle: await bundle(), node: process.execPath, runs: true, work, file: EXECUTABLE });
-  removeFolder(work);
+  removeDirectory(work);
 }
 
 export interface BackupOptions {
@@ -29,7 +29,7 @@ export interface BackupOptions {
 /** Measures one `etcd-warden backup`, from process start to exit. */
 export async function measureBackup({ endpoint, to, gateway, recipient, index = false }: BackupOptions): Promise<Run> {
   // Use a fresh state directory. An older one may list backups that have since been deleted from the store.
-  const state = temporaryFolder('bench-state', benchFolder());
+  const state = temporaryDirectory('bench-state', benchDirectory());
   const flags = ['--endpoints', endpoint, '--to', to, '--state-dir', state, '--json', '--quiet'];
   if (gateway !== undefined) flags.push('--s3-endpoint', gateway.endpoint, '--s3-region', gateway.region);
   if (recipient !== undefined) flags.push('--recipients', recipient);
@@ -37,7 +37,7 @@ export async function measureBackup({ endpoint, to, gateway, recipient, index = 
   // On a slow host, the proof would otherwise be skipped for a member with 2 million records.
   flags.push('--proof-max-stall', '1m');
   const run = await measure(EXECUTABLE, ['backup', ...flags], gateway === undefined ? {} : awsEnvironment(gateway));
-  removeFolder(state);
+  removeDirectory(state);
   const { outcome } = JSON.parse(run.stdout) as { outcome: string };
   if (outcome !== 'complete') throw new Error(`the backup outcome is ${outcome}:\n${run.stdout}`);
   return run;

@@ -1,20 +1,20 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { surveyAll } from '../src/backup/other-clusters.ts';
+import { scanAllOtherClusters } from '../src/backup/other-clusters.ts';
 import { loadConfig } from '../src/config/load.ts';
 import type { Logger } from '../src/telemetry/logger.ts';
 import { sampleManifest } from '../test/support/manifests.ts';
 import { startGateway } from '../test/support/gateway.ts';
 import { copyAs, writeBackup } from '../test/support/many-clusters.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../test/support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
-import { benchFolder } from './databases.ts';
+import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
+import { benchDirectory } from './databases.ts';
 import { table, verdict } from './measure.ts';
 
 const LIMIT_S = 10;
 const HOUR = 3_600_000;
-const NONE = (): void => undefined;
-const SILENT: Logger = { debug: NONE, info: NONE, warn: NONE, error: NONE, child: () => SILENT };
+const NOOP = (): void => undefined;
+const NULL_LOGGER: Logger = { debug: NOOP, info: NOOP, warn: NOOP, error: NOOP, child: () => NULL_LOGGER };
 
 export interface WatchBenchOptions {
   readonly clusters: number;
@@ -27,8 +27,8 @@ export interface WatchBenchOptions {
  * after a new backup of every cluster.
  */
 export async function benchWatch({ clusters, backups }: WatchBenchOptions): Promise<boolean> {
-  const folder = temporaryFolder('bench', benchFolder());
-  await using gateway = await startGateway({ dataRoot: benchFolder() });
+  const directory = temporaryDirectory('bench', benchDirectory());
+  await using gateway = await startGateway({ dataRoot: benchDirectory() });
   await gateway.createBucket('shared');
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   const bucket = join(gateway.root, 'shared');
@@ -45,18 +45,18 @@ export async function benchWatch({ clusters, backups }: WatchBenchOptions): Prom
       Array.from({ length: backups }, (_, index) => nowMs - (backups - index) * HOUR),
       bucket,
     );
-  const file = join(folder, 'config.yaml');
+  const file = join(directory, 'config.yaml');
   const { accessKey: accessKeyId, secretKey: secretAccessKey, region } = gateway;
   const shared = { type: 's3', bucket: 'shared', endpoint: proxy.url, region, pathStyle: true, accessKeyId, secretAccessKey };
-  writeFileSync(file, JSON.stringify({ watch: true, stores: { shared }, stateDir: join(folder, 'state') }), { mode: 0o600 });
+  writeFileSync(file, JSON.stringify({ watch: true, stores: { shared }, stateDir: join(directory, 'state') }), { mode: 0o600 });
   const { config } = loadConfig({ flags: { config: file }, env: {} });
-  const context = { config, logger: SILENT, signal: new AbortController().signal, progress: NONE, now: () => new Date() };
+  const context = { config, logger: NULL_LOGGER, signal: new AbortController().signal, progress: NOOP, now: () => new Date() };
 
   let known: Record<string, string> = {};
-  async function look(name: string, isLimited = true): Promise<{ readonly seconds: number; readonly row: string[] }> {
+  async function poll(name: string, isLimited = true): Promise<{ readonly seconds: number; readonly row: string[] }> {
     const before = counts(proxy);
     const startedMs = performance.now();
-    const { clusters: found } = await surveyAll({ configured: [], known }, context);
+    const { clusters: found } = await scanAllOtherClusters({ configured: [], known }, context);
     known = Object.fromEntries(found.map(({ name: cluster, mark }) => [cluster, mark]));
     const seconds = (performance.now() - startedMs) / 1000;
     const after = counts(proxy);
@@ -71,21 +71,21 @@ export async function benchWatch({ clusters, backups }: WatchBenchOptions): Prom
     };
   }
 
-  const begun = await look('first poll', false);
-  const calm = await look('nothing has changed');
+  const initial = await poll('first poll', false);
+  const unchanged = await poll('nothing has changed');
   for (const name of names.slice(0, 10)) copyAs(first, name, [Date.now()], bucket);
-  const usual = await look('10 clusters have a new backup');
+  const usual = await poll('10 clusters have a new backup');
   for (const name of names) copyAs(first, name, [Date.now()], bucket);
-  const busy = await look('each cluster has a new backup', false);
-  removeFolder(folder);
+  const busy = await poll('each cluster has a new backup', false);
+  removeDirectory(directory);
   console.log(`${clusters} clusters with ${backups} backups each, in one VersityGW bucket\n`);
   console.log(
     table(
       ['poll', 'time, s', 'lists', 'reads'],
-      [begun, calm, usual, busy].map(({ row }) => row),
+      [initial, unchanged, usual, busy].map(({ row }) => row),
     ),
   );
-  return [calm, usual].every(({ seconds }) => seconds <= LIMIT_S);
+  return [unchanged, usual].every(({ seconds }) => seconds <= LIMIT_S);
 }
 
 function counts(proxy: S3FaultProxy): { readonly list: number; readonly get: number } {

@@ -9,9 +9,9 @@ export interface JobContext {
   /** Reports progress to the terminal, the log and the watchdog. Call it at most a few times per second. */
   readonly progress: (event: ProgressEvent) => void;
   /** Aborted when other daemon jobs are waiting for this job, which should then skip all work that can be deferred. */
-  readonly hurry?: AbortSignal | undefined;
+  readonly yieldSignal?: AbortSignal | undefined;
   /** Returns the flags that a suggested command needs to reach the same cluster and stores. Undefined in the daemon. */
-  readonly flagsFor?: ((verb: string) => readonly string[]) | undefined;
+  readonly flagsFor?: ((command: string) => readonly string[]) | undefined;
   /** Returns the current time. Tests replace it. */
   readonly now: () => Date;
 }

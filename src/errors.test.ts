@@ -4,7 +4,7 @@ import { asError, ERRORS, WardenError } from './errors.ts';
 
 const DOCUMENT = new URL('../docs/errors.md', import.meta.url);
 
-function documented(): string {
+function renderDocument(): string {
   const exits = [...new Set(Object.values(ERRORS).map(({ exit }) => exit))].sort((a, b) => a - b);
   const lines = [
     '# Errors and exit codes',
@@ -14,7 +14,7 @@ function documented(): string {
     '| exit code | meaning |',
     '|---|---|',
     '| 0 | success |',
-    ...exits.map((exit) => `| ${exit} | ${EXITS[exit]} |`),
+    ...exits.map((exit) => `| ${exit} | ${EXIT_CODE_LABELS[exit]} |`),
     '',
     '| code | exit code | meaning |',
     '|---|---|---|',
@@ -24,7 +24,7 @@ function documented(): string {
   return lines.join('\n');
 }
 
-const EXITS: Readonly<Record<number, string>> = {
+const EXIT_CODE_LABELS: Readonly<Record<number, string>> = {
   1: 'failed',
   2: 'invalid command line or configuration; nothing was started',
   3: 'partial success: completed on only some stores',
@@ -39,12 +39,12 @@ const EXITS: Readonly<Record<number, string>> = {
 
 describe('errors', () => {
   test('docs/errors.md lists every code with its exit code', () => {
-    if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, documented());
-    expect(readFileSync(DOCUMENT, 'utf8')).toBe(documented());
+    if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, renderDocument());
+    expect(readFileSync(DOCUMENT, 'utf8')).toBe(renderDocument());
   });
 
   test('every exit code is documented', () => {
-    for (const { exit } of Object.values(ERRORS)) expect(EXITS).toHaveProperty(String(exit));
+    for (const { exit } of Object.values(ERRORS)) expect(EXIT_CODE_LABELS).toHaveProperty(String(exit));
   });
 
   test('an error has a code, a message, a hint, a cause and an exit code', () => {

@@ -100,8 +100,8 @@ export class WardenError extends Error {
   readonly code: ErrorCode;
   readonly hint: string | undefined;
 
-  constructor(code: ErrorCode, sentence: string, options: { hint?: string | undefined; cause?: unknown } = {}) {
-    super(sentence, { cause: options.cause });
+  constructor(code: ErrorCode, message: string, options: { hint?: string | undefined; cause?: unknown } = {}) {
+    super(message, { cause: options.cause });
     this.name = 'WardenError';
     this.code = code;
     this.hint = options.hint;
@@ -113,8 +113,8 @@ export class WardenError extends Error {
 }
 
 /** Creates the error for an invalid command line or configuration. */
-export function usageError(sentence: string, hint?: string): WardenError {
-  return new WardenError('usage', sentence, { hint });
+export function usageError(message: string, hint?: string): WardenError {
+  return new WardenError('usage', message, { hint });
 }
 
 export function asError(thrown: unknown): Error {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { bugAffecting, bugsOf, bugText, ETCD_BUGS, type Affected } from './etcd-bugs.ts';
 
 /** Returns the previous release, such as `3.5.22` for `3.5.23`. For a `.0` it is the last release of the previous minor version. */
-function before(version: string): string {
+function previousRelease(version: string): string {
   const [major, minor, patch] = version.split('.').map(Number) as [number, number, number];
   return patch > 0 ? `${major}.${minor}.${patch - 1}` : `${major}.${minor - 1}.99`;
 }
@@ -18,10 +18,10 @@ describe('etcd bugs', () => {
 
   test.each(rows)('etcd $issue is in all releases from $from, and not in $fixed', ({ bug, from, fixed, issue }) => {
     expect(bugsOf(from)).toContain(bug);
-    expect(bugsOf(before(fixed))).toContain(bug);
+    expect(bugsOf(previousRelease(fixed))).toContain(bug);
     expect(bugsOf(fixed)).not.toContain(bug);
-    expect(bugText(bug, before(fixed))).toContain(`(etcd ${issue}, fixed in ${fixed})`);
-    if (from !== '0.0.0') expect(bugsOf(before(from))).not.toContain(bug);
+    expect(bugText(bug, previousRelease(fixed))).toContain(`(etcd ${issue}, fixed in ${fixed})`);
+    if (from !== '0.0.0') expect(bugsOf(previousRelease(from))).not.toContain(bug);
   });
 
   test('no issue has two rows', () => {

@@ -6,7 +6,7 @@ import { lchown, lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 /** If this process runs as root, changes the owner of `path` to the owner of `like`. */
-export async function giveToOwnerOf(like: string, path: string): Promise<void> {
+export async function copyOwner(like: string, path: string): Promise<void> {
   if (process.geteuid?.() !== 0) return;
   const [from, to] = await Promise.all([stat(like), lstat(path)]);
   if (from.uid === to.uid && from.gid === to.gid) return;
@@ -15,12 +15,12 @@ export async function giveToOwnerOf(like: string, path: string): Promise<void> {
 }
 
 /** Creates a directory and its missing parents (mode 0700), owned by the owner of the nearest existing directory. */
-export async function makeOwnedFolder(folder: string): Promise<void> {
-  const first = await mkdir(folder, { recursive: true, mode: 0o700 });
+export async function makeOwnedDirectory(directory: string): Promise<void> {
+  const first = await mkdir(directory, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
-  for (let at = folder; ; at = dirname(at)) {
+  for (let at = directory; ; at = dirname(at)) {
     // oxlint-disable-next-line no-await-in-loop -- walks up to the first directory that was created
-    await giveToOwnerOf(dirname(first), at);
+    await copyOwner(dirname(first), at);
     if (at === first) return;
   }
 }

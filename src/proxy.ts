@@ -20,7 +20,7 @@ export function proxyEnvFor(endpoint: string | undefined, env: NodeJS.ProcessEnv
   return {
     http_proxy: withScheme(env['http_proxy'] || env['HTTP_PROXY']),
     https_proxy: withScheme(env['https_proxy'] || env['HTTPS_PROXY']),
-    no_proxy: entries.flatMap((entry) => forNode(entry, host, port) ?? []).join(','),
+    no_proxy: entries.flatMap((entry) => toNodeEntry(entry, host, port) ?? []).join(','),
   };
 }
 
@@ -30,22 +30,22 @@ function withScheme(proxy: string | undefined): string | undefined {
 }
 
 /** Translates a NO_PROXY entry for Node. Returns undefined if the entry cannot apply to this host and port. */
-function forNode(entry: string, host: string, port: string): string | undefined {
+function toNodeEntry(entry: string, host: string, port: string): string | undefined {
   if (entry === '' || entry === '*') return entry || undefined;
   const [, bracketed, plain, ownPort = port] = /^(?:\[(.*)\]|([^:]*|.*:.*:.*?))(?::(\d+))?$/.exec(entry) ?? [];
   const [address = '', bits] = (bracketed ?? plain ?? '').split('/');
   if (ownPort !== port) return undefined;
-  if (isIP(address) !== 0) return isIn(host, address, bits) ? '*' : undefined;
+  if (isIP(address) !== 0) return isInSubnet(host, address, bits) ? '*' : undefined;
   // A range such as 10.0.0.1-10.0.0.9, which only Node supports.
   if (/^[\d.]+-[\d.]+$/.test(address)) return address;
   const name = address.replace(/^\*?\.?|\.$/g, '');
   return name === '' ? undefined : `.${name}`;
 }
 
-function isIn(host: string, address: string, bits: string | undefined): boolean {
-  const [type, longest] = isIP(address) === 4 ? (['ipv4', 32] as const) : (['ipv6', 128] as const);
-  const length = bits === undefined ? longest : /^\d{1,3}$/.test(bits) ? Number(bits) : Infinity;
-  if (isIP(host) === 0 || length > longest) return false;
+function isInSubnet(host: string, address: string, bits: string | undefined): boolean {
+  const [type, maxPrefixLength] = isIP(address) === 4 ? (['ipv4', 32] as const) : (['ipv6', 128] as const);
+  const length = bits === undefined ? maxPrefixLength : /^\d{1,3}$/.test(bits) ? Number(bits) : Infinity;
+  if (isIP(host) === 0 || length > maxPrefixLength) return false;
   const network = new BlockList();
   network.addSubnet(address, length, type);
   return network.check(host, isIP(host) === 4 ? 'ipv4' : 'ipv6');

@@ -8,15 +8,15 @@
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu;
 
 /** Quotes one argument if needed, and keeps it on one line. Some shells treat a leading `=` as an assignment. */
-export function quote(word: string): string {
-  if (/^[A-Za-z0-9_@%+=:,./-]+$/u.test(word) && !word.startsWith('=')) return word;
-  const escaped = word.replaceAll('\\', '\\\\').replaceAll(UNPRINTABLE, octal);
+export function quote(arg: string): string {
+  if (/^[A-Za-z0-9_@%+=:,./-]+$/u.test(arg) && !arg.startsWith('=')) return arg;
+  const escaped = arg.replaceAll('\\', '\\\\').replaceAll(UNPRINTABLE, octal);
   // Only the `%b` argument can contain escape sequences.
-  return escaped === word.replaceAll('\\', '\\\\') ? inQuotes(word) : `"$(printf %b ${inQuotes(escaped)})"`;
+  return escaped === arg.replaceAll('\\', '\\\\') ? inQuotes(arg) : `"$(printf %b ${inQuotes(escaped)})"`;
 }
 
-export function command(...words: readonly string[]): string {
-  return words.map(quote).join(' ');
+export function command(...args: readonly string[]): string {
+  return args.map(quote).join(' ');
 }
 
 /** Formats an assignment for a systemd environment file or a shell. */

@@ -1,6 +1,6 @@
 import { transformSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { withSources } from './stack.ts';
+import { applySourceMaps } from './stack.ts';
 
 const SOURCE = '/** A comment that the bundle lacks. */\n\nexport function fail(): never {\n  throw new Error("no");\n}\n';
 
@@ -9,7 +9,7 @@ test('locations in a bundled file are mapped to its source, and all other locati
   const column = code.indexOf('new Error') + 1;
   const stack = `Error: no\n    at fail (file:///app/dist/cli/main.js:1:${column})\n    at node:internal/timers:588:17\n    at /app/other.js:3:4`;
   const read = (file: string): string | undefined => (file === 'file:///app/dist/cli/main.js' ? map : undefined);
-  expect(withSources(stack, read)).toBe(
+  expect(applySourceMaps(stack, read)).toBe(
     'Error: no\n    at fail (src/a/fail.ts:4:9)\n    at node:internal/timers:588:17\n    at /app/other.js:3:4',
   );
 });

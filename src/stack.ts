@@ -9,28 +9,28 @@ import { fileURLToPath } from 'node:url';
 import { zstdDecompressSync } from 'node:zlib';
 
 /** Matches, for example, `(file:///app/dist/cli/main.js:12:34)`. The single executable names its files `./main.js`. */
-const PLACE = /((?:file:\/\/|\.?\/)[^\s()]+\.js):(\d+):(\d+)/g;
+const STACK_LOCATION = /((?:file:\/\/|\.?\/)[^\s()]+\.js):(\d+):(\d+)/g;
 
 /** Node's own source map option would read the maps for every error, including expected errors. */
-export function nameSources(): void {
+export function enableSourceMaps(): void {
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
-    if (error instanceof Error && error.stack !== undefined) error.stack = withSources(error.stack, readMap);
+    if (error instanceof Error && error.stack !== undefined) error.stack = applySourceMaps(error.stack, readMap);
   });
 }
 
 /** @param read returns the text of a source map, or undefined if the file has none */
-export function withSources(stack: string, read: (file: string) => string | undefined): string {
+export function applySourceMaps(stack: string, read: (file: string) => string | undefined): string {
   const maps = new Map<string, SourceMap | undefined>();
-  const mapOf = (file: string): SourceMap | undefined => {
+  const loadMap = (file: string): SourceMap | undefined => {
     if (!maps.has(file)) {
       const text = read(file);
       maps.set(file, text === undefined ? undefined : new SourceMap(JSON.parse(text) as ConstructorParameters<typeof SourceMap>[0]));
     }
     return maps.get(file);
   };
-  return stack.replaceAll(PLACE, (place, file: string, line: string, column: string) => {
-    const entry = mapOf(file)?.findEntry(Number(line) - 1, Number(column) - 1);
-    if (entry === undefined || !('originalSource' in entry)) return place;
+  return stack.replaceAll(STACK_LOCATION, (location, file: string, line: string, column: string) => {
+    const entry = loadMap(file)?.findEntry(Number(line) - 1, Number(column) - 1);
+    if (entry === undefined || !('originalSource' in entry)) return location;
     return `${entry.originalSource.replace(/^(?:\.\.\/)+/, '')}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
   });
 }

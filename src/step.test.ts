@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { memberLocation, memberNameOf, placeText, WHERE_PHRASES } from './step.ts';
+import { memberLocation, memberNameOf, locationSuffix, WHERE_PHRASES } from './step.ts';
 
 test('a host gets a preposition, and a complete phrase gets none', () => {
-  const place = (where: string): string => placeText({ title: 'stop', where, commands: [] });
-  expect(place('wherever-1 (10.0.0.1)')).toBe(', on wherever-1 (10.0.0.1)');
-  for (const phrase of Object.values(WHERE_PHRASES)) expect(place(phrase)).toBe(`, ${phrase}`);
+  const suffix = (where: string): string => locationSuffix({ title: 'stop', where, commands: [] });
+  expect(suffix('wherever-1 (10.0.0.1)')).toBe(', on wherever-1 (10.0.0.1)');
+  for (const phrase of Object.values(WHERE_PHRASES)) expect(suffix(phrase)).toBe(`, ${phrase}`);
 });
 
 test('the location of a member yields its name, with or without a host', () => {

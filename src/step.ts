@@ -24,7 +24,7 @@ export function stepJson({ title, why, where, commands, answer, notes = [], deci
 /** Formats a step as one line for a message, without the reason. */
 export function stepLine(step: Step): string {
   const [only, ...others] = step.commands;
-  return `${step.title}${placeText(step)}${only === undefined || others.length > 0 ? '' : `: ${only}`}`;
+  return `${step.title}${locationSuffix(step)}${only === undefined || others.length > 0 ? '' : `: ${only}`}`;
 }
 
 /** Values of `where` that are complete phrases. Every other value names a host, and is printed after a preposition. */
@@ -36,7 +36,7 @@ export function wherePrefix(where: string): string {
 }
 
 /** Returns a suffix for the title, such as `, on m2 (10.0.0.2)`. */
-export function placeText({ where }: Step): string {
+export function locationSuffix({ where }: Step): string {
   return where === undefined ? '' : `, ${wherePrefix(where)}${where}`;
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { azureConfig } from '../test/support/azurite.ts';
-import { createAuthority } from '../test/support/certificates.ts';
+import { createCa } from '../test/support/certificates.ts';
 import { storeConfig } from '../test/support/gateway.ts';
 import { post } from './notify/post.ts';
 import { openAzureStore } from './store/azure/store.ts';
@@ -14,21 +14,21 @@ import { silentLogger } from './telemetry/logger.ts';
 import { readCertificates } from './config/files.ts';
 
 const { signal } = new AbortController();
-const authority = createAuthority('an intermediate CA', { intermediate: true });
-const { certificate, key } = authority.issue({ commonName: 'server', names: ['127.0.0.1'] });
+const ca = createCa('an intermediate CA', { intermediate: true });
+const { certificate, key } = ca.issue({ commonName: 'server', names: ['127.0.0.1'] });
 let requests = 0;
-const server = createServer({ cert: `${certificate}\n${authority.certificate}`, key }, (_, response) => {
+const server = createServer({ cert: `${certificate}\n${ca.certificate}`, key }, (_, response) => {
   requests++;
   response.end('');
 });
-let folder: string;
+let directory: string;
 let caFile: string;
 let url: string;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'trust-'));
-  caFile = join(folder, 'ca.crt');
-  writeFileSync(caFile, authority.certificate);
+  directory = mkdtempSync(join(tmpdir(), 'trust-'));
+  caFile = join(directory, 'ca.crt');
+  writeFileSync(caFile, ca.certificate);
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
   url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });
@@ -36,7 +36,7 @@ beforeEach(() => (requests = 0));
 afterAll(() => {
   server.closeAllConnections();
   server.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 test.each([
@@ -53,11 +53,11 @@ test.each([
 });
 
 test('notification receivers: an intermediate CA in the system bundle or in an SSL_CERT_DIR directory is sufficient', async () => {
-  const company = createAuthority('a corporate CA', { intermediate: true });
+  const company = createCa('a corporate CA', { intermediate: true });
   const issued = company.issue({ commonName: 'server', names: ['127.0.0.1'] });
   const own = createServer({ cert: `${issued.certificate}\n${company.certificate}`, key: issued.key }, (_, response) => response.end(''));
   await new Promise<void>((resolve) => void own.listen(0, '127.0.0.1', resolve));
-  const added = join(folder, 'added');
+  const added = join(directory, 'added');
   mkdirSync(added);
   writeFileSync(join(added, 'company.pem'), company.certificate);
   vi.stubEnv('SSL_CERT_FILE', caFile);
@@ -69,9 +69,9 @@ test('notification receivers: an intermediate CA in the system bundle or in an S
 });
 
 test('a CA certificate may be in DER format, as Windows exports it; a file without a certificate is rejected', () => {
-  const file = join(folder, 'ca.cer');
-  writeFileSync(file, Buffer.from(authority.certificate.replaceAll(/-----.*-----|\s/g, ''), 'base64'));
-  expect(readCertificates(file).trim()).toBe(authority.certificate.trim());
+  const file = join(directory, 'ca.cer');
+  writeFileSync(file, Buffer.from(ca.certificate.replaceAll(/-----.*-----|\s/g, ''), 'base64'));
+  expect(readCertificates(file).trim()).toBe(ca.certificate.trim());
   writeFileSync(file, key);
   expect(() => readCertificates(file)).toThrow('it contains no certificate');
 });

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The CA bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
-const BUNDLES = [
+const CA_BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -15,47 +15,49 @@ const BUNDLES = [
  * Every certificate in the list is a trust anchor, as in Go and curl. By default Node also requires the root CA, but
  * cert-manager and Vault often provide only the intermediate CA.
  */
-export const TRUST_EACH = { allowPartialTrustChain: true } as const;
+export const ALLOW_PARTIAL_CHAIN = { allowPartialTrustChain: true } as const;
 
-let done = false;
+let isLoaded = false;
 
 /**
  * Makes Node trust the system CAs. By default Node uses only its built-in list, which lacks corporate CAs. This applies
  * to every TLS connection in this process that specifies no CA. Node before 22.19 keeps its built-in list.
  */
-export function trustMachine(env: NodeJS.ProcessEnv = process.env): void {
+export function trustSystemCas(env: NodeJS.ProcessEnv = process.env): void {
   const tls = process.getBuiltinModule('node:tls');
-  if (done || typeof tls.setDefaultCACertificates !== 'function') return;
-  done = true;
-  const listed = bundled(env) ?? tls.getCACertificates('system');
-  tls.setDefaultCACertificates([...new Set([...tls.getCACertificates('default'), ...listed, ...inFolders(env)])]);
+  if (isLoaded || typeof tls.setDefaultCACertificates !== 'function') return;
+  isLoaded = true;
+  const listed = readCaBundle(env) ?? tls.getCACertificates('system');
+  tls.setDefaultCACertificates([...new Set([...tls.getCACertificates('default'), ...listed, ...readCaDirectories(env)])]);
 }
 
-function bundled({ SSL_CERT_FILE: named }: NodeJS.ProcessEnv): readonly string[] | undefined {
-  for (const path of named === undefined || named === '' ? BUNDLES : [named]) {
-    const found = certificatesIn(path);
+function readCaBundle({ SSL_CERT_FILE: named }: NodeJS.ProcessEnv): readonly string[] | undefined {
+  for (const path of named === undefined || named === '' ? CA_BUNDLES : [named]) {
+    const found = readPemCertificates(path);
     if (found.length > 0) return found;
   }
   return undefined;
 }
 
 /** As in Go, these colon-separated directories are used in addition to the bundle. */
-function inFolders({ SSL_CERT_DIR: folders = '' }: NodeJS.ProcessEnv): readonly string[] {
-  return folders
+function readCaDirectories({ SSL_CERT_DIR: directories = '' }: NodeJS.ProcessEnv): readonly string[] {
+  return directories
     .split(':')
-    .flatMap((folder) => (folder === '' ? [] : namesIn(folder).flatMap((name) => certificatesIn(join(folder, name)))));
+    .flatMap((directory) =>
+      directory === '' ? [] : listDirectory(directory).flatMap((name) => readPemCertificates(join(directory, name))),
+    );
 }
 
-function namesIn(folder: string): readonly string[] {
+function listDirectory(directory: string): readonly string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return [];
   }
 }
 
 /** Returns an empty list if the file cannot be read. */
-function certificatesIn(path: string): readonly string[] {
+function readPemCertificates(path: string): readonly string[] {
   try {
     return readFileSync(path, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   } catch {

@@ -51,7 +51,7 @@ export type OtherCommand =
   | 'qemu-aarch64-static';
 
 /** Maps a command to the entry in the setup table that provides it, where the names differ. */
-export const BRINGS: Partial<Record<OtherCommand, string>> = {
+export const PROVIDED_BY: Partial<Record<OtherCommand, string>> = {
   'age-keygen': 'age',
   'ssh-keygen': 'openssh',
   weed: 'seaweedfs',
@@ -65,8 +65,8 @@ export const BRINGS: Partial<Record<OtherCommand, string>> = {
 export function program(command: EtcdCommand, minor: EtcdMinor): string;
 export function program(command: OtherCommand): string;
 export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor): string {
-  const name = minor === undefined ? (BRINGS[command as OtherCommand] ?? command) : `etcd-${minor}`;
-  refuseUnnamed(name);
+  const name = minor === undefined ? (PROVIDED_BY[command as OtherCommand] ?? command) : `etcd-${minor}`;
+  assertDeclared(name);
   const path = readManifest()[name]?.paths[command];
   if (path !== undefined) return path;
   if (minor === '3.4' && command === 'etcdutl') throw new Error('etcd 3.4 has no etcdutl; use its etcdctl instead');
@@ -74,20 +74,20 @@ export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor):
 }
 
 /** Fails even if the binary is set up, because it would be missing on a fresh host. */
-function refuseUnnamed(name: string): void {
-  const named = process.env['ETCD_WARDEN_NAMED']?.split(' ').filter(Boolean);
-  if (named !== undefined && !expandPrograms(named).includes(name)) throw new Error(unnamed(name, named));
+function assertDeclared(name: string): void {
+  const declared = process.env['ETCD_WARDEN_NAMED']?.split(' ').filter(Boolean);
+  if (declared !== undefined && !expandPrograms(declared).includes(name)) throw new Error(undeclaredMessage(name, declared));
 }
 
-export function unnamed(name: string, named: readonly string[]): string {
-  return `this test runs ${name} without declaring it; the first line of its file must be: // @programs ${[...named, name].toSorted().join(' ')}`;
+export function undeclaredMessage(name: string, declared: readonly string[]): string {
+  return `this test runs ${name} without declaring it; the first line of its file must be: // @programs ${[...declared, name].toSorted().join(' ')}`;
 }
 
 /**
  * Returns the binaries that an integration test file declares in its first line, as in `// @programs etcd-3.6
  * versitygw`. The names come from tools/setup/table.cjs, and `etcd` stands for `minorsUnderTest()`.
  */
-export function namedPrograms(text: string): readonly string[] {
+export function declaredPrograms(text: string): readonly string[] {
   return /^\/\/ @programs (.+)\n/.exec(text)?.[1]?.trim().split(/\s+/) ?? [];
 }
 

@@ -14,7 +14,7 @@ const REPORTS = join(ROOT, '.tmp/reports');
 /** Each test file runs in a process that loads the same packages. */
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 /** If more files than this fail, a temporary overload of the host is not the cause, so none is retried. */
-const AGAIN_AT_MOST = 6;
+const MAX_RETRIED_FILES = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORY = 'test/integration/';
 
@@ -31,7 +31,7 @@ interface Check {
    * cores, so one in a few thousand hits a stalled host. A real failure fails again. Tests that pass on retry are
    * listed at the end for investigation.
    */
-  again?: boolean;
+  retry?: boolean;
   /** The mode that `tools/setup.cjs` prepares in the background. Each integration test file waits for the binaries that it declares. */
   needs?: string;
 }
@@ -47,7 +47,7 @@ interface Outcome {
   /** The names of the failed tests. */
   failures: string[];
   /** The names of the tests that passed only on retry. */
-  unsteady: string[];
+  flaky: string[];
 }
 
 interface Report {
@@ -69,7 +69,7 @@ const CHECKS: Check[] = [
     args: ['run', '--project', 'integration', ...(ALL || supportChanged(ROOT) ? [] : ['--exclude', 'test/integration/support/**'])],
     vitest: true,
     workers: 5,
-    again: true,
+    retry: true,
     needs: 'test',
   },
   ...(ALL ? [{ name: 'stores', script: 'vitest/vitest.mjs', args: ['run', '--project', 'stores'], vitest: true, needs: 'stores' }] : []),
@@ -84,10 +84,10 @@ if (unknown.length > 0) {
 
 rmSync(REPORTS, { recursive: true, force: true });
 mkdirSync(REPORTS, { recursive: true });
-const chosen = CHECKS.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
-void provide(chosen.flatMap(({ needs }) => needs ?? []));
+const selected = CHECKS.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
+void setUpBinaries(selected.flatMap(({ needs }) => needs ?? []));
 const outcomes: Outcome[] = [];
-for (const check of chosen) outcomes.push(await runCheck(check));
+for (const check of selected) outcomes.push(await runCheck(check));
 printSummary(outcomes);
 
 async function runCheck(check: Check): Promise<Outcome> {
@@ -95,25 +95,25 @@ async function runCheck(check: Check): Promise<Outcome> {
   const started = Date.now();
   const first = await runOnce(check, check.name);
   const failures = failedTests(first.report);
-  const unsteady = check.again === true && (await passesAlone(check, first)) ? failures : [];
+  const flaky = check.retry === true && (await passesInIsolation(check, first)) ? failures : [];
   return {
     name: check.name,
     seconds: (Date.now() - started) / 1000,
-    passed: first.passed + unsteady.length,
-    failed: unsteady.length > 0 ? 0 : first.failed,
-    failures: unsteady.length > 0 ? [] : failures,
-    unsteady,
+    passed: first.passed + flaky.length,
+    failed: flaky.length > 0 ? 0 : first.failed,
+    failures: flaky.length > 0 ? [] : failures,
+    flaky,
   };
 }
 
-interface Ran extends Pick<Outcome, 'passed' | 'failed'> {
+interface RunResult extends Pick<Outcome, 'passed' | 'failed'> {
   report: Report | undefined;
 }
 
-async function runOnce(check: Check, name: string, more: string[] = []): Promise<Ran> {
+async function runOnce(check: Check, name: string, extraArgs: string[] = []): Promise<RunResult> {
   // Vitest rejects an option that is given twice.
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
-  const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...more], {
+  const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], {
     ETCD_WARDEN_REPORT: reportOf(name),
   });
   const report = check.vitest === true ? readReport(name) : undefined;
@@ -125,13 +125,13 @@ async function runOnce(check: Check, name: string, more: string[] = []): Promise
 }
 
 /** Returns whether all files with a failed test pass when they run in isolation. */
-async function passesAlone(check: Check, { report }: Ran): Promise<boolean> {
+async function passesInIsolation(check: Check, { report }: RunResult): Promise<boolean> {
   if (report === undefined || failedTests(report).length === 0) return false;
   const files = report.testResults.filter(({ status }) => status === 'failed');
   // If a file failed as a whole, the report does not list its tests.
-  const whole = files.some(({ assertionResults }) => !assertionResults.some(({ status }) => status === 'failed'));
+  const hasFileFailure = files.some(({ assertionResults }) => !assertionResults.some(({ status }) => status === 'failed'));
   if (files.some(({ name }) => !relative(ROOT, name).startsWith(RETRYABLE_DIRECTORY))) return false;
-  if (whole || files.length > AGAIN_AT_MOST) return false;
+  if (hasFileFailure || files.length > MAX_RETRIED_FILES) return false;
   console.log(`\n== ${check.name}, retrying in isolation: ${files.map(({ name }) => relative(ROOT, name)).join(', ')}`);
   const second = await runOnce(
     { ...check, workers: 1 },
@@ -147,7 +147,7 @@ function failedTests(report: Report | undefined): string[] {
 }
 
 /** Builds the binaries at low priority. If this fails, tests that wait for a binary set it up themselves and report the cause. */
-async function provide(sets: readonly string[]): Promise<void> {
+async function setUpBinaries(sets: readonly string[]): Promise<void> {
   for (const name of sets) await run([join(ROOT, 'tools/setup.cjs'), name], {}, constants.priority.PRIORITY_BELOW_NORMAL);
 }
 
@@ -185,8 +185,7 @@ function printSummary(all: Outcome[]): void {
     );
   }
   for (const name of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${name}`);
-  for (const name of all.flatMap(({ unsteady }) => unsteady))
-    console.log(`\nFLAKY: failed, then passed when retried in isolation: ${name}`);
+  for (const name of all.flatMap(({ flaky }) => flaky)) console.log(`\nFLAKY: failed, then passed when retried in isolation: ${name}`);
   const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
   const passed = all.reduce((sum, each) => sum + each.passed, 0);
   const failed = all.reduce((sum, each) => sum + each.failed, 0);

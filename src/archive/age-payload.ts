@@ -94,6 +94,6 @@ function nonceOf(counter: number, last: boolean): Buffer {
   return nonce;
 }
 
-function chunkDamaged(index: number, why: string, cause?: unknown): WardenError {
-  return new WardenError('verification-failed', `chunk ${index} of the age payload is damaged: ${why}`, { cause });
+function chunkDamaged(index: number, reason: string, cause?: unknown): WardenError {
+  return new WardenError('verification-failed', `chunk ${index} of the age payload is damaged: ${reason}`, { cause });
 }

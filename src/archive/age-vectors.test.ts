@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { asError, type WardenError } from '../errors.ts';
 import { decodeBytes } from './decode.ts';
 
-const folder = join(import.meta.dirname, '../../test/vectors/age');
+const directory = join(import.meta.dirname, '../../test/vectors/age');
 const { signal } = new AbortController();
 
 interface Vector {
@@ -18,7 +18,7 @@ interface Vector {
 
 /** A vector consists of `key: value` lines, an empty line and the age file. */
 function readVector(name: string): Vector {
-  const bytes = readFileSync(join(folder, name));
+  const bytes = readFileSync(join(directory, name));
   const end = bytes.indexOf('\n\n');
   const fields = bytes
     .toString('latin1', 0, end)
@@ -47,7 +47,7 @@ const CODES: Readonly<Record<string, string | undefined>> = {
 };
 
 describe('age test vectors', () => {
-  test.each(readdirSync(folder))('%s', async (name) => {
+  test.each(readdirSync(directory))('%s', async (name) => {
     const vector = readVector(name);
     const hash = createHash('sha256');
     let failure: WardenError | undefined;

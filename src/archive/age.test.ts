@@ -30,13 +30,13 @@ beforeAll(async () => {
 async function encrypt(plain: Buffer, recipients: readonly string[] = [recipient]): Promise<Buffer> {
   const { header, key } = await createHeader(recipients);
   const sealer = createPayloadSealer(key.payloadKey);
-  const half = Math.floor(plain.length / 3);
-  return Buffer.concat([header, ...sealer.seal(plain.subarray(0, half)), ...sealer.seal(plain.subarray(half)), ...sealer.end()]);
+  const splitAt = Math.floor(plain.length / 3);
+  return Buffer.concat([header, ...sealer.seal(plain.subarray(0, splitAt)), ...sealer.seal(plain.subarray(splitAt)), ...sealer.end()]);
 }
 
-async function decrypt(sealed: Buffer, identities: readonly string[] = [identity], cut = 5000): Promise<Buffer> {
+async function decrypt(sealed: Buffer, identities: readonly string[] = [identity], chunkLength = 5000): Promise<Buffer> {
   const parts: Buffer[] = [];
-  for await (const part of decodeBytes(chunks(sealed, cut), 'x.age', { signal: never, identities })) parts.push(part);
+  for await (const part of decodeBytes(chunks(sealed, chunkLength), 'x.age', { signal: never, identities })) parts.push(part);
   return Buffer.concat(parts);
 }
 

@@ -127,6 +127,6 @@ function payloadKey(fileKey: Uint8Array, nonce: Buffer, headerLength: number): A
   return { payloadKey: Buffer.from(hkdfSync('sha256', fileKey, nonce, 'payload', 32)), headerLength };
 }
 
-function headerDamaged(why: string, cause?: unknown): WardenError {
-  return new WardenError('verification-failed', `the age header is damaged: ${why}`, { cause });
+function headerDamaged(reason: string, cause?: unknown): WardenError {
+  return new WardenError('verification-failed', `the age header is damaged: ${reason}`, { cause });
 }

@@ -61,11 +61,11 @@ export class ByteQueue {
     if (this.#end + chunk.length > this.#buffer.length) {
       const needed = this.length + chunk.length;
       // Moving bytes to the front must stay rare, so the buffer is reused only if it will be at least half empty.
-      const roomy = needed > this.#buffer.length / 2 ? Buffer.allocUnsafeSlow(Math.max(2 ** 16, 2 * needed)) : this.#buffer;
-      this.#buffer.copy(roomy, 0, this.#start, this.#end);
+      const target = needed > this.#buffer.length / 2 ? Buffer.allocUnsafeSlow(Math.max(2 ** 16, 2 * needed)) : this.#buffer;
+      this.#buffer.copy(target, 0, this.#start, this.#end);
       this.#end -= this.#start;
       this.#start = 0;
-      this.#buffer = roomy;
+      this.#buffer = target;
     }
     chunk.copy(this.#buffer, this.#end);
     this.#end += chunk.length;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 
-export interface Figures {
+export interface ChecksumResult {
   readonly length: number;
   readonly sha256: string;
   /** Eight lower-case hex digits. */
@@ -20,7 +20,7 @@ export class Checksums {
   }
 
   /** Call this once, after the last byte. */
-  end(): Figures {
+  end(): ChecksumResult {
     return { length: this.#length, sha256: this.#sha256.digest('hex'), crc32: this.#crc32.toString(16).padStart(8, '0') };
   }
 }

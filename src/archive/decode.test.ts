@@ -6,31 +6,31 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { memoryStore } from '../../test/support/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
-import { hashContent, hashPlain, hashSealed } from './decode.ts';
+import { hashContent, hashPlain, hashStoredAndDecode } from './decode.ts';
 import { FRAME_LENGTH } from './frames.ts';
-import { createSealer } from './sealer.ts';
+import { createArchiveWriter } from './sealer.ts';
 
 const { signal } = new AbortController();
 const KEY = 'a.db.zst';
-const folder = mkdtempSync(join(tmpdir(), 'decode-'));
+const directory = mkdtempSync(join(tmpdir(), 'decode-'));
 const store = memoryStore('memory');
 const plain = seeded(6).fill(Buffer.alloc(4 * FRAME_LENGTH + 321));
 
 beforeAll(async () => {
-  const spoolPath = join(folder, 'spool');
-  const sealer = await createSealer({ spoolPath, maxPlainBytes: plain.length, recipients: [], signal });
-  await sealer.write(plain);
-  await sealer.finish();
+  const spoolPath = join(directory, 'spool');
+  const writer = await createArchiveWriter({ spoolPath, maxPlainBytes: plain.length, recipients: [], signal });
+  await writer.write(plain);
+  await writer.finish();
   await store.put(KEY, readFileSync(spoolPath), { signal });
-  await sealer.abort();
+  await writer.abort();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Consumes blocks more slowly than they arrive. @returns the peak number of concurrent calls, and the bytes */
-async function takeSlowly(ahead: number | undefined): Promise<{ most: number; taken: Buffer; sha256: string }> {
+async function consumeSlowly(ahead: number | undefined): Promise<{ most: number; taken: Buffer; sha256: string }> {
   let [now, most] = [0, 0];
   const taken: Buffer[] = [];
-  const figures = await hashPlain(store, KEY, {
+  const summary = await hashPlain(store, KEY, {
     signal,
     ahead,
     async onPlain(block) {
@@ -40,7 +40,7 @@ async function takeSlowly(ahead: number | undefined): Promise<{ most: number; ta
       now -= 1;
     },
   });
-  return { most, taken: Buffer.concat(taken), sha256: figures.plainSha256 };
+  return { most, taken: Buffer.concat(taken), sha256: summary.plainSha256 };
 }
 
 describe('forwarding plain bytes', () => {
@@ -50,33 +50,33 @@ describe('forwarding plain bytes', () => {
     expect(content).toMatchObject(expected);
     expect(await hashPlain(store, KEY, { signal })).toEqual(expected);
     const { storedBytes, storedSha256, plainBytes } = content;
-    expect(await hashSealed(store, KEY, { signal })).toEqual({ storedBytes, storedSha256, plainBytes });
+    expect(await hashStoredAndDecode(store, KEY, { signal })).toEqual({ storedBytes, storedSha256, plainBytes });
   });
 
   test.each([
     [undefined, 1],
     [2, 3],
   ])('with ahead = %s, at most %s blocks are forwarded concurrently, complete and in order', async (ahead, most) => {
-    const taking = await takeSlowly(ahead);
-    expect(taking.most).toBe(most);
-    expect(taking.taken.equals(plain)).toBe(true);
-    expect(taking.sha256).toBe(createHash('sha256').update(plain).digest('hex'));
+    const result = await consumeSlowly(ahead);
+    expect(result.most).toBe(most);
+    expect(result.taken.equals(plain)).toBe(true);
+    expect(result.sha256).toBe(createHash('sha256').update(plain).digest('hex'));
   });
 
   test('an error from onPlain is thrown after the pending calls have settled', async () => {
-    let [begun, done] = [0, 0];
+    let [started, done] = [0, 0];
     const failing = hashPlain(store, KEY, {
       signal,
       ahead: 2,
       async onPlain() {
-        const mine = ++begun;
-        for (let i = 0; i < 10 * mine; i += 1) await turn();
+        const callNumber = ++started;
+        for (let i = 0; i < 10 * callNumber; i += 1) await turn();
         done += 1;
-        if (mine === 1) throw new Error('the disk is full');
+        if (callNumber === 1) throw new Error('the disk is full');
       },
     });
     await expect(failing).rejects.toThrow('the disk is full');
-    expect(done).toBe(begun);
+    expect(done).toBe(started);
   });
 
   test('damaged bytes fail the read', async () => {

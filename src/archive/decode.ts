@@ -10,30 +10,30 @@ import { decodeFrames } from './frame-stream.ts';
 import { createSweeper } from './free-memory.ts';
 import { createHashThread, type HashThread } from './hash-thread.ts';
 import { isCompressed, isEncrypted, MAGIC_LENGTH } from './layers.ts';
-import type { Notes } from './notes.ts';
+import type { ReadRecord } from './notes.ts';
 import type { OpenOptions } from './open.ts';
 
-export interface StoredFigures {
+export interface StoredSummary {
   readonly storedBytes: number;
   readonly storedSha256: string;
   readonly storedCrc32: string;
 }
 
-export interface PlainFigures {
+export interface PlainSummary {
   readonly plainBytes: number;
   readonly plainSha256: string;
 }
 
-export interface ContentFigures extends StoredFigures, PlainFigures {}
+export interface ContentSummary extends StoredSummary, PlainSummary {}
 
-export interface DecodedFigures extends Pick<StoredFigures, 'storedBytes' | 'storedSha256'>, Pick<PlainFigures, 'plainBytes'> {}
+export interface DecodedSummary extends Pick<StoredSummary, 'storedBytes' | 'storedSha256'>, Pick<PlainSummary, 'plainBytes'> {}
 
 export interface DecodeOptions extends OpenOptions {
   /**
    * Receives what `reopenObject` needs. If this is set, frame checksums are not verified, so the caller must verify the
    * hash of the stored bytes.
    */
-  readonly notes?: Notes | undefined;
+  readonly readRecord?: ReadRecord | undefined;
 }
 
 export interface ReadOptions extends DecodeOptions {
@@ -53,28 +53,28 @@ export interface ContentOptions extends ReadOptions {
 }
 
 /** A thread costs as much time as hashing 50 MiB, plus some memory. A backup is about a fifth the size of its content. */
-export const THREAD_FROM = 256 * 2 ** 20;
+export const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;
 
 /** Hashes the stored bytes of an object, which needs no key. */
-export async function hashStored(store: Store, key: string, options: ReadOptions): Promise<StoredFigures> {
+export async function hashStored(store: Store, key: string, options: ReadOptions): Promise<StoredSummary> {
   const sums = new Checksums();
   for await (const chunk of readStored(store, key, options)) sums.add(chunk);
-  return storedFigures(sums);
+  return storedSummary(sums);
 }
 
 /**
  * Hashes the stored and the plain bytes of an object.
  * @throws WardenError `key-missing`, `verification-failed`
  */
-export async function hashContent(store: Store, key: string, options: ContentOptions): Promise<ContentFigures> {
+export async function hashContent(store: Store, key: string, options: ContentOptions): Promise<ContentSummary> {
   const sums = new Checksums();
   const stored = readStored(store, key, options, (chunk) => sums.add(chunk));
   const plain = await hashDecoded(stored, key, options);
-  return { ...storedFigures(sums), ...plain };
+  return { ...storedSummary(sums), ...plain };
 }
 
 /** Hashes only the plain bytes. Also hashing the stored bytes would take a tenth of the CPU time of a restore. */
-export function hashPlain(store: Store, key: string, options: ContentOptions): Promise<PlainFigures> {
+export function hashPlain(store: Store, key: string, options: ContentOptions): Promise<PlainSummary> {
   return hashDecoded(readStored(store, key, options), key, options);
 }
 
@@ -83,7 +83,7 @@ export function hashPlain(store: Store, key: string, options: ContentOptions): P
  * sixth of the CPU time of a restore (docs/decisions/restore-and-members.md).
  * @throws WardenError `key-missing`, `verification-failed`
  */
-export async function hashSealed(store: Store, key: string, options: ContentOptions): Promise<DecodedFigures> {
+export async function hashStoredAndDecode(store: Store, key: string, options: ContentOptions): Promise<DecodedSummary> {
   const sha256 = createHasher(options);
   try {
     let storedBytes = 0;
@@ -91,17 +91,17 @@ export async function hashSealed(store: Store, key: string, options: ContentOpti
       storedBytes += chunk.length;
       return sha256.update(unshared(chunk));
     });
-    const plainBytes = await passPlain(chunks, key, options, release);
+    const plainBytes = await forwardPlain(chunks, key, options, release);
     return { storedBytes, storedSha256: await sha256.digest(), plainBytes };
   } finally {
     await sha256.close();
   }
 }
 
-async function hashDecoded(source: AsyncIterable<Buffer>, key: string, options: ContentOptions): Promise<PlainFigures> {
+async function hashDecoded(source: AsyncIterable<Buffer>, key: string, options: ContentOptions): Promise<PlainSummary> {
   const sha256 = createHasher(options);
   try {
-    const plainBytes = await passPlain(source, key, options, (plain) => sha256.update(unshared(plain)));
+    const plainBytes = await forwardPlain(source, key, options, (plain) => sha256.update(unshared(plain)));
     return { plainBytes, plainSha256: await sha256.digest() };
   } finally {
     await sha256.close();
@@ -113,7 +113,7 @@ async function hashDecoded(source: AsyncIterable<Buffer>, key: string, options: 
  * @param done receives each block afterwards, and frees its memory
  * @returns the number of plain bytes
  */
-async function passPlain(
+async function forwardPlain(
   source: AsyncIterable<Buffer>,
   key: string,
   options: ContentOptions,
@@ -121,37 +121,37 @@ async function passPlain(
 ): Promise<number> {
   const sweep = createSweeper();
   const { ahead = 0, onPlain } = options;
-  const taking: { readonly plain: Buffer; readonly taken: void | Promise<void> }[] = [];
+  const pending: { readonly plain: Buffer; readonly taken: void | Promise<void> }[] = [];
   let plainBytes = 0;
   async function finishFirst(): Promise<void> {
-    const { plain, taken } = taking[0]!;
+    const { plain, taken } = pending[0]!;
     if (taken !== undefined) await taken;
-    void taking.shift();
+    void pending.shift();
     plainBytes += plain.length;
     sweep(plain.length);
-    const given = done(plain);
-    if (given !== undefined) await given;
+    const freeing = done(plain);
+    if (freeing !== undefined) await freeing;
   }
   try {
     for await (const plain of decodeBytes(source, key, options)) {
       const taken = onPlain?.(plain);
       taken?.catch(() => undefined); // awaited below
-      taking.push({ plain, taken });
-      while (taking.length > ahead) await finishFirst();
+      pending.push({ plain, taken });
+      while (pending.length > ahead) await finishFirst();
     }
-    while (taking.length > 0) await finishFirst();
+    while (pending.length > 0) await finishFirst();
     return plainBytes;
   } finally {
-    await Promise.allSettled(taking.map(async ({ taken }) => taken));
+    await Promise.allSettled(pending.map(async ({ taken }) => taken));
   }
 }
 
 function createHasher({ expectedBytes = 0 }: ContentOptions): HashThread {
-  return expectedBytes < THREAD_FROM ? hashHere() : createHashThread();
+  return expectedBytes < HASH_THREAD_MIN_BYTES ? createInlineHasher() : createHashThread();
 }
 
 /** Hashes in the current thread. Each buffer is freed immediately, because V8 would let 100 MiB of them accumulate. */
-function hashHere(): HashThread {
+function createInlineHasher(): HashThread {
   const sha256 = createHash('sha256');
   return {
     update(bytes) {
@@ -189,7 +189,7 @@ export async function* decodeBytes(source: AsyncIterable<Buffer>, name: string, 
       ? new ByteQueue(openPayload((await takeHeader(stored, options)).payloadKey, stored))
       : stored;
     await inner.fill(MAGIC_LENGTH);
-    if (isCompressed(name, inner.peek(MAGIC_LENGTH))) yield* decodeFrames(inner, options.notes);
+    if (isCompressed(name, inner.peek(MAGIC_LENGTH))) yield* decodeFrames(inner, options.readRecord);
     else while (await inner.fill(1)) yield inner.take(inner.length);
   } finally {
     await stored.close();
@@ -200,20 +200,20 @@ async function takeHeader(stored: ByteQueue, options: DecodeOptions): Promise<Ag
   await stored.fill(MAX_HEADER_LENGTH);
   const key = await openHeader(stored.peek(MAX_HEADER_LENGTH), options.identities ?? []);
   stored.take(key.headerLength);
-  if (options.notes !== undefined) options.notes.key = key;
+  if (options.readRecord !== undefined) options.readRecord.key = key;
   return key;
 }
 
 /**
  * Streams an object.
- * @param look receives each chunk before it is yielded
+ * @param onChunk receives each chunk before it is yielded
  * @param done receives each chunk when the next one is requested, and frees its memory
  */
 async function* readStored(
   store: Store,
   key: string,
   options: ReadOptions,
-  look?: (chunk: Buffer) => void,
+  onChunk?: (chunk: Buffer) => void,
   done: (chunk: Buffer) => void | Promise<void> = release,
 ): AsyncGenerator<Buffer> {
   const { signal, onProgress } = options;
@@ -221,15 +221,15 @@ async function* readStored(
   for await (const chunk of store.stream(key, options)) {
     signal.throwIfAborted();
     storedBytes += chunk.length;
-    look?.(chunk);
+    onChunk?.(chunk);
     onProgress?.(storedBytes);
     yield chunk;
-    const given = done(chunk);
-    if (given !== undefined) await given;
+    const freeing = done(chunk);
+    if (freeing !== undefined) await freeing;
   }
 }
 
-function storedFigures(sums: Checksums): StoredFigures {
+function storedSummary(sums: Checksums): StoredSummary {
   const { length, sha256, crc32 } = sums.end();
   return { storedBytes: length, storedSha256: sha256, storedCrc32: crc32 };
 }

@@ -1,33 +1,33 @@
 /** Turns file system errors into errors that name the path and what to do. */
 import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
-import { roomIn } from '../store/local/room.ts';
+import { readFreeBytes } from '../store/local/room.ts';
 
 /** EDQUOT: the user's quota is exceeded. EFBIG: the file size limit of the process (ulimit -f) or of the file system is reached. */
-const FULL: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
+const DISK_FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
 
 /**
- * @param verb the failed action, e.g. `write`
+ * @param action the failed action, e.g. `write`
  * @param neededBytes how many more bytes were to be written, as far as known
  */
-export async function diskError(thrown: unknown, verb: string, path: string, neededBytes: number): Promise<WardenError> {
+export async function diskError(thrown: unknown, action: string, path: string, neededBytes: number): Promise<WardenError> {
   if (thrown instanceof WardenError) return thrown;
   const error = asError(thrown);
   const code = (error as NodeJS.ErrnoException).code ?? '';
   const [reason, hint] = REASONS[code] ?? [code === '' ? error.message : code];
-  if (FULL.has(code)) {
+  if (DISK_FULL_CODES.has(code)) {
     // The error is still useful if the free space is unknown.
-    const free = await roomIn(dirname(path)).catch(() => undefined);
+    const free = await readFreeBytes(dirname(path)).catch(() => undefined);
     return new WardenError(
       'disk-full',
-      `cannot ${verb} ${path}: ${reason}, ${free ?? 'unknown'} bytes free, about ${neededBytes} more needed`,
+      `cannot ${action} ${path}: ${reason}, ${free ?? 'unknown'} bytes free, about ${neededBytes} more needed`,
       { hint: 'free up space on this disk, or move the spool to a larger disk', cause: error },
     );
   }
-  return new WardenError('disk-failed', `cannot ${verb} ${path}: ${reason}`, { hint, cause: error });
+  return new WardenError('disk-failed', `cannot ${action} ${path}: ${reason}`, { hint, cause: error });
 }
 
-const NO_ACCESS = 'give the user that runs etcd-warden access to this path and its parent directories';
+const ACCESS_HINT = 'give the user that runs etcd-warden access to this path and its parent directories';
 
 const REASONS: Readonly<Record<string, readonly [reason: string, hint?: string]>> = {
   ENOSPC: ['no space left on the device (ENOSPC)'],
@@ -35,8 +35,8 @@ const REASONS: Readonly<Record<string, readonly [reason: string, hint?: string]>
   EFBIG: ['the file would be larger than allowed (EFBIG)'],
   EIO: ['the device failed (EIO)', 'written data may be lost: check the kernel log, and do not trust this disk'],
   EROFS: ['the file system is read-only (EROFS)', 'most file systems become read-only after an error: check the kernel log'],
-  EACCES: ['permission denied (EACCES)', NO_ACCESS],
-  EPERM: ['not permitted (EPERM)', NO_ACCESS],
+  EACCES: ['permission denied (EACCES)', ACCESS_HINT],
+  EPERM: ['not permitted (EPERM)', ACCESS_HINT],
   ENOENT: ['no such directory (ENOENT)'],
   ENOTDIR: ['a component of the path is not a directory (ENOTDIR)'],
   EEXIST: ['it already exists (EEXIST)'],

@@ -2,7 +2,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
-import { closeOnDisk, fromDisk } from '../store/local/wait.ts';
+import { closeOnDisk, withDiskTimeout } from '../store/local/wait.ts';
 import { diskError } from './disk-errors.ts';
 
 export interface OpenFile extends RandomAccess {
@@ -36,7 +36,7 @@ export async function readFully(handle: Pick<FileHandle, 'read'>, path: string, 
   const buffer = Buffer.allocUnsafeSlow(length);
   for (let at = 0; at < length;) {
     const read = (): ReturnType<typeof handle.read> => handle.read(buffer, at, length - at, offset + at);
-    const { bytesRead } = await fromDisk(path, read).catch(async (error: unknown) => {
+    const { bytesRead } = await withDiskTimeout(path, read).catch(async (error: unknown) => {
       throw await diskError(error, 'read', path, 0);
     });
     if (bytesRead === 0) throw outOfFile(path, offset + at, offset, length);

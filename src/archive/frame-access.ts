@@ -5,7 +5,7 @@
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import { checkedAccess } from './file-access.ts';
-import { checkOf, type Notes } from './notes.ts';
+import { frameChecksumOf, type ReadRecord } from './notes.ts';
 import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
 
@@ -13,11 +13,11 @@ import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTa
 const CACHE_BYTES = 8 * 2 ** 20;
 
 /** This is large enough to fetch the seek table of an 8 GiB database in one request. */
-const FIRST_TAIL = 2 ** 16 + 2 ** 10;
+const TAIL_READ_LENGTH = 2 ** 16 + 2 ** 10;
 
 /** Reads the seek table at the end of `inner`. @throws WardenError `not-seekable` */
 export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): Promise<Frame[]> {
-  const tail = await inner.read(Math.max(0, inner.size - FIRST_TAIL), Math.min(inner.size, FIRST_TAIL), signal);
+  const tail = await inner.read(Math.max(0, inner.size - TAIL_READ_LENGTH), Math.min(inner.size, TAIL_READ_LENGTH), signal);
   const length = seekTableLength(tail.subarray(Math.max(0, tail.length - FOOTER_LENGTH)));
   if (length > inner.size)
     throw new WardenError('not-seekable', `the seek table declares a length of ${length} bytes, but the file has only ${inner.size}`);
@@ -29,18 +29,18 @@ export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): 
  * @param checks the frame checksums from an earlier pass over the same frames
  * @throws WardenError `verification-failed` on reads, including when a frame does not match its checksum
  */
-export function frameAccess(inner: RandomAccess, frames: readonly Frame[], checks?: Notes['checks']): RandomAccess {
+export function frameAccess(inner: RandomAccess, frames: readonly Frame[], checks?: ReadRecord['checks']): RandomAccess {
   const index = indexFrames(frames);
   const cache = new Map<number, Buffer>(); // least recently used first
   let cached = 0;
 
-  function recall(frame: number): Buffer | undefined {
+  function getCached(frame: number): Buffer | undefined {
     const plain = cache.get(frame);
     if (plain !== undefined && cache.delete(frame)) cache.set(frame, plain); // now the most recently used
     return plain;
   }
 
-  function keep(frame: number, plain: Buffer): void {
+  function addToCache(frame: number, plain: Buffer): void {
     if (cache.has(frame)) return;
     cache.set(frame, plain);
     cached += plain.length;
@@ -60,7 +60,7 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
       if (plainLength > MAX_FRAME_LENGTH) throw tooLarge(`frame ${frame}`);
       const at = index.storedOffsets[frame]! - start;
       const bytes = stored.subarray(at, at + storedLength);
-      if (checks !== undefined && checkOf(bytes) !== checks[frame])
+      if (checks !== undefined && frameChecksumOf(bytes) !== checks[frame])
         throw new WardenError('verification-failed', `frame ${frame} has changed since it was first read`);
       const plain = await decodeFrame(bytes, `frame ${frame}`);
       if (plain.length !== plainLength)
@@ -76,13 +76,13 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
   return checkedAccess('the decompressed file', index.plainLength, async (offset, length, signal) => {
     const first = frameAt(index, offset);
     const last = frameAt(index, offset + length - 1);
-    const plains = Array.from({ length: last - first + 1 }, (_, i) => recall(first + i));
+    const plains = Array.from({ length: last - first + 1 }, (_, i) => getCached(first + i));
     const missing = plains.indexOf(undefined);
     if (missing !== -1) {
       const loaded = await load(first + missing, first + plains.lastIndexOf(undefined), signal);
       for (const [i, plain] of loaded.entries()) {
         plains[missing + i] = plain;
-        keep(first + missing + i, plain);
+        addToCache(first + missing + i, plain);
       }
     }
     const from = offset - index.plainOffsets[first]!;

@@ -10,7 +10,7 @@ import {
   skippableLength,
 } from './frame-header.ts';
 import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
-import { checkOf, type Notes, withoutChecksum } from './notes.ts';
+import { frameChecksumOf, type ReadRecord, withoutChecksum } from './notes.ts';
 import { type Frame, parseSeekTable, SEEK_TABLE_MAGIC } from './seek-table.ts';
 
 /**
@@ -23,7 +23,7 @@ const MAX_STORED_LENGTH = MAX_FRAME_LENGTH + 2 ** 20;
 const MAX_SKIPPABLE_LENGTH = 64 * 2 ** 20;
 
 /** The number of frames that are decoded ahead, to keep the thread pool busy. Large frames from other tools are decoded one at a time. */
-const AHEAD = 6;
+const DECODE_AHEAD_FRAMES = 6;
 
 /**
  * Yields the plain bytes in file order. A seek table at the end must match the frames; otherwise a bad table would go
@@ -32,10 +32,10 @@ const AHEAD = 6;
  *   stored bytes.
  * @throws WardenError `verification-failed` naming the first damaged frame
  */
-export async function* decodeFrames(queue: ByteQueue, notes?: Notes): AsyncGenerator<Buffer> {
+export async function* decodeFrames(queue: ByteQueue, notes?: ReadRecord): AsyncGenerator<Buffer> {
   const frames: Frame[] = notes?.frames ?? [];
   const decoding: Promise<Buffer>[] = [];
-  const decoder = createFrameDecoder(AHEAD);
+  const decoder = createFrameDecoder(DECODE_AHEAD_FRAMES);
   try {
     while (await queue.fill(1)) {
       await queue.fill(MAX_FRAME_HEADER_LENGTH);
@@ -45,20 +45,20 @@ export async function* decodeFrames(queue: ByteQueue, notes?: Notes): AsyncGener
         await skip(queue, skippable, frames);
         continue;
       }
-      const place = `frame ${frames.length}`;
+      const label = `frame ${frames.length}`;
       let stored: Buffer;
       try {
-        stored = await takeFrame(queue, place);
+        stored = await takeFrame(queue, label);
       } catch (error) {
         yield* drain(decoding, frames, 0); // an earlier frame may be damaged too, and the error must name the first one
         throw error;
       }
       frames.push({ storedLength: stored.length, plainLength: -1 });
-      notes?.checks.push(checkOf(stored));
-      const plain = decoder.decode(notes === undefined ? stored : withoutChecksum(stored), place);
+      notes?.checks.push(frameChecksumOf(stored));
+      const plain = decoder.decode(notes === undefined ? stored : withoutChecksum(stored), label);
       plain.catch(() => undefined); // awaited by drain
       decoding.push(plain);
-      yield* drain(decoding, frames, stored.length > 2 * FRAME_LENGTH ? 0 : AHEAD);
+      yield* drain(decoding, frames, stored.length > 2 * FRAME_LENGTH ? 0 : DECODE_AHEAD_FRAMES);
     }
     yield* drain(decoding, frames, 0);
   } finally {
@@ -78,28 +78,28 @@ async function* drain(decoding: Promise<Buffer>[], frames: Frame[], keep: number
   }
 }
 
-async function takeFrame(queue: ByteQueue, place: string): Promise<Buffer> {
+async function takeFrame(queue: ByteQueue, label: string): Promise<Buffer> {
   const header = parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH));
-  if (header === undefined) throw failed(`${place} is damaged: it does not start with a zstd frame header`);
-  if (Math.max(header.contentLength ?? 0, header.windowLength) > MAX_FRAME_LENGTH) throw tooLarge(place);
+  if (header === undefined) throw verificationFailed(`${label} is damaged: it does not start with a zstd frame header`);
+  if (Math.max(header.contentLength ?? 0, header.windowLength) > MAX_FRAME_LENGTH) throw tooLarge(label);
   let length = header.headerLength;
   for (let last = false; !last;) {
-    if (!(await queue.fill(length + BLOCK_HEADER_LENGTH))) throw failed(`the file ends inside ${place}`);
+    if (!(await queue.fill(length + BLOCK_HEADER_LENGTH))) throw verificationFailed(`the file ends inside ${label}`);
     const block = parseBlockHeader(queue.peek(length + BLOCK_HEADER_LENGTH), length);
-    if (block === undefined) throw failed(`${place} is damaged: one of its blocks has the reserved type`);
+    if (block === undefined) throw verificationFailed(`${label} is damaged: one of its blocks has the reserved type`);
     length += BLOCK_HEADER_LENGTH + block.storedLength;
-    if (length > MAX_STORED_LENGTH) throw tooLarge(place);
+    if (length > MAX_STORED_LENGTH) throw tooLarge(label);
     last = block.last;
   }
   if (header.checksum) length += CHECKSUM_LENGTH;
-  if (!(await queue.fill(length))) throw failed(`the file ends inside ${place}`);
+  if (!(await queue.fill(length))) throw verificationFailed(`the file ends inside ${label}`);
   return queue.take(length);
 }
 
 async function skip(queue: ByteQueue, contentLength: number, frames: readonly Frame[]): Promise<void> {
   if (contentLength > MAX_SKIPPABLE_LENGTH)
-    throw failed(`after frame ${frames.length - 1}, a skippable frame of ${contentLength} bytes is too large`);
-  if (!(await queue.fill(8 + contentLength))) throw failed('the file ends inside its seek table');
+    throw verificationFailed(`after frame ${frames.length - 1}, a skippable frame of ${contentLength} bytes is too large`);
+  if (!(await queue.fill(8 + contentLength))) throw verificationFailed('the file ends inside its seek table');
   const table = queue.take(8 + contentLength);
   if (table.readUInt32LE(0) !== SEEK_TABLE_MAGIC) return;
   let listed: readonly Frame[];
@@ -115,12 +115,12 @@ async function skip(queue: ByteQueue, contentLength: number, frames: readonly Fr
     (frame, i) => frame.storedLength !== listed[i]?.storedLength || frame.plainLength !== listed[i].plainLength,
   );
   if (differing !== -1 || listed.length !== frames.length) {
-    throw failed(
+    throw verificationFailed(
       `all frames are intact, but the seek table lists different lengths for frame ${differing === -1 ? frames.length : differing}`,
     );
   }
 }
 
-function failed(sentence: string): WardenError {
-  return new WardenError('verification-failed', sentence);
+function verificationFailed(message: string): WardenError {
+  return new WardenError('verification-failed', message);
 }

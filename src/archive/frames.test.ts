@@ -9,9 +9,9 @@ const open: FrameCompressor[] = [];
 afterEach(() => open.splice(0).forEach((each) => each.close()));
 
 function compressor(lanes: number): FrameCompressor {
-  const made = createFrameCompressor(lanes);
-  open.push(made);
-  return made;
+  const instance = createFrameCompressor(lanes);
+  open.push(instance);
+  return instance;
 }
 
 describe('frames', () => {
@@ -21,8 +21,8 @@ describe('frames', () => {
       const plain = random.fill(Buffer.alloc(i === 23 ? 7 : 1 + random.below(FRAME_LENGTH)));
       return i % 3 === 0 ? plain : plain.fill(`block ${i} `, 0, plain.length - Math.floor(plain.length / 3)); // some compress, some do not
     });
-    const made = compressor(3);
-    const frames = await Promise.all(plains.map((plain) => made.compress(plain)));
+    const instance = compressor(3);
+    const frames = await Promise.all(plains.map((plain) => instance.compress(plain)));
     for (const [i, frame] of frames.entries()) {
       expect(parseFrameHeader(frame)).toMatchObject({ contentLength: plains[i]!.length, checksum: true });
       expect(frame.length).toBeLessThanOrEqual(FRAME_BOUND);
@@ -40,9 +40,9 @@ describe('frames', () => {
   });
 
   test('a closed compressor throws', async () => {
-    const made = compressor(1);
-    made.close();
-    await expect(made.compress(Buffer.from('late'))).rejects.toThrow(/destroyed/);
+    const instance = compressor(1);
+    instance.close();
+    await expect(instance.compress(Buffer.from('late'))).rejects.toThrow(/destroyed/);
   });
 
   test('any flipped bit and any truncation is an error that names the frame', async () => {

@@ -51,9 +51,9 @@ export interface FrameCompressor {
   close(): void;
 }
 
-/** @param most the expected maximum number of plain bytes. Without it, compressing a few kilobytes would allocate 5 MiB. */
-export function createFrameCompressor(lanes: number, most = Infinity): FrameCompressor {
-  const outputLength = most < FRAME_LENGTH ? FRAME_BOUND - FRAME_LENGTH + most : OUTPUT_BUFFER;
+/** @param maxPlainBytes the expected maximum number of plain bytes. Without it, compressing a few kilobytes would allocate 5 MiB. */
+export function createFrameCompressor(lanes: number, maxPlainBytes = Infinity): FrameCompressor {
+  const outputLength = maxPlainBytes < FRAME_LENGTH ? FRAME_BOUND - FRAME_LENGTH + maxPlainBytes : OUTPUT_BUFFER;
   // ZSTD_e_end after every write makes each write one complete frame. Because zstd receives all input in one call, it
   // records the content size in the frame (ZSTD_CCtx_init_compressStream2).
   const streamOptions = {
@@ -93,14 +93,14 @@ export function createFrameCompressor(lanes: number, most = Infinity): FrameComp
 
 /**
  * Decodes exactly one frame.
- * @param place names the frame in errors, e.g. `frame 12`
+ * @param label names the frame in errors, e.g. `frame 12`
  * @throws WardenError `verification-failed`
  */
-export async function decodeFrame(stored: Buffer, place: string): Promise<Buffer> {
+export async function decodeFrame(stored: Buffer, label: string): Promise<Buffer> {
   const header = parseFrameHeader(stored);
-  if (header === undefined) throw damaged(place, 'it does not start with a zstd frame header');
+  if (header === undefined) throw damaged(label, 'it does not start with a zstd frame header');
   const { contentLength, windowLength } = header;
-  if (Math.max(contentLength ?? 0, windowLength) > MAX_FRAME_LENGTH) throw tooLarge(place);
+  if (Math.max(contentLength ?? 0, windowLength) > MAX_FRAME_LENGTH) throw tooLarge(label);
   const limit = contentLength ?? MAX_FRAME_LENGTH;
   const plain = await promisify(zstdDecompress)(stored, {
     maxOutputLength: Math.max(1, limit),
@@ -108,10 +108,10 @@ export async function decodeFrame(stored: Buffer, place: string): Promise<Buffer
     chunkSize: Math.max(64, Math.min(limit, FRAME_LENGTH) + 1),
   }).catch((error: unknown) => {
     const unlimited = contentLength === undefined && (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
-    throw unlimited ? tooLarge(place) : damaged(place, asError(error).message, error);
+    throw unlimited ? tooLarge(label) : damaged(label, asError(error).message, error);
   });
   // Node versions without the fix of nodejs/node#64592 report no error for a truncated frame.
-  if (contentLength !== undefined) checkLength(plain, contentLength, place);
+  if (contentLength !== undefined) checkLength(plain, contentLength, label);
   return plain;
 }
 
@@ -120,7 +120,7 @@ export interface FrameDecoder {
    * Like {@link decodeFrame}, but decodes into a buffer that does not share its memory. A failure may also affect other
    * frames that are being decoded.
    */
-  decode(stored: Buffer, place: string): Promise<Buffer>;
+  decode(stored: Buffer, label: string): Promise<Buffer>;
   close(): void;
 }
 
@@ -128,22 +128,22 @@ export function createFrameDecoder(lanes: number): FrameDecoder {
   const streamOptions = { chunkSize: FRAME_LENGTH, readableHighWaterMark: 4 * FRAME_LENGTH };
   const pool = createLanes(lanes, () => createZstdDecompress(streamOptions));
   return {
-    async decode(stored, place) {
+    async decode(stored, label) {
       const header = parseFrameHeader(stored);
       // Only a frame of this length fills exactly one output buffer of a lane.
-      if (header?.contentLength !== FRAME_LENGTH || header.windowLength > MAX_FRAME_LENGTH) return decodeFrame(stored, place);
+      if (header?.contentLength !== FRAME_LENGTH || header.windowLength > MAX_FRAME_LENGTH) return decodeFrame(stored, label);
       const plain = await pool.run(stored).catch((error: unknown) => {
-        throw damaged(place, asError(error).message, error);
+        throw damaged(label, asError(error).message, error);
       });
-      checkLength(plain, FRAME_LENGTH, place);
+      checkLength(plain, FRAME_LENGTH, label);
       return plain;
     },
     close: () => pool.close(),
   };
 }
 
-export function tooLarge(place: string): WardenError {
-  return new WardenError('verification-failed', `${place} declares more than ${MAX_FRAME_LENGTH / 2 ** 20} MiB and is refused`, {
+export function tooLarge(label: string): WardenError {
+  return new WardenError('verification-failed', `${label} declares more than ${MAX_FRAME_LENGTH / 2 ** 20} MiB and is refused`, {
     hint: 'etcd-warden writes frames of 1 MiB; if another tool wrote this file, decompress it with `zstd -d --memory=2048MB` and pass the decompressed file',
   });
 }
@@ -208,10 +208,10 @@ function createLane(stream: ZstdCompress | ZstdDecompress): Lane {
   };
 }
 
-function checkLength(plain: Buffer, declared: number, place: string): void {
-  if (plain.length !== declared) throw damaged(place, `it contains ${plain.length} plain bytes, but declares ${declared}`);
+function checkLength(plain: Buffer, declared: number, label: string): void {
+  if (plain.length !== declared) throw damaged(label, `it contains ${plain.length} plain bytes, but declares ${declared}`);
 }
 
-function damaged(place: string, why: string, cause?: unknown): WardenError {
-  return new WardenError('verification-failed', `${place} is damaged: ${why}`, { cause });
+function damaged(label: string, reason: string, cause?: unknown): WardenError {
+  return new WardenError('verification-failed', `${label} is damaged: ${reason}`, { cause });
 }

@@ -10,17 +10,17 @@ import { runInNewContext } from 'node:vm';
 type Collect = (options: { readonly type: 'minor' | 'major' }) => void;
 
 /** 24 MiB means 90 collections of 1 to 3 ms for a database of 2 GiB. */
-const EVERY_BYTES = 24 * 1024 * 1024;
+const GC_INTERVAL_BYTES = 24 * 1024 * 1024;
 
 let collect: Collect | undefined;
 
 /** @returns a function to call with the length of each buffer that is no longer needed */
 export function createSweeper(free: Collect = collector()): (bytes: number) => void {
-  let since = 0;
+  let bytesSinceGc = 0;
   return (bytes) => {
-    since += bytes;
-    if (since < EVERY_BYTES) return;
-    since = 0;
+    bytesSinceGc += bytes;
+    if (bytesSinceGc < GC_INTERVAL_BYTES) return;
+    bytesSinceGc = 0;
     free({ type: 'minor' });
   };
 }

@@ -10,10 +10,10 @@ import { zstdDecompressSync } from 'node:zlib';
 import { asError } from '../errors.ts';
 
 /** The number of buffers that may be queued for the thread, so that the decoder can run ahead. */
-const AHEAD = 6;
+const MAX_QUEUED_BUFFERS = 6;
 
 /** The thread needs hardly any heap, and the default young generation would cost 10 MiB. */
-const LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 };
+const WORKER_LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 };
 
 export interface HashThread {
   /** Takes ownership of the buffer, which must not share its memory. Await the result before the next call. */
@@ -31,10 +31,10 @@ export type HashOutput = string | undefined;
 /** The extension is .ts in a checkout and .js in dist. The single executable embeds the script as a compressed asset instead. */
 function startWorker(): Worker {
   if (isSea()) {
-    const program = zstdDecompressSync(getAsset('hash-worker.js')).toString();
-    return new Worker(program, { eval: true, resourceLimits: LIMITS });
+    const script = zstdDecompressSync(getAsset('hash-worker.js')).toString();
+    return new Worker(script, { eval: true, resourceLimits: WORKER_LIMITS });
   }
-  return new Worker(new URL(`./hash-worker${extname(import.meta.url)}`, import.meta.url), { resourceLimits: LIMITS });
+  return new Worker(new URL(`./hash-worker${extname(import.meta.url)}`, import.meta.url), { resourceLimits: WORKER_LIMITS });
 }
 
 export function createHashThread(): HashThread {
@@ -59,7 +59,7 @@ export function createHashThread(): HashThread {
       if (failure !== undefined) throw failure;
       worker.postMessage(bytes satisfies HashInput, [bytes.buffer]);
       waiting += 1;
-      if (waiting < AHEAD) return;
+      if (waiting < MAX_QUEUED_BUFFERS) return;
       return new Promise((resolveWait) => {
         wake = () => {
           wake = undefined;

@@ -7,29 +7,29 @@
  * message already reports 0, so only the end of the stream marks the end.
  */
 import { asError, WardenError } from '../errors.ts';
-import type { Sealer } from './sealer.ts';
+import type { ArchiveWriter } from './sealer.ts';
 
 /** The SHA-256 of the database, which `etcdctl snapshot save` appends. */
 export const TRAILER_LENGTH = 32;
 
 /** The smallest bbolt page size. etcdctl and etcdutl use size % 512 to detect whether a file has a trailer. */
-const SMALLEST_PAGE = 512;
+const MIN_PAGE_SIZE = 512;
 
-export interface SnapshotPiece {
+export interface SnapshotChunk {
   readonly blob: Buffer;
   /** The number of database bytes that have not been sent yet. */
   readonly remaining: number;
   readonly version?: string | undefined;
 }
 
-export interface IntakeOptions {
+export interface ReceiveOptions {
   readonly signal: AbortSignal;
   /** Receives the database size before the first write, and may throw if there is not enough disk space. */
   readonly onTotal?: ((databaseBytes: number) => void | Promise<void>) | undefined;
   readonly onProgress?: ((databaseBytes: number, totalBytes: number) => void) | undefined;
 }
 
-export interface Intake {
+export interface ReceivedSnapshot {
   readonly databaseBytes: number;
   /** The digest is hex-encoded. */
   readonly databaseSha256: string;
@@ -42,11 +42,11 @@ export interface Intake {
  * @throws WardenError `snapshot-incomplete`, `snapshot-missing-hash`, `snapshot-hash-mismatch`,
  *   `snapshot-wrong-length`, and errors from the writer
  */
-export async function takeSnapshot(
-  batches: AsyncIterable<readonly SnapshotPiece[]>,
-  sealer: Sealer,
-  options: IntakeOptions,
-): Promise<Intake> {
+export async function writeSnapshotStream(
+  batches: AsyncIterable<readonly SnapshotChunk[]>,
+  writer: ArchiveWriter,
+  options: ReceiveOptions,
+): Promise<ReceivedSnapshot> {
   const trailer = Buffer.alloc(TRAILER_LENGTH);
   let total: number | undefined;
   let received = 0; // includes the trailer
@@ -56,36 +56,36 @@ export async function takeSnapshot(
     for (const { blob, remaining, version } of batch) {
       if (total === undefined) {
         total = blob.length + remaining;
-        if (total === 0 || total % SMALLEST_PAGE !== 0)
-          throw wrongLength(`the member announced ${total} bytes, which is not a multiple of ${SMALLEST_PAGE}`);
+        if (total === 0 || total % MIN_PAGE_SIZE !== 0)
+          throw wrongLength(`the member announced ${total} bytes, which is not a multiple of ${MIN_PAGE_SIZE}`);
         await options.onTotal?.(total);
       }
       if (version !== '') storageVersion = version ?? storageVersion;
-      const ofDatabase = Math.min(blob.length, Math.max(0, total - received));
-      if (ofDatabase > 0) {
-        const promised = received + blob.length + remaining;
+      const databaseLength = Math.min(blob.length, Math.max(0, total - received));
+      if (databaseLength > 0) {
+        const announced = received + blob.length + remaining;
         // The stream did not end early: this message is short, or an earlier one was lost.
-        if (promised !== total)
-          throw wrongLength(`the member announced ${total} bytes, then ${promised} (size % 512 is ${promised % SMALLEST_PAGE})`);
-        const full = sealer.write(ofDatabase === blob.length ? blob : blob.subarray(0, ofDatabase));
-        if (full !== undefined) await full;
+        if (announced !== total)
+          throw wrongLength(`the member announced ${total} bytes, then ${announced} (size % 512 is ${announced % MIN_PAGE_SIZE})`);
+        const backpressure = writer.write(databaseLength === blob.length ? blob : blob.subarray(0, databaseLength));
+        if (backpressure !== undefined) await backpressure;
       }
-      if (ofDatabase < blob.length) {
-        const at = received + ofDatabase - total;
-        if (at + blob.length - ofDatabase > TRAILER_LENGTH)
+      if (databaseLength < blob.length) {
+        const at = received + databaseLength - total;
+        if (at + blob.length - databaseLength > TRAILER_LENGTH)
           throw wrongLength(`the member sent more than the announced ${total} bytes and their hash`);
-        blob.copy(trailer, at, ofDatabase);
+        blob.copy(trailer, at, databaseLength);
       }
       received += blob.length;
     }
     options.onProgress?.(Math.min(received, total ?? 0), total ?? 0);
   }
   if (options.signal.aborted) throw asError(options.signal.reason);
-  return { ...(await close(sealer, total, received, trailer)), storageVersion };
+  return { ...(await verifyAndWriteTrailer(writer, total, received, trailer)), storageVersion };
 }
 
-async function close(
-  sealer: Sealer,
+async function verifyAndWriteTrailer(
+  writer: ArchiveWriter,
   total: number | undefined,
   received: number,
   trailer: Buffer,
@@ -105,22 +105,22 @@ async function close(
   }
   if (received !== total + TRAILER_LENGTH) {
     throw wrongLength(
-      `the member announced ${total} bytes and a hash of ${TRAILER_LENGTH}, but sent ${received} (size % 512 is ${received % SMALLEST_PAGE}, not 32)`,
+      `the member announced ${total} bytes and a hash of ${TRAILER_LENGTH}, but sent ${received} (size % 512 is ${received % MIN_PAGE_SIZE}, not 32)`,
     );
   }
-  const ours = sealer.digest();
-  if (!ours.equals(trailer)) {
+  const computed = writer.digest();
+  if (!computed.equals(trailer)) {
     throw new WardenError(
       'snapshot-hash-mismatch',
-      `the SHA-256 of the snapshot is ${ours.toString('hex')}, but the member sent ${trailer.toString('hex')}`,
+      `the SHA-256 of the snapshot is ${computed.toString('hex')}, but the member sent ${trailer.toString('hex')}`,
       { hint: 'the data was corrupted on the network or in the memory of one of the hosts' },
     );
   }
-  const full = sealer.write(trailer);
-  if (full !== undefined) await full;
+  const backpressure = writer.write(trailer);
+  if (backpressure !== undefined) await backpressure;
   return { databaseBytes: total, databaseSha256: trailer.toString('hex') };
 }
 
-function wrongLength(sentence: string): WardenError {
-  return new WardenError('snapshot-wrong-length', `the snapshot has the wrong length: ${sentence}`);
+function wrongLength(detail: string): WardenError {
+  return new WardenError('snapshot-wrong-length', `the snapshot has the wrong length: ${detail}`);
 }

@@ -8,15 +8,15 @@ import type { AgeKey } from './age.ts';
 import { CHECKSUM_LENGTH, DESCRIPTOR_AT, DESCRIPTOR_CHECKSUM, parseFrameHeader } from './frame-header.ts';
 import type { Frame } from './seek-table.ts';
 
-export interface Notes {
+export interface ReadRecord {
   /** The key is set only for an encrypted archive. */
   key: AgeKey | undefined;
   readonly frames: Frame[];
-  /** The result of {@link checkOf} for each frame. */
+  /** The result of {@link frameChecksumOf} for each frame. */
   readonly checks: number[];
 }
 
-export function createNotes(): Notes {
+export function createReadRecord(): ReadRecord {
   return { key: undefined, frames: [], checks: [] };
 }
 
@@ -24,7 +24,7 @@ export function createNotes(): Notes {
  * Returns the frame's own content checksum, which costs nothing. Falls back to CRC32, because other tools may write
  * frames without a checksum.
  */
-export function checkOf(frame: Buffer): number {
+export function frameChecksumOf(frame: Buffer): number {
   return hasChecksum(frame) ? frame.readUInt32LE(frame.length - CHECKSUM_LENGTH) : crc32(frame);
 }
 

@@ -7,42 +7,47 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
-import { decodeBytes, decodeStream, hashContent, hashSealed, hashStored } from './decode.ts';
+import { decodeBytes, decodeStream, hashContent, hashStoredAndDecode, hashStored } from './decode.ts';
 import { FRAME_LENGTH } from './frames.ts';
-import { createNotes } from './notes.ts';
+import { createReadRecord } from './notes.ts';
 import { type OpenArchive, openObject, openPath, reopenObject } from './open.ts';
-import { createSealer } from './sealer.ts';
+import { createArchiveWriter } from './sealer.ts';
 import { encodeSeekTable } from './seek-table.ts';
 
 const { signal } = new AbortController();
 const LENGTH = 5 * FRAME_LENGTH + 12_345;
-let folder: string;
+let directory: string;
 let identity: string;
 let identities: string[];
 let plain: Buffer;
 let store: MemoryStore;
 
-async function sealed(bytes: Buffer, recipients: readonly string[]): Promise<Buffer> {
-  const sealer = await createSealer({ spoolPath: join(folder, `${Math.random()}`), maxPlainBytes: bytes.length, recipients, signal });
-  await sealer.write(bytes);
-  await sealer.finish();
-  const stored = readFileSync(sealer.spool.path);
-  await sealer.abort();
+async function encode(bytes: Buffer, recipients: readonly string[]): Promise<Buffer> {
+  const writer = await createArchiveWriter({
+    spoolPath: join(directory, `${Math.random()}`),
+    maxPlainBytes: bytes.length,
+    recipients,
+    signal,
+  });
+  await writer.write(bytes);
+  await writer.finish();
+  const stored = readFileSync(writer.spool.path);
+  await writer.abort();
   return stored;
 }
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'open-'));
+  directory = mkdtempSync(join(tmpdir(), 'open-'));
   identity = await generateIdentity();
   identities = [identity];
   plain = seeded(4).fill(Buffer.alloc(LENGTH));
   for (let at = 0; at < LENGTH; at += 4096) plain.fill(0, at, Math.min(LENGTH, at + 3500));
   store = memoryStore('memory');
-  await store.put('a.db.zst', await sealed(plain, []), { signal });
-  await store.put('b.db.zst.age', await sealed(plain, [await identityToRecipient(identity)]), { signal });
+  await store.put('a.db.zst', await encode(plain, []), { signal });
+  await store.put('b.db.zst.age', await encode(plain, [await identityToRecipient(identity)]), { signal });
   await store.put('c.db', plain, { signal });
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 async function collect(source: AsyncIterable<Buffer>): Promise<Buffer> {
   const parts: Buffer[] = [];
@@ -57,7 +62,7 @@ async function* inChunks(bytes: Buffer, length = 65_536): AsyncGenerator<Buffer>
 describe('reading archives', () => {
   test.each(['a.db.zst', 'b.db.zst.age', 'c.db'])('random reads of %s return the bytes of the plain file', async (key) => {
     const random = seeded(6);
-    const path = join(folder, key);
+    const path = join(directory, key);
     writeFileSync(path, store.objects.get(key)!.body);
     for (const open of [await openObject(store, key, { signal, identities }), await openPath(path, { signal, identities })]) {
       expect(open.size).toBe(LENGTH);
@@ -94,8 +99,8 @@ describe('reading archives', () => {
 
   describe.each(['a.db.zst', 'b.db.zst.age'])('%s after a pass over it', (key) => {
     async function pass(): Promise<OpenArchive> {
-      const notes = createNotes();
-      const { storedBytes } = await hashSealed(store, key, { signal, identities, notes });
+      const notes = createReadRecord();
+      const { storedBytes } = await hashStoredAndDecode(store, key, { signal, identities, readRecord: notes });
       store.calls.length = 0;
       return reopenObject(store, key, storedBytes, { notes, signal });
     }
@@ -117,7 +122,7 @@ describe('reading archives', () => {
       const { body, modified } = store.objects.get(key)!;
       const other = Buffer.from(plain);
       other[FRAME_LENGTH + 5]! ^= 1;
-      store.objects.set(key, { body: await sealed(other, key.endsWith('.age') ? [await identityToRecipient(identity)] : []), modified });
+      store.objects.set(key, { body: await encode(other, key.endsWith('.age') ? [await identityToRecipient(identity)] : []), modified });
       try {
         await expect(open.read(FRAME_LENGTH, 1)).rejects.toMatchObject({ code: 'verification-failed' });
       } finally {
@@ -148,8 +153,8 @@ describe('reading archives', () => {
 
   test('errors name a missing object, a missing file and a directory', async () => {
     await expect(openObject(store, 'none', { signal })).rejects.toMatchObject({ code: 'object-missing' });
-    await expect(openPath(join(folder, 'none'), { signal })).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(openPath(folder, { signal })).rejects.toThrow(/not a file/);
+    await expect(openPath(join(directory, 'none'), { signal })).rejects.toMatchObject({ code: 'disk-failed' });
+    await expect(openPath(directory, { signal })).rejects.toThrow(/not a file/);
   });
 
   test('reading an encrypted object without an identity has exit code 12', async () => {
@@ -160,7 +165,7 @@ describe('reading archives', () => {
   });
 
   test('a read detects that the file was truncated after it was opened', async () => {
-    const path = join(folder, 'cut.db');
+    const path = join(directory, 'cut.db');
     writeFileSync(path, plain.subarray(0, 10_000));
     const open = await openPath(path, { signal });
     writeFileSync(path, plain.subarray(0, 100));
@@ -175,8 +180,8 @@ describe('damage', () => {
     const small = plain.subarray(0, FRAME_LENGTH + 40_000);
     const recipient = await identityToRecipient(identity);
     for (const [name, body] of [
-      ['x.zst', await sealed(small, [])],
-      ['x.zst.age', await sealed(small, [recipient])],
+      ['x.zst', await encode(small, [])],
+      ['x.zst.age', await encode(small, [recipient])],
     ] as const) {
       for (let i = 0; i < 60; i += 1) {
         const bad = Buffer.from(body);

@@ -10,8 +10,8 @@ import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './ag
 import { checkedAccess, openFile, outOfFile } from './file-access.ts';
 import { frameAccess, readSeekTable } from './frame-access.ts';
 import { isCompressed, isEncrypted, MAGIC_LENGTH } from './layers.ts';
-import type { Notes } from './notes.ts';
-import type { SealedSpool } from './sealer.ts';
+import type { ReadRecord } from './notes.ts';
+import type { FinishedSpool } from './sealer.ts';
 
 export interface OpenOptions {
   readonly signal: AbortSignal;
@@ -30,7 +30,7 @@ export interface OpenArchive extends RandomAccess {
  * Opens a spool that this process has just written. It needs no identity: the key is still in
  * memory.
  */
-export async function openSealed({ path, key, frames }: SealedSpool): Promise<OpenArchive> {
+export async function openFinishedSpool({ path, key, frames }: FinishedSpool): Promise<OpenArchive> {
   const file = await openFile(path);
   const plain = frameAccess(key === undefined ? file : ageAccess(file, key), frames);
   return { ...plain, encrypted: key !== undefined, compressed: true, close: () => file.close() };
@@ -64,9 +64,9 @@ export function reopenObject(
   store: Store,
   key: string,
   size: number,
-  { notes, signal }: { notes: Notes; signal: AbortSignal },
+  { notes, signal }: { notes: ReadRecord; signal: AbortSignal },
 ): OpenArchive {
-  const stored = rangesOf(store, key, size, signal);
+  const stored = rangeAccess(store, key, size, signal);
   const inner = notes.key === undefined ? stored : ageAccess(stored, notes.key);
   const plain = frameAccess(inner, notes.frames, notes.checks);
   return { ...plain, encrypted: notes.key !== undefined, compressed: true, close: () => Promise.resolve() };
@@ -75,37 +75,37 @@ export function reopenObject(
 async function objectAccess(store: Store, key: string, signal: AbortSignal): Promise<RandomAccess> {
   const info = await store.head(key, { signal });
   if (info === undefined) throw new WardenError('object-missing', `store ${store.name} has no object ${key}`);
-  return rangesOf(store, key, info.size, signal);
+  return rangeAccess(store, key, info.size, signal);
 }
 
 /** Each read is one range request. @param signal applies to reads that pass no signal of their own */
-function rangesOf(store: Store, key: string, size: number, signal: AbortSignal): RandomAccess {
-  return checkedAccess(key, size, async (offset, length, own) => {
-    const bytes = await store.get(key, { signal: own ?? signal, range: { offset, length } });
+function rangeAccess(store: Store, key: string, size: number, signal: AbortSignal): RandomAccess {
+  return checkedAccess(key, size, async (offset, length, readSignal) => {
+    const bytes = await store.get(key, { signal: readSignal ?? signal, range: { offset, length } });
     if (bytes.length !== length) throw outOfFile(key, offset + bytes.length, offset, length); // a shorter object has replaced it
     return bytes;
   });
 }
 
 async function openLayers(stored: RandomAccess, name: string, options: OpenOptions): Promise<Omit<OpenArchive, 'close'>> {
-  const encrypted = isEncrypted(name, await startOf(stored, options.signal));
-  const inner = encrypted ? ageAccess(stored, await unlock(stored, options.identities ?? [], options.signal)) : stored;
-  const compressed = isCompressed(name, await startOf(inner, options.signal));
+  const encrypted = isEncrypted(name, await readMagic(stored, options.signal));
+  const inner = encrypted ? ageAccess(stored, await readAgeKey(stored, options.identities ?? [], options.signal)) : stored;
+  const compressed = isCompressed(name, await readMagic(inner, options.signal));
   const plain = compressed ? frameAccess(inner, await readSeekTable(inner, options.signal)) : inner;
   return { ...plain, encrypted, compressed };
 }
 
 /** This is large enough for a header with about 15 recipients. */
-const FIRST_READ = 4096;
+const HEADER_READ_LENGTH = 4096;
 
 /**
  * Decrypts the header of an age file with the first matching identity.
  * @throws WardenError as {@link openHeader}
  */
-async function unlock(inner: RandomAccess, identities: readonly string[], signal?: AbortSignal): Promise<AgeKey> {
-  const first = await inner.read(0, Math.min(inner.size, FIRST_READ), signal);
-  const whole = first.includes('\n--- ', 0, 'latin1') || first.length === inner.size;
-  return openHeader(whole ? first : await inner.read(0, Math.min(inner.size, MAX_HEADER_LENGTH), signal), identities);
+async function readAgeKey(inner: RandomAccess, identities: readonly string[], signal?: AbortSignal): Promise<AgeKey> {
+  const first = await inner.read(0, Math.min(inner.size, HEADER_READ_LENGTH), signal);
+  const hasFullHeader = first.includes('\n--- ', 0, 'latin1') || first.length === inner.size;
+  return openHeader(hasFullHeader ? first : await inner.read(0, Math.min(inner.size, MAX_HEADER_LENGTH), signal), identities);
 }
 
 /** @throws WardenError `verification-failed` when the length of `inner` is not valid for an age file */
@@ -128,6 +128,6 @@ function ageAccess(inner: RandomAccess, { headerLength, payloadKey }: AgeKey): R
   });
 }
 
-function startOf(access: RandomAccess, signal: AbortSignal): Promise<Buffer> {
+function readMagic(access: RandomAccess, signal: AbortSignal): Promise<Buffer> {
   return access.read(0, Math.min(access.size, MAGIC_LENGTH), signal);
 }

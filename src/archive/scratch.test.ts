@@ -5,18 +5,18 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { seeded } from '../../test/support/random.ts';
 import { createScratch, OpenScratch, type ScratchHandle } from './scratch.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'scratch-'));
+  directory = mkdtempSync(join(tmpdir(), 'scratch-'));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Lists this process's file descriptors that point into the directory, as the kernel reports them. */
 function openFiles(): { readonly target: string; readonly mode: number; readonly fd: string }[] {
   return readdirSync('/proc/self/fd').flatMap((fd) => {
     try {
       const target = readlinkSync(`/proc/self/fd/${fd}`);
-      return target.startsWith(folder) ? [{ fd, target, mode: statSync(`/proc/self/fd/${fd}`).mode & 0o7777 }] : [];
+      return target.startsWith(directory) ? [{ fd, target, mode: statSync(`/proc/self/fd/${fd}`).mode & 0o7777 }] : [];
     } catch {
       return []; // this was the descriptor used for the listing itself
     }
@@ -57,28 +57,28 @@ function disk(options: { room?: number; step?: number; readError?: string; short
 describe('scratch files', () => {
   test.each([false, true])('reads any part of the appended bytes (encrypted: %s)', async (encrypted) => {
     const random = seeded(7);
-    const scratch = createScratch(join(folder, 'made', 'here'), { encrypted });
+    const scratch = createScratch(join(directory, 'made', 'here'), { encrypted });
     const file = await scratch.create();
-    const whole = random.fill(Buffer.alloc(700_000));
-    for (let at = 0; at < whole.length;) {
+    const content = random.fill(Buffer.alloc(700_000));
+    for (let at = 0; at < content.length;) {
       const length = random.below(8) === 0 ? 300_001 : random.below(5000);
-      const piece = Buffer.from(whole.subarray(at, at + length));
+      const piece = Buffer.from(content.subarray(at, at + length));
       await file.append(piece);
       piece.fill(0); // the caller may reuse the buffer
       at += length;
     }
-    expect(file.size).toBe(whole.length);
+    expect(file.size).toBe(content.length);
     for (let i = 0; i < 50; i += 1) {
-      const offset = random.below(whole.length);
-      const length = random.below(Math.min(70_000, whole.length - offset) + 1);
-      expect((await file.read(offset, length)).equals(whole.subarray(offset, offset + length))).toBe(true);
+      const offset = random.below(content.length);
+      const length = random.below(Math.min(70_000, content.length - offset) + 1);
+      expect((await file.read(offset, length)).equals(content.subarray(offset, offset + length))).toBe(true);
     }
-    expect((await file.read(whole.length, 0)).length).toBe(0);
+    expect((await file.read(content.length, 0)).length).toBe(0);
     await file.close();
   });
 
   test('files are unlinked and have mode 0600, their directory has 0700, and closing frees the space', async () => {
-    const inside = join(folder, 'tmp');
+    const inside = join(directory, 'tmp');
     const scratch = createScratch(inside, { encrypted: false });
     const files = [await scratch.create(), await scratch.create()];
     expect(readdirSync(inside)).toEqual([]);
@@ -109,7 +109,7 @@ describe('scratch files', () => {
   });
 
   test('the error for a full disk reports the path and the free and needed bytes', async () => {
-    const path = join(folder, 'warden-x');
+    const path = join(directory, 'warden-x');
     const file = new OpenScratch(disk({ room: 100 }).handle, path, false);
     await expect(file.append(Buffer.alloc(300))).rejects.toMatchObject({
       code: 'disk-full',
@@ -121,7 +121,7 @@ describe('scratch files', () => {
 
   test('accepts appends while earlier appends are still in flight', async () => {
     for (const encrypted of [false, true]) {
-      const file = await createScratch(folder, { encrypted }).create();
+      const file = await createScratch(directory, { encrypted }).create();
       const parts = Array.from({ length: 20 }, (_, i) => Buffer.alloc(1000 + i, i));
       await Promise.all(parts.map((part) => file.append(part)));
       expect(file.size).toBe(parts.reduce((sum, { length }) => sum + length, 0));
@@ -150,8 +150,8 @@ describe('scratch files', () => {
   });
 
   test('a directory that cannot be created is an error', async () => {
-    writeFileSync(join(folder, 'file'), '');
-    await expect(createScratch(join(folder, 'file', 'below'), { encrypted: false }).create()).rejects.toMatchObject({
+    writeFileSync(join(directory, 'file'), '');
+    await expect(createScratch(join(directory, 'file', 'below'), { encrypted: false }).create()).rejects.toMatchObject({
       code: 'disk-failed',
     });
   });

@@ -7,8 +7,8 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
-import { makeOwnedFolder } from '../owner.ts';
-import { closeOnDisk, fromDisk } from '../store/local/wait.ts';
+import { makeOwnedDirectory } from '../owner.ts';
+import { closeOnDisk, withDiskTimeout } from '../store/local/wait.ts';
 import { release } from '../store/release.ts';
 import { temporaryName } from '../store/temporary.ts';
 import { diskError } from './disk-errors.ts';
@@ -19,7 +19,7 @@ const KEY_LENGTH = 32;
 const BLOCK_LENGTH = 16;
 
 /** Bytes encrypted in one call. Its output stays in memory until it is written. */
-const STEP = 2 ** 18;
+const ENCRYPT_CHUNK_LENGTH = 2 ** 18;
 
 /** Tests replace the file with a failing disk. */
 export type ScratchHandle = Pick<FileHandle, 'read' | 'write' | 'close'>;
@@ -30,14 +30,14 @@ export interface ScratchOptions {
 }
 
 /**
- * @param folder created with mode 0700 when it does not exist
+ * @param directory created with mode 0700 when it does not exist
  * @returns files whose calls throw WardenError `disk-full` and `disk-failed`
  */
-export function createScratch(folder: string, { encrypted }: ScratchOptions): Scratch {
+export function createScratch(directory: string, { encrypted }: ScratchOptions): Scratch {
   return {
     async create() {
-      const path = join(folder, temporaryName());
-      return new OpenScratch(await fromDisk(path, () => openUnlinked(folder, path)), path, encrypted);
+      const path = join(directory, temporaryName());
+      return new OpenScratch(await withDiskTimeout(path, () => openUnlinked(directory, path)), path, encrypted);
     },
   };
 }
@@ -58,12 +58,12 @@ export class OpenScratch implements ScratchFile {
     const from = this.size;
     this.size += bytes.length;
     if (this.#key === undefined) return this.#write(bytes, from, bytes.length);
-    for (let at = 0; at < bytes.length; at += STEP) {
+    for (let at = 0; at < bytes.length; at += ENCRYPT_CHUNK_LENGTH) {
       const cipher = createCipheriv(CIPHER, this.#key, counterAt(from + at));
       cipher.update(Buffer.alloc((from + at) % BLOCK_LENGTH)); // the previous append ended inside a block
-      const sealed = cipher.update(bytes.subarray(at, at + STEP));
-      await this.#write(sealed, from + at, bytes.length - at);
-      release(sealed);
+      const ciphertext = cipher.update(bytes.subarray(at, at + ENCRYPT_CHUNK_LENGTH));
+      await this.#write(ciphertext, from + at, bytes.length - at);
+      release(ciphertext);
     }
   }
 
@@ -87,7 +87,7 @@ export class OpenScratch implements ScratchFile {
     for (let at = 0; at < bytes.length;) {
       // A disk that is filling up first accepts a partial write, and reports ENOSPC only on the next write.
       const write = (): Promise<{ bytesWritten: number }> => this.#handle.write(bytes, at, bytes.length - at, offset + at);
-      const { bytesWritten } = await fromDisk(this.#path, write).catch(async (error: unknown) => {
+      const { bytesWritten } = await withDiskTimeout(this.#path, write).catch(async (error: unknown) => {
         throw await diskError(error, 'write', this.#path, needed - at);
       });
       at += bytesWritten;
@@ -95,10 +95,10 @@ export class OpenScratch implements ScratchFile {
   }
 }
 
-async function openUnlinked(folder: string, path: string): Promise<FileHandle> {
+async function openUnlinked(directory: string, path: string): Promise<FileHandle> {
   let handle: FileHandle | undefined;
   try {
-    await makeOwnedFolder(folder);
+    await makeOwnedDirectory(directory);
     // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
     handle = await open(path, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
     await unlink(path);

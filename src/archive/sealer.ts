@@ -8,18 +8,18 @@ import { asError, WardenError } from '../errors.ts';
 import { release } from '../store/release.ts';
 import { type AgeKey, createHeader } from './age.ts';
 import { createPayloadSealer, payloadStoredLength, type PayloadSealer } from './age-payload.ts';
-import type { Figures } from './checksums.ts';
+import type { ChecksumResult } from './checksums.ts';
 import { createFrameCompressor, FRAME_BOUND, FRAME_LENGTH, type FrameCompressor } from './frames.ts';
 import { encodeSeekTable, type Frame } from './seek-table.ts';
 import { createSpool, type Spool } from './spool.ts';
 
 /** The number of plain blocks in memory, which limits how far the network can run ahead of compression and the disk. */
-const BLOCKS = 8;
+const MAX_BLOCKS = 8;
 
 /** Frames are batched until they reach this length, because each write wakes a thread. */
-const WRITE_LENGTH = 2 ** 20;
+const WRITE_BATCH_LENGTH = 2 ** 20;
 
-export interface SealerOptions {
+export interface ArchiveWriterOptions {
   readonly spoolPath: string;
   /** An upper estimate, which sets the size of upload parts. It is not a limit. */
   readonly maxPlainBytes: number;
@@ -30,7 +30,7 @@ export interface SealerOptions {
   readonly onPlain?: ((block: Buffer) => void) | undefined;
 }
 
-export interface SealedFigures {
+export interface ArchiveSummary {
   readonly plainBytes: number;
   readonly plainSha256: string;
   readonly storedBytes: number;
@@ -40,25 +40,26 @@ export interface SealedFigures {
 }
 
 /** Lets this process read the finished spool without an identity. Stays in memory. */
-export interface SealedSpool {
+export interface FinishedSpool {
   readonly path: string;
   readonly frames: readonly Frame[];
   readonly key: AgeKey | undefined;
 }
 
 /** @throws WardenError `disk-full`, `disk-failed`, `config-invalid` (a recipient) */
-export async function createSealer(options: SealerOptions): Promise<Sealer> {
+export async function createArchiveWriter(options: ArchiveWriterOptions): Promise<ArchiveWriter> {
   options.signal.throwIfAborted();
   const age = options.recipients.length === 0 ? undefined : await createHeader(options.recipients);
   const spool = await createSpool(options.spoolPath, maxStoredBytes(options.maxPlainBytes, age?.header.length));
-  return new Sealer(spool, { ...options, age });
+  return new ArchiveWriter(spool, { ...options, age });
 }
 
-interface SpoolSealerOptions extends Pick<SealerOptions, 'signal' | 'onPlain'>, Partial<Pick<SealerOptions, 'maxPlainBytes'>> {
+interface SpoolWriterOptions
+  extends Pick<ArchiveWriterOptions, 'signal' | 'onPlain'>, Partial<Pick<ArchiveWriterOptions, 'maxPlainBytes'>> {
   readonly age?: { readonly header: Buffer; readonly key: AgeKey } | undefined;
 }
 
-export class Sealer {
+export class ArchiveWriter {
   /** Stores may start uploading the spool immediately. */
   readonly spool: Spool;
   readonly #compressor: FrameCompressor;
@@ -83,9 +84,9 @@ export class Sealer {
   #plainBytes = 0;
   /** The pending writes of all frames, in order; never rejects. */
   #tail: Promise<void>;
-  #figures: Figures | undefined;
+  #checksums: ChecksumResult | undefined;
 
-  constructor(spool: Spool, options: SpoolSealerOptions) {
+  constructor(spool: Spool, options: SpoolWriterOptions) {
     this.spool = spool;
     // The main thread needs a core to read from the network and to hash. With more lanes than remaining cores, the
     // lanes compete with it, which costs a thirtieth of a backup's time. The thread pool has four threads by default,
@@ -110,8 +111,8 @@ export class Sealer {
    */
   write(bytes: Buffer): void | Promise<void> {
     if (this.spool.failure !== undefined) throw this.spool.failure;
-    const taken = this.#take(bytes);
-    if (taken < bytes.length) return this.#takeLater(bytes.subarray(taken));
+    const copiedBytes = this.#copyIn(bytes);
+    if (copiedBytes < bytes.length) return this.#copyInWhenFree(bytes.subarray(copiedBytes));
   }
 
   /** The raw SHA-256 of all plain bytes so far; more may follow. */
@@ -121,33 +122,33 @@ export class Sealer {
   }
 
   /** Writes the last frame and the seek table, and syncs the file. */
-  async finish(): Promise<SealedFigures> {
-    if (this.#used > 0) this.#sealBlock();
+  async finish(): Promise<ArchiveSummary> {
+    if (this.#used > 0) this.#flushBlock();
     await this.#tail;
     const table = encodeSeekTable(this.#frames);
     await this.#guard(async () => {
       await this.#writeFrames();
       await this.spool.append(this.#payload === undefined ? [table] : [...this.#payload.seal(table), ...this.#payload.end()]);
-      this.#figures = this.spool.end();
+      this.#checksums = this.spool.end();
       await this.spool.sync();
     });
     this.#stop();
     if (this.spool.failure !== undefined) throw this.spool.failure;
     await this.spool.close();
-    const figures = this.#figures!;
+    const checksums = this.#checksums!;
     return {
       plainBytes: this.#plainBytes,
       plainSha256: this.digest().toString('hex'),
-      storedBytes: figures.length,
-      storedSha256: figures.sha256,
-      storedCrc32: figures.crc32,
+      storedBytes: checksums.length,
+      storedSha256: checksums.sha256,
+      storedCrc32: checksums.crc32,
       encryption: this.#key === undefined ? 'none' : 'age',
     };
   }
 
   /** Call this only after `finish`. */
-  sealed(): SealedSpool {
-    if (this.#figures === undefined) throw new Error('the spool is not finished');
+  finishedSpool(): FinishedSpool {
+    if (this.#checksums === undefined) throw new Error('the spool is not finished');
     return { path: this.spool.path, frames: this.#frames, key: this.#key };
   }
 
@@ -160,27 +161,27 @@ export class Sealer {
   }
 
   /** Copies as many bytes as fit in the free blocks. @returns the number of bytes copied */
-  #take(bytes: Buffer): number {
+  #copyIn(bytes: Buffer): number {
     let at = 0;
     while (at < bytes.length) {
-      this.#block ??= this.#freeBlock();
+      this.#block ??= this.#acquireBlock();
       if (this.#block === undefined) break;
       const copied = bytes.copy(this.#block, this.#used, at);
       at += copied;
       this.#used += copied;
       this.#plainBytes += copied;
-      if (this.#used === FRAME_LENGTH) this.#sealBlock();
+      if (this.#used === FRAME_LENGTH) this.#flushBlock();
       else if (this.#used === this.#block.length) this.#block = Buffer.concat([this.#block], FRAME_LENGTH);
     }
     return at;
   }
 
-  async #takeLater(bytes: Buffer): Promise<void> {
+  async #copyInWhenFree(bytes: Buffer): Promise<void> {
     let rest = bytes;
     while (rest.length > 0) {
       if (this.spool.failure !== undefined) throw this.spool.failure;
-      const taken = this.#take(rest);
-      rest = rest.subarray(taken);
+      const copiedBytes = this.#copyIn(rest);
+      rest = rest.subarray(copiedBytes);
       if (rest.length > 0) {
         await new Promise<void>((resolve) => {
           this.#wakeWriter = resolve;
@@ -189,9 +190,9 @@ export class Sealer {
     }
   }
 
-  #freeBlock(): Buffer | undefined {
+  #acquireBlock(): Buffer | undefined {
     const free = this.#free.pop();
-    if (free !== undefined || this.#blocks === BLOCKS) return free;
+    if (free !== undefined || this.#blocks === MAX_BLOCKS) return free;
     this.#blocks += 1;
     return Buffer.allocUnsafeSlow(this.#blocks === 1 ? this.#blockLength : FRAME_LENGTH);
   }
@@ -207,7 +208,7 @@ export class Sealer {
   /**
    * Compresses the current block, which frees it, and writes the frame after those before it.
    */
-  #sealBlock(): void {
+  #flushBlock(): void {
     this.#hash();
     const block = this.#block!;
     const plainLength = this.#used;
@@ -227,7 +228,7 @@ export class Sealer {
         this.#frames.push({ storedLength: stored.length, plainLength });
         this.#compressed.push(stored);
         this.#compressedLength += stored.length;
-        if (this.#compressedLength >= WRITE_LENGTH) await this.#writeFrames();
+        if (this.#compressedLength >= WRITE_BATCH_LENGTH) await this.#writeFrames();
       }),
     );
   }

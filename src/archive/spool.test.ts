@@ -7,11 +7,11 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createSpool, Spool, type SpoolHandle } from './spool.ts';
 
 const never = new AbortController().signal;
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'spool-'));
+  directory = mkdtempSync(join(tmpdir(), 'spool-'));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** A fake disk that accepts `room` bytes, and whose fsync fails if `sync` is set. */
 function disk(options: { room?: number; code?: string; sync?: string; step?: number }): { handle: SpoolHandle; calls: string[] } {
@@ -41,7 +41,7 @@ function disk(options: { room?: number; code?: string; sync?: string; step?: num
 
 describe('spool', () => {
   test('readers follow the file while it grows, and get length and checksums at the end', async () => {
-    const path = join(folder, 'a.tmp');
+    const path = join(directory, 'a.tmp');
     const spool = await createSpool(path, 1000);
     const seen: number[] = [];
     const reader = (async () => {
@@ -55,25 +55,25 @@ describe('spool', () => {
     await spool.append([Buffer.from('one '), Buffer.alloc(0), Buffer.from('two ')]);
     await spool.append([]);
     await spool.append([Buffer.from('three')]);
-    const figures = spool.end();
+    const checksums = spool.end();
     await reader;
     await spool.sync();
     await spool.close();
     const bytes = readFileSync(path);
     expect(bytes.toString()).toBe('one two three');
-    expect(figures).toEqual({
+    expect(checksums).toEqual({
       length: 13,
       sha256: createHash('sha256').update(bytes).digest('hex'),
       crc32: crc32(bytes).toString(16).padStart(8, '0'),
     });
-    expect(await spool.finished).toEqual(figures);
+    expect(await spool.finished).toEqual(checksums);
     expect(seen.at(-1)).toBe(13);
   });
 
   test.each([0o000, 0o077, 0o777])('the file has mode 0600 with umask %o', async (mask) => {
     const before = process.umask(mask);
     try {
-      const path = join(folder, 'masked.tmp');
+      const path = join(directory, 'masked.tmp');
       const spool = await createSpool(path, 10);
       expect(statSync(path).mode & 0o7777).toBe(0o600);
       await spool.remove();
@@ -83,27 +83,27 @@ describe('spool', () => {
   });
 
   test('refuses an existing file, a symbolic link and a missing directory', async () => {
-    const taken = join(folder, 'taken');
+    const taken = join(directory, 'taken');
     writeFileSync(taken, 'mine');
-    symlinkSync('/etc/hostname', join(folder, 'link'));
+    symlinkSync('/etc/hostname', join(directory, 'link'));
     await expect(createSpool(taken, 10)).rejects.toMatchObject({
       code: 'disk-failed',
       message: expect.stringContaining('already exists') as string,
     });
-    await expect(createSpool(join(folder, 'link'), 10)).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(createSpool(join(folder, 'none', 'x'), 10)).rejects.toThrow(/no such directory/);
+    await expect(createSpool(join(directory, 'link'), 10)).rejects.toMatchObject({ code: 'disk-failed' });
+    await expect(createSpool(join(directory, 'none', 'x'), 10)).rejects.toThrow(/no such directory/);
     await expect(createSpool(join(taken, 'x'), 10)).rejects.toThrow(/not a directory/);
     expect(readFileSync(taken, 'utf8')).toBe('mine');
   });
 
   test.each([0, 7, 11])('the error for a disk that fills up at byte %i reports the path and the free and needed bytes', async (room) => {
     const { handle } = disk({ room });
-    const spool = new Spool(handle, join(folder, 'x.tmp'), 12);
+    const spool = new Spool(handle, join(directory, 'x.tmp'), 12);
     const waiting = spool.waitBeyond(11, never);
     waiting.catch(() => undefined);
     await expect(spool.append([Buffer.from('0123'), Buffer.from('45678901')])).rejects.toMatchObject({
       code: 'disk-full',
-      message: expect.stringMatching(new RegExp(`${folder}/x.tmp.*ENOSPC.*\\d+ bytes free, about ${12 - room} more`)) as string,
+      message: expect.stringMatching(new RegExp(`${directory}/x.tmp.*ENOSPC.*\\d+ bytes free, about ${12 - room} more`)) as string,
     });
     await expect(waiting).rejects.toMatchObject({ code: 'disk-full' });
     await expect(spool.finished).rejects.toMatchObject({ code: 'disk-full' });
@@ -112,7 +112,7 @@ describe('spool', () => {
   });
 
   test('a quota counts as a full disk', async () => {
-    const spool = new Spool(disk({ room: 0, code: 'EDQUOT' }).handle, join(folder, 'x'), 12);
+    const spool = new Spool(disk({ room: 0, code: 'EDQUOT' }).handle, join(directory, 'x'), 12);
     await expect(spool.append([Buffer.from('x')])).rejects.toMatchObject({
       code: 'disk-full',
       message: expect.stringContaining('quota') as string,
@@ -120,7 +120,7 @@ describe('spool', () => {
   });
 
   test('EIO on write fails the spool', async () => {
-    const spool = new Spool(disk({ room: 3, code: 'EIO' }).handle, join(folder, 'x'), 12);
+    const spool = new Spool(disk({ room: 3, code: 'EIO' }).handle, join(directory, 'x'), 12);
     await expect(spool.append([Buffer.from('12345')])).rejects.toMatchObject({
       code: 'disk-failed',
       message: expect.stringContaining('EIO') as string,
@@ -129,7 +129,7 @@ describe('spool', () => {
 
   test('a failed fsync is not retried', async () => {
     const { handle, calls } = disk({ sync: 'EIO' });
-    const spool = new Spool(handle, join(folder, 'x'), 12);
+    const spool = new Spool(handle, join(directory, 'x'), 12);
     await spool.append([Buffer.from('12345')]);
     spool.end();
     await expect(spool.sync()).rejects.toMatchObject({ code: 'disk-failed', message: expect.stringContaining('sync') as string });
@@ -140,7 +140,7 @@ describe('spool', () => {
   test('syncs every 32 MiB, and throws when a sync fails', async () => {
     const block = Buffer.alloc(8 * 2 ** 20);
     const good = disk({});
-    const spool = new Spool(good.handle, join(folder, 'x'), 12);
+    const spool = new Spool(good.handle, join(directory, 'x'), 12);
     for (let i = 0; i < 9; i += 1) await spool.append([block]);
     spool.end();
     await spool.sync();
@@ -149,7 +149,7 @@ describe('spool', () => {
     expect(good.calls.filter((call) => call === 'sync').length).toBe(3); // after 32, after 64, at the end
     expect(good.calls.filter((call) => call === 'close').length).toBe(1);
     const bad = disk({ sync: 'EIO' });
-    const failing = new Spool(bad.handle, join(folder, 'x'), 12);
+    const failing = new Spool(bad.handle, join(directory, 'x'), 12);
     for (let i = 0; i < 4; i += 1) await failing.append([block]);
     await expect(failing.sync()).rejects.toMatchObject({ code: 'disk-failed' });
     expect(bad.calls.filter((call) => call === 'sync').length).toBe(1);
@@ -157,14 +157,14 @@ describe('spool', () => {
 
   test('continues after partial writes', async () => {
     const { handle, calls } = disk({ step: 3 });
-    const spool = new Spool(handle, join(folder, 'x'), 12);
+    const spool = new Spool(handle, join(directory, 'x'), 12);
     await spool.append([Buffer.from('12'), Buffer.from('3456'), Buffer.from('7')]);
     expect(spool.available).toBe(7);
     expect(calls).toEqual(['write 3', 'write 3', 'write 1']);
   });
 
   test('an abort rejects a waiting reader', async () => {
-    const spool = new Spool(disk({}).handle, join(folder, 'x'), 12);
+    const spool = new Spool(disk({}).handle, join(directory, 'x'), 12);
     const stop = new AbortController();
     const waiting = spool.waitBeyond(0, stop.signal);
     stop.abort(new Error('enough'));
@@ -173,7 +173,7 @@ describe('spool', () => {
   });
 
   test('remove deletes the file, fails waiting readers, and is idempotent', async () => {
-    const path = join(folder, 'gone');
+    const path = join(directory, 'gone');
     const spool = await createSpool(path, 10);
     const waiting = spool.waitBeyond(0, never);
     waiting.catch(() => undefined);

@@ -7,11 +7,11 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crashPoint } from '../crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
-import { giveToOwnerOf } from '../owner.ts';
+import { copyOwner } from '../owner.ts';
 import { makePrivate } from '../store/local/share.ts';
-import { fromDisk, SYNC_MS } from '../store/local/wait.ts';
+import { withDiskTimeout, SYNC_TIMEOUT_MS } from '../store/local/wait.ts';
 import type { GrowingFile } from '../store/types.ts';
-import { Checksums, type Figures } from './checksums.ts';
+import { Checksums, type ChecksumResult } from './checksums.ts';
 import { diskError } from './disk-errors.ts';
 
 /** Tests replace the file with a failing disk. */
@@ -21,7 +21,7 @@ export type SpoolHandle = Pick<FileHandle, 'writev' | 'datasync' | 'close'>;
  * A background sync starts after this many bytes. On a disk shared with etcd, one large sync at the end would delay
  * etcd's own fsync long enough to lose the leader. Many small syncs do not.
  */
-const WRITEBACK_STEP = 32 * 2 ** 20;
+const WRITEBACK_INTERVAL_BYTES = 32 * 2 ** 20;
 
 /** Creates the file with mode 0600. @throws WardenError `disk-full`, `disk-failed` */
 export async function createSpool(path: string, maxLength: number): Promise<Spool> {
@@ -33,14 +33,14 @@ export async function createSpool(path: string, maxLength: number): Promise<Spoo
       handle = await open(path, flags, 0o600);
       crashPoint('open-tmp');
       await makePrivate(handle);
-      await giveToOwnerOf(dirname(path), path);
+      await copyOwner(dirname(path), path);
       return handle;
     };
-    return new Spool(await fromDisk(path, create), path, maxLength);
+    return new Spool(await withDiskTimeout(path, create), path, maxLength);
   } catch (error) {
     if (handle !== undefined) {
-      await fromDisk(path, async () => handle?.close()).catch(() => undefined);
-      await fromDisk(path, () => unlink(path)).catch(() => undefined);
+      await withDiskTimeout(path, async () => handle?.close()).catch(() => undefined);
+      await withDiskTimeout(path, () => unlink(path)).catch(() => undefined);
     }
     throw await diskError(error, 'create', path, maxLength);
   }
@@ -51,8 +51,8 @@ export class Spool implements GrowingFile {
   readonly maxLength: number;
   readonly #handle: SpoolHandle;
   readonly #sums = new Checksums();
-  readonly #end = Promise.withResolvers<Figures>();
-  readonly finished: Promise<Figures> = this.#end.promise;
+  readonly #end = Promise.withResolvers<ChecksumResult>();
+  readonly finished: Promise<ChecksumResult> = this.#end.promise;
   readonly #waiting = new Set<() => void>();
   available = 0;
   failure: Error | undefined;
@@ -84,13 +84,13 @@ export class Spool implements GrowingFile {
   }
 
   /** Marks the end of the file for readers. The file is not synced yet. */
-  end(): Figures {
+  end(): ChecksumResult {
     if (this.failure !== undefined) throw this.failure;
-    const figures = this.#sums.end();
+    const checksums = this.#sums.end();
     this.#ended = true;
-    this.#end.resolve(figures);
+    this.#end.resolve(checksums);
     this.#wake();
-    return figures;
+    return checksums;
   }
 
   /**
@@ -123,7 +123,7 @@ export class Spool implements GrowingFile {
     while (this.available <= length && !this.#ended) {
       if (this.failure !== undefined) throw this.failure;
       if (signal.aborted) throw asError(signal.reason);
-      await this.#change(signal);
+      await this.#waitForChange(signal);
     }
     if (this.failure !== undefined) throw this.failure;
   }
@@ -131,7 +131,7 @@ export class Spool implements GrowingFile {
   /** Closes the file after pending syncs. Safe to call more than once. */
   close(): Promise<void> {
     this.#closing ??= this.#writeback
-      .then(() => fromDisk(this.path, () => this.#handle.close()))
+      .then(() => withDiskTimeout(this.path, () => this.#handle.close()))
       .catch(async (error: unknown) => {
         throw await diskError(error, 'close', this.path, 0); // network file systems may report a failed write only here
       });
@@ -141,7 +141,7 @@ export class Spool implements GrowingFile {
   async remove(): Promise<void> {
     this.fail(new WardenError('interrupted', `the spool ${this.path} was removed`));
     await this.close().catch(() => undefined); // the file is removed anyway
-    await fromDisk(this.path, () => unlink(this.path)).catch(async (error: NodeJS.ErrnoException) => {
+    await withDiskTimeout(this.path, () => unlink(this.path)).catch(async (error: NodeJS.ErrnoException) => {
       // If the disk hangs, a sweep removes the file later. The backup may be complete in the other stores.
       if (error.code !== 'ENOENT' && !(error instanceof WardenError)) throw await diskError(error, 'remove', this.path, 0);
     });
@@ -150,15 +150,15 @@ export class Spool implements GrowingFile {
   async #writeAll(buffers: readonly Buffer[]): Promise<void> {
     let rest = buffers.filter((buffer) => buffer.length > 0);
     while (rest.length > 0) {
-      const { bytesWritten } = await fromDisk(this.path, () => this.#handle.writev(rest));
+      const { bytesWritten } = await withDiskTimeout(this.path, () => this.#handle.writev(rest));
       this.available += bytesWritten;
       // A disk that is filling up first accepts a partial write, and reports ENOSPC only on the next write.
-      rest = after(rest, bytesWritten);
+      rest = skipBytes(rest, bytesWritten);
     }
   }
 
   #startWriteback(): void {
-    if (this.available - this.#writtenBack < WRITEBACK_STEP) return;
+    if (this.available - this.#writtenBack < WRITEBACK_INTERVAL_BYTES) return;
     this.#writtenBack = this.available;
     this.#writeback = this.#writeback.then(() => this.#datasync());
   }
@@ -166,13 +166,13 @@ export class Spool implements GrowingFile {
   async #datasync(): Promise<void> {
     if (this.failure !== undefined) return;
     try {
-      await fromDisk(this.path, () => this.#handle.datasync(), { limitMs: SYNC_MS });
+      await withDiskTimeout(this.path, () => this.#handle.datasync(), { timeoutMs: SYNC_TIMEOUT_MS });
     } catch (error) {
       this.fail(await diskError(error, 'sync', this.path, 0));
     }
   }
 
-  #change(signal: AbortSignal): Promise<void> {
+  #waitForChange(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         this.#waiting.delete(wake);
@@ -190,7 +190,7 @@ export class Spool implements GrowingFile {
 }
 
 /** @returns the buffers without their first `length` bytes */
-function after(buffers: readonly Buffer[], length: number): Buffer[] {
+function skipBytes(buffers: readonly Buffer[], length: number): Buffer[] {
   const rest: Buffer[] = [];
   let skip = length;
   for (const buffer of buffers) {

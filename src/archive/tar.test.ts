@@ -57,8 +57,8 @@ describe('tar archives', () => {
     ['missing its end marker', archive().subarray(0, -1024), 'truncated'],
     ['changed', Buffer.concat([Buffer.from('X'), archive().subarray(1)]), 'checksum'],
     ['in a different format', Buffer.alloc(2048, 'a'), 'no number'],
-  ])('an archive that is %s is refused', async (_, bytes, why) => {
-    await expect(Array.fromAsync(readTar(pieces(bytes), 1000))).rejects.toThrow(why);
+  ])('an archive that is %s is refused', async (_, bytes, reason) => {
+    await expect(Array.fromAsync(readTar(pieces(bytes), 1000))).rejects.toThrow(reason);
   });
 
   test('an oversized file is refused before it is read into memory', async () => {

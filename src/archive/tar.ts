@@ -18,16 +18,16 @@ export interface TarEntry {
   readonly target?: string;
 }
 
-const BLOCK = 512;
+const BLOCK_LENGTH = 512;
 const TYPES = { file: '0', link: '2', folder: '5' } as const satisfies Record<TarEntry['type'], string>;
 /** The header field for a user or group ID has seven octal digits. */
 const MAX_ID = 0o7777777;
 const NAME_LENGTH = 100;
 /** The longest set of extended records that a reader accepts. Linux limits paths to 4 KiB. */
-const MAX_RECORDS = 64 * 1024;
+const MAX_EXTENDED_HEADER_LENGTH = 64 * 1024;
 
 /** Two empty blocks end an archive. */
-export const TAR_END: Buffer = Buffer.alloc(2 * BLOCK);
+export const TAR_END: Buffer = Buffer.alloc(2 * BLOCK_LENGTH);
 
 /** The headers of an entry, to be followed by `size` bytes and {@link tarPadding}. */
 export function tarHeader(entry: TarEntry, size = 0): Buffer {
@@ -50,7 +50,7 @@ export function tarHeader(entry: TarEntry, size = 0): Buffer {
 }
 
 export function tarPadding(size: number): Buffer {
-  return Buffer.alloc((BLOCK - (size % BLOCK)) % BLOCK);
+  return Buffer.alloc((BLOCK_LENGTH - (size % BLOCK_LENGTH)) % BLOCK_LENGTH);
 }
 
 /**
@@ -62,16 +62,16 @@ export async function* readTar(source: AsyncIterable<Buffer>, maxSize: number): 
   let records = new Map<string, string>();
   try {
     for (;;) {
-      const block = await take(queue, BLOCK);
+      const block = await readExactly(queue, BLOCK_LENGTH);
       if (block.every((byte) => byte === 0)) return await queue.drain();
       const size = octal(block, 124, 12);
       if (octal(block, 148, 8) !== checksumOf(block)) throw damaged('a header does not match its checksum');
       const letter = block.toString('latin1', 156, 157);
-      if (size > (letter === 'x' ? MAX_RECORDS : maxSize)) throw damaged(`an entry has ${size} bytes`);
-      const content = await take(queue, size);
-      await take(queue, tarPadding(size).length);
+      if (size > (letter === 'x' ? MAX_EXTENDED_HEADER_LENGTH : maxSize)) throw damaged(`an entry has ${size} bytes`);
+      const content = await readExactly(queue, size);
+      await readExactly(queue, tarPadding(size).length);
       if (letter === 'x') {
-        records = recordsIn(content);
+        records = parseRecords(content);
         continue;
       }
       const type = (['file', 'folder', 'link'] as const).find((each) => TYPES[each] === letter);
@@ -102,7 +102,7 @@ interface HeaderFields extends Pick<TarEntry, 'name' | 'mode' | 'uid' | 'gid'> {
 }
 
 function headerBlock({ name, mode, uid, gid, size, modified, type, target = '' }: HeaderFields): Buffer {
-  const block = Buffer.alloc(BLOCK);
+  const block = Buffer.alloc(BLOCK_LENGTH);
   const number = (value: number, at: number, length: number): void =>
     void block.write(`${value.toString(8).padStart(length - 1, '0')}\0`, at, 'latin1');
   // Readers that do not support extended records get a truncated name.
@@ -133,7 +133,7 @@ function record(key: string, value: string): string {
   return `${length}${rest}`;
 }
 
-function recordsIn(content: Buffer): Map<string, string> {
+function parseRecords(content: Buffer): Map<string, string> {
   const records = new Map<string, string>();
   for (let at = 0; at < content.length;) {
     const space = content.indexOf(0x20, at);
@@ -150,7 +150,7 @@ function isPlain(name: string): boolean {
   return name.length <= NAME_LENGTH && /^[\x20-\x7e]*$/.test(name);
 }
 
-async function take(queue: ByteQueue, length: number): Promise<Buffer> {
+async function readExactly(queue: ByteQueue, length: number): Promise<Buffer> {
   if (!(await queue.fill(length))) throw damaged('it is truncated');
   return queue.take(length);
 }
@@ -170,6 +170,6 @@ function nanoseconds(time: string | undefined): bigint | undefined {
   return seconds === undefined ? undefined : BigInt(seconds + fraction.padEnd(9, '0'));
 }
 
-function damaged(why: string): WardenError {
-  return new WardenError('verification-failed', `the stored files are not a valid etcd-warden archive: ${why}`);
+function damaged(reason: string): WardenError {
+  return new WardenError('verification-failed', `the stored files are not a valid etcd-warden archive: ${reason}`);
 }

@@ -7,9 +7,9 @@ import { zipFile, type ZipContent, type ZipOptions } from '../../test/support/zi
 import { WardenError } from '../errors.ts';
 import { isZip, readZip, unzip } from './zip.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'zip-'));
-afterAll(() => rmSync(folder, { recursive: true }));
-const path = join(folder, 'x.zip');
+const directory = mkdtempSync(join(tmpdir(), 'zip-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+const path = join(directory, 'x.zip');
 const { signal } = new AbortController();
 const random = seeded(23);
 const plain = Buffer.concat([random.fill(Buffer.alloc(300_000)), Buffer.alloc(700_000, 'etcd')]);
@@ -64,8 +64,8 @@ describe('a zip archive with one file', () => {
       /declares 1099511627776 bytes/,
     ],
     ['an empty file', zipFile([{ name: 'a', plain: Buffer.alloc(0) }], { method: 0 }), 'verification-failed', /is empty/],
-  ])('%s is refused', async (_what, bytes, code, sentence) => {
-    await expect(read(bytes)).rejects.toMatchObject({ code, message: expect.stringMatching(sentence) });
+  ])('%s is refused', async (_what, bytes, code, pattern) => {
+    await expect(read(bytes)).rejects.toMatchObject({ code, message: expect.stringMatching(pattern) });
   });
 
   test('any flipped byte is a documented error, or does not change the file', async () => {

@@ -18,11 +18,11 @@ const LOCATOR64_MAGIC = 0x07064b50;
 const END_LENGTH = 22;
 const LOCATOR64_LENGTH = 20;
 /** A comment of up to 65 535 bytes may follow the end record. */
-const END_SEARCH = END_LENGTH + 0xffff;
+const END_SEARCH_LENGTH = END_LENGTH + 0xffff;
 /** Enough for one entry with a long name and large extra fields. */
-const MAX_DIRECTORY = 2 ** 20;
+const MAX_DIRECTORY_LENGTH = 2 ** 20;
 /** etcd supports databases of up to 8 GiB. */
-const MAX_PLAIN = 64 * 2 ** 30;
+const MAX_PLAIN_BYTES = 64 * 2 ** 30;
 /** RKE adds this file with the cluster's certificates and keys. It is never read. */
 const RKE_STATE = '.rkestate';
 const STORED = 0;
@@ -50,7 +50,7 @@ export function isZip(start: Buffer): boolean {
 export async function readZip(path: string): Promise<ZipEntry> {
   const file = await openFile(path);
   try {
-    return await onlyEntry(file, path);
+    return await readSingleEntry(file, path);
   } finally {
     await file.close();
   }
@@ -89,9 +89,9 @@ export async function* unzip(path: string, entry: ZipEntry, signal: AbortSignal)
   if (sum !== entry.crc32) throw damaged(path, `${entry.name} does not match its CRC32`);
 }
 
-async function onlyEntry(file: OpenFile, path: string): Promise<ZipEntry> {
-  const { offset, length, entries } = await directoryOf(file, path);
-  if (length > MAX_DIRECTORY || offset + length > file.size) throw damaged(path, 'its central directory is outside the file');
+async function readSingleEntry(file: OpenFile, path: string): Promise<ZipEntry> {
+  const { offset, length, entries } = await locateDirectory(file, path);
+  if (length > MAX_DIRECTORY_LENGTH || offset + length > file.size) throw damaged(path, 'its central directory is outside the file');
   const directory = await file.read(offset, length);
   const found: { readonly name: string; readonly central: Buffer }[] = [];
   let at = 0;
@@ -111,11 +111,11 @@ async function onlyEntry(file: OpenFile, path: string): Promise<ZipEntry> {
       hint: 'unzip the archive and pass the snapshot file',
     });
   }
-  return entryAt(file, path, only.central, only.name);
+  return readEntry(file, path, only.central, only.name);
 }
 
-async function directoryOf(file: OpenFile, path: string): Promise<{ offset: number; length: number; entries: number }> {
-  const from = Math.max(0, file.size - END_SEARCH);
+async function locateDirectory(file: OpenFile, path: string): Promise<{ offset: number; length: number; entries: number }> {
+  const from = Math.max(0, file.size - END_SEARCH_LENGTH);
   const tail = await file.read(from, file.size - from);
   let at = tail.length - END_LENGTH;
   while (at >= 0 && !(tail.readUInt32LE(at) === END_MAGIC && at + END_LENGTH + tail.readUInt16LE(at + 20) === tail.length)) at -= 1;
@@ -124,9 +124,9 @@ async function directoryOf(file: OpenFile, path: string): Promise<{ offset: numb
   if (small.entries !== 0xffff && small.length !== SENTINEL && small.offset !== SENTINEL) return small;
   const locator = at - LOCATOR64_LENGTH;
   if (locator < 0 || tail.readUInt32LE(locator) !== LOCATOR64_MAGIC) throw damaged(path, 'its zip64 record is missing');
-  const place = Number(tail.readBigUInt64LE(locator + 8));
-  if (place + 56 > file.size) throw damaged(path, 'its zip64 record is outside the file');
-  const record = await file.read(place, 56);
+  const recordOffset = Number(tail.readBigUInt64LE(locator + 8));
+  if (recordOffset + 56 > file.size) throw damaged(path, 'its zip64 record is outside the file');
+  const record = await file.read(recordOffset, 56);
   if (record.readUInt32LE(0) !== END64_MAGIC) throw damaged(path, 'its zip64 record is damaged');
   return {
     entries: Number(record.readBigUInt64LE(32)),
@@ -135,7 +135,7 @@ async function directoryOf(file: OpenFile, path: string): Promise<{ offset: numb
   };
 }
 
-async function entryAt(file: OpenFile, path: string, central: Buffer, name: string): Promise<ZipEntry> {
+async function readEntry(file: OpenFile, path: string, central: Buffer, name: string): Promise<ZipEntry> {
   const method = central.readUInt16LE(10);
   if (central.readUInt16LE(8) & 1)
     throw new WardenError('usage', `${name} in ${path} is encrypted`, { hint: 'unzip it with its password first' });
@@ -144,7 +144,7 @@ async function entryAt(file: OpenFile, path: string, central: Buffer, name: stri
       hint: 'unzip it first',
     });
   const { plainBytes, storedBytes, localOffset } = sizesOf(central, path);
-  if (plainBytes > MAX_PLAIN) throw damaged(path, `${name} declares ${plainBytes} bytes, which is too large for a snapshot`);
+  if (plainBytes > MAX_PLAIN_BYTES) throw damaged(path, `${name} declares ${plainBytes} bytes, which is too large for a snapshot`);
   if (localOffset + 30 > file.size) throw damaged(path, `${name} is outside the file`);
   const local = await file.read(localOffset, 30);
   if (!isZip(local)) throw damaged(path, `${name} is not at the offset listed in the central directory`);
@@ -173,8 +173,8 @@ function sizesOf(central: Buffer, path: string): { plainBytes: number; storedByt
   return { plainBytes, storedBytes, localOffset };
 }
 
-function damaged(path: string, why: string, cause?: unknown): WardenError {
-  return new WardenError('verification-failed', `the zip archive ${path} is damaged: ${why}`, {
+function damaged(path: string, reason: string, cause?: unknown): WardenError {
+  return new WardenError('verification-failed', `the zip archive ${path} is damaged: ${reason}`, {
     hint: 'use another copy',
     cause,
   });

@@ -11,11 +11,11 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { boltFile } from '../../test/support/bolt-file.ts';
 import { memoryStore } from '../../test/support/memory-store.ts';
 import type { ProgressEvent } from '../context.ts';
-import { faultOfMember, receiveSnapshot, type ReceiveOptions } from './attempt.ts';
+import { memberFailureOf, receiveSnapshot, type ReceiveOptions } from './attempt.ts';
 
-let folder = '';
-beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'attempt-'))));
-afterEach(() => rm(folder, { recursive: true }));
+let directory = '';
+beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'attempt-'))));
+afterEach(() => rm(directory, { recursive: true }));
 
 const signal = new AbortController().signal;
 /** The key `k` with the value `v`, created at this revision. */
@@ -50,13 +50,13 @@ function optionsFor(changes: Partial<ReceiveOptions>): ReceiveOptions {
     client: memberWith(database),
     member: 'm1',
     key: 'prod/x.db.zst',
-    spoolFolder: folder,
+    spoolDirectory: directory,
     spoolName: 'spool',
     stores: [],
     recipients: [],
     expectedBytes: database.length,
     maxRate: 0,
-    requireRoom: async () => {},
+    requireSpace: async () => {},
     progress: () => {},
     logger: silentLogger,
     signal,
@@ -89,7 +89,7 @@ test('an upload that continues after the stream has ended reports its progress',
   const slow = slowStore('s3');
   const attempt = await receiveSnapshot(optionsFor({ stores: [slow.store], progress: (event) => events.push(event) }));
   expect(events.map(({ step }) => step)).not.toContain('upload');
-  const left = attempt.sealed.storedBytes - 10;
+  const left = attempt.encoded.storedBytes - 10;
   slow.report(30);
   expect(events.at(-1)).toEqual({
     step: 'upload',
@@ -101,7 +101,7 @@ test('an upload that continues after the stream has ended reports its progress',
   slow.report(40); // too soon after the last report
   expect(events.at(-1)).toMatchObject({ bytes: 20 });
   slow.finish();
-  await attempt.examine(false);
+  await attempt.scan(false);
   expect(await Promise.all(attempt.uploads)).toMatchObject([{ store: 's3', outcome: 'stored' }]);
   await attempt.dispose();
 });
@@ -111,8 +111,8 @@ test('a snapshot becomes visible in a store only after the whole file was scanne
   const received = await receiveSnapshot(optionsFor({ stores: [store] }));
   expect(received.head.revision).toBe(26n);
   expect(await Array.fromAsync(store.list('', { signal }))).toEqual([]);
-  const attempt = await received.examine(false);
-  expect(attempt.examined).toMatchObject({ keyCount: 1, recordCount: 20, head: { revision: 26n } });
+  const attempt = await received.scan(false);
+  expect(attempt.scanResult).toMatchObject({ keyCount: 1, recordCount: 20, head: { revision: 26n } });
   expect(await Promise.all(attempt.uploads)).toMatchObject([{ outcome: 'stored' }]);
   await attempt.dispose();
 });
@@ -123,12 +123,12 @@ test('a damaged snapshot counts as a member failure, and is kept if no other mem
   bytes[firstLeaf! * pageSize + 16 + 7] = 0xff; // its first record overflows the page; the head needs only the last leaf
   const uploads = memoryStore('s3');
   const refused = await receiveSnapshot(optionsFor({ client: memberWith(bytes), stores: [uploads] }));
-  const error: unknown = await refused.examine(false).catch((thrown: unknown) => thrown);
-  expect(faultOfMember(error)).toMatchObject({ code: 'bolt-damaged' });
+  const error: unknown = await refused.scan(false).catch((thrown: unknown) => thrown);
+  expect(memberFailureOf(error)).toMatchObject({ code: 'bolt-damaged' });
   await refused.dispose();
   expect(await Array.fromAsync(uploads.list('', { signal }))).toEqual([]);
-  const attempt = await (await receiveSnapshot(optionsFor({ client: memberWith(bytes), stores: [uploads] }))).examine(true);
-  expect(attempt.examined).toMatchObject({ failure: { code: 'bolt-damaged' } });
+  const attempt = await (await receiveSnapshot(optionsFor({ client: memberWith(bytes), stores: [uploads] }))).scan(true);
+  expect(attempt.scanResult).toMatchObject({ failure: { code: 'bolt-damaged' } });
   expect(await Promise.all(attempt.uploads)).toMatchObject([{ outcome: 'stored' }]);
   await attempt.dispose();
 });

@@ -6,21 +6,21 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { collectGarbage } from '../archive/free-memory.ts';
-import { takeSnapshot, TRAILER_LENGTH, type Intake } from '../archive/intake.ts';
-import { openSealed, type OpenArchive } from '../archive/open.ts';
+import { writeSnapshotStream, TRAILER_LENGTH, type ReceivedSnapshot } from '../archive/intake.ts';
+import { openFinishedSpool, type OpenArchive } from '../archive/open.ts';
 import { createScratch } from '../archive/scratch.ts';
-import { createSealer, type SealedFigures, type Sealer } from '../archive/sealer.ts';
+import { createArchiveWriter, type ArchiveSummary, type ArchiveWriter } from '../archive/sealer.ts';
 import { type Bolt, openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { ProgressEvent } from '../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
 import type { MemberClient } from '../etcd/member.ts';
-import { createExamination } from '../mvcc/examination/examination.ts';
-import type { Examination, Examined } from '../mvcc/examination/types.ts';
+import { createIntegrityScan } from '../mvcc/examination/examination.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../mvcc/examination/types.ts';
 import { readHead, type Head } from '../mvcc/head.ts';
 import type { GrowingFile, Store, StoredObject, UploadOptions } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import type { Keys } from '../verify/proof/history.ts';
+import type { KeyEstimate } from '../verify/proof/history.ts';
 
 const PROGRESS_INTERVAL_MS = 100;
 
@@ -29,7 +29,7 @@ export interface ReceiveOptions {
   readonly member: string;
   /** The key of the data object. */
   readonly key: string;
-  readonly spoolFolder: string;
+  readonly spoolDirectory: string;
   readonly spoolName: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
@@ -38,13 +38,13 @@ export interface ReceiveOptions {
   /** Bytes per second; 0 means no limit. */
   readonly maxRate: number;
   /** Called with the exact size after the first message. Throws if the disk has too little free space. */
-  readonly requireRoom: (plainBytes: number) => Promise<void>;
+  readonly requireSpace: (plainBytes: number) => Promise<void>;
   readonly progress: (event: ProgressEvent) => void;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
 
-export interface Sealed extends SealedFigures {
+export interface EncodedSnapshot extends ArchiveSummary {
   /** From the trailer of the snapshot, in hex. */
   readonly databaseSha256: string;
 }
@@ -57,13 +57,13 @@ export interface StoreResult {
 
 export type UploadResult = StoreResult & { readonly object?: StoredObject };
 
-/** A complete snapshot in the spool. It is not visible in any store until {@link Received.examine} has accepted it. */
-export interface Received {
-  readonly sealed: Sealed;
+/** A complete snapshot in the spool. It is not visible in any store until {@link SpooledSnapshot.examine} has accepted it. */
+export interface SpooledSnapshot {
+  readonly encoded: EncodedSnapshot;
   readonly db: Bolt;
   readonly head: Head;
   /** The input for predicting how long HashKV takes on a member. */
-  readonly keys: Keys;
+  readonly keys: KeyEstimate;
   /** The plain bytes from the spool. Do not use it after `dispose`. */
   readonly file: RandomAccess;
   readonly storageVersion: string | undefined;
@@ -76,16 +76,16 @@ export interface Received {
    * Scans the whole file, and then allows the uploads to complete.
    * @param lastResort no other member is left, so even a damaged snapshot is kept
    */
-  readonly examine: (lastResort: boolean) => Promise<AttemptResult>;
+  readonly scan: (lastResort: boolean) => Promise<AttemptResult>;
   /** Aborts running uploads and removes the spool. */
   readonly dispose: (reason?: Error) => Promise<void>;
 }
 
-export interface AttemptResult extends Received {
+export interface AttemptResult extends SpooledSnapshot {
   /** Holds a failure only for a last-resort snapshot. Reads the spool, so do not use it after `dispose`. */
-  readonly examined: Examined | { readonly failure: WardenError };
+  readonly scanResult: IntegrityScanResult | { readonly failure: WardenError };
   /** Frees the memory used for computing hashes. Call it once no more hashes are needed. */
-  readonly forget: () => Promise<void>;
+  readonly releaseHashData: () => Promise<void>;
 }
 
 /** The stream failed, so another member may succeed. */
@@ -98,38 +98,38 @@ export class StreamFailed extends Error {
 }
 
 /** @returns why this member delivered no usable snapshot, or undefined if trying another member would not help */
-export function faultOfMember(error: unknown): Error | undefined {
+export function memberFailureOf(error: unknown): Error | undefined {
   if (error instanceof StreamFailed) return error.cause;
-  return isOfTheFile(error) ? error : undefined;
+  return isSnapshotError(error) ? error : undefined;
 }
 
 /** @throws StreamFailed, or a WardenError for an invalid file or a failure on this host */
-export async function receiveSnapshot(options: ReceiveOptions): Promise<Received> {
+export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledSnapshot> {
   const started = performance.now();
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const accepted = Promise.withResolvers<void>();
   accepted.promise.catch(() => {}); // without uploads, no other code handles a rejection
-  let examination: Examination | undefined = await createExamination({
-    scratch: createScratch(options.spoolFolder, { encrypted: options.recipients.length > 0 }),
+  let scan: IntegrityScan | undefined = await createIntegrityScan({
+    scratch: createScratch(options.spoolDirectory, { encrypted: options.recipients.length > 0 }),
     seed: randomInt(2 ** 32),
     freeMemory: collectGarbage,
     // Yield, so that the HashKV request and the uploads make progress during the scan.
-    rest: () => setImmediate(),
+    yieldToEventLoop: () => setImmediate(),
   });
-  const sealer = await createSealer({
-    spoolPath: join(options.spoolFolder, options.spoolName),
+  const writer = await createArchiveWriter({
+    spoolPath: join(options.spoolDirectory, options.spoolName),
     maxPlainBytes: options.expectedBytes,
     recipients: options.recipients,
     signal,
-    onPlain: (block) => examination?.write(block),
+    onPlain: (block) => scan?.write(block),
   });
   let archive: OpenArchive | undefined;
   let storedBytes: number | undefined;
   const uploads: Promise<UploadResult>[] = [];
   function uploadTo(store: Store): Promise<UploadResult> {
     const onProgress = uploadProgress(store.name, () => storedBytes, options.progress);
-    const uploading = upload(store, options, sealer.spool, { signal, accepted: accepted.promise, onProgress });
+    const uploading = upload(store, options, writer.spool, { signal, accepted: accepted.promise, onProgress });
     uploads.push(uploading);
     return uploading;
   }
@@ -138,26 +138,26 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
     stop.abort(reason);
     // The uploads read the spool, so they must finish before it is removed.
     await Promise.all(uploads);
-    await examination?.close();
+    await scan?.close();
     await archive?.close();
-    await sealer.abort(reason);
+    await writer.abort(reason);
   }
   for (const store of options.stores) void uploadTo(store);
   try {
-    const intake = await takeStream(options, sealer, signal);
-    const sealed = { ...(await sealer.finish()), databaseSha256: intake.databaseSha256 };
+    const intake = await readStream(options, writer, signal);
+    const sealed = { ...(await writer.finish()), databaseSha256: intake.databaseSha256 };
     storedBytes = sealed.storedBytes;
     const streamMs = performance.now() - started;
     options.progress({ step: 'check', message: 'checking the snapshot' });
-    const file = (archive = await openSealed(sealer.sealed()));
+    const file = (archive = await openFinishedSpool(writer.finishedSpool()));
     const db = await openDatabase(file, signal);
     // The revision in a response header is older: it was current when the member sent it.
     const head = await readHead(db, signal);
     const received = {
-      sealed,
+      encoded: sealed,
       db,
       head,
-      keys: { since: examination.keysSince, bytes: sealed.plainBytes },
+      keys: { since: scan.keysSince, bytes: sealed.plainBytes },
       file,
       storageVersion: intake.storageVersion ?? head.storageVersion,
       uploads: [...uploads],
@@ -168,19 +168,19 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
     const examine = async (lastResort: boolean): Promise<AttemptResult> => {
       const result: { -readonly [Field in keyof AttemptResult]: AttemptResult[Field] } = {
         ...received,
-        examine,
-        examined: await checkContent(lastResort, examination!, file, signal),
-        async forget() {
-          await examination?.close();
-          examination = undefined;
-          if ('hashKv' in result.examined)
-            result.examined = { ...result.examined, hashKv: () => Promise.reject(new Error('the hash data was already released')) };
+        scan: examine,
+        scanResult: await checkContent(lastResort, scan!, file, signal),
+        async releaseHashData() {
+          await scan?.close();
+          scan = undefined;
+          if ('hashKv' in result.scanResult)
+            result.scanResult = { ...result.scanResult, hashKv: () => Promise.reject(new Error('the hash data was already released')) };
         },
       };
       accepted.resolve();
       return result;
     };
-    return { ...received, examine };
+    return { ...received, scan: examine };
   } catch (error) {
     await dispose(asError(error));
     throw error;
@@ -201,23 +201,23 @@ async function openDatabase(archive: OpenArchive, signal: AbortSignal): Promise<
 /** On the last available member, a damaged backup is better than none. */
 async function checkContent(
   lastResort: boolean,
-  examination: Examination,
+  scan: IntegrityScan,
   archive: OpenArchive,
   signal: AbortSignal,
-): Promise<AttemptResult['examined']> {
+): Promise<AttemptResult['scanResult']> {
   try {
-    return await examination.finish(archive, signal);
+    return await scan.finish(archive, signal);
   } catch (error) {
-    if (!isOfTheFile(error) || !lastResort) throw error;
+    if (!isSnapshotError(error) || !lastResort) throw error;
     return { failure: error };
   }
 }
 
-function isOfTheFile(error: unknown): error is WardenError {
-  return error instanceof WardenError && OF_THE_FILE.has(error.code);
+function isSnapshotError(error: unknown): error is WardenError {
+  return error instanceof WardenError && SNAPSHOT_ERROR_CODES.has(error.code);
 }
 
-const OF_THE_FILE: ReadonlySet<string> = new Set([
+const SNAPSHOT_ERROR_CODES: ReadonlySet<string> = new Set([
   'snapshot-wrong-length',
   'not-bolt',
   'not-etcd',
@@ -227,13 +227,13 @@ const OF_THE_FILE: ReadonlySet<string> = new Set([
 ]);
 
 /** Failures on this host, for which trying another member would not help. */
-const OF_THIS_MACHINE: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'interrupted', 'refused', 'permission-denied']);
+const LOCAL_ERROR_CODES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'interrupted', 'refused', 'permission-denied']);
 
-async function takeStream(
-  { client, member, maxRate, requireRoom, progress: report, signal: callerSignal }: ReceiveOptions,
-  sealer: Sealer,
+async function readStream(
+  { client, member, maxRate, requireSpace, progress: report, signal: callerSignal }: ReceiveOptions,
+  writer: ArchiveWriter,
   signal: AbortSignal,
-): Promise<Intake> {
+): Promise<ReceivedSnapshot> {
   let reportedAt = 0;
   const onProgress = (bytes: number, totalBytes: number): void => {
     const now = performance.now();
@@ -242,10 +242,10 @@ async function takeStream(
     report({ step: 'stream', message: `streaming from ${member}`, bytes, totalBytes });
   };
   try {
-    return await takeSnapshot(client.snapshot({ signal, maxRate }), sealer, { signal, onTotal: requireRoom, onProgress });
+    return await writeSnapshotStream(client.snapshot({ signal, maxRate }), writer, { signal, onTotal: requireSpace, onProgress });
   } catch (error) {
     if (callerSignal.aborted) throw callerSignal.reason;
-    if (error instanceof WardenError && OF_THIS_MACHINE.has(error.code)) throw error;
+    if (error instanceof WardenError && LOCAL_ERROR_CODES.has(error.code)) throw error;
     throw new StreamFailed(asError(error));
   }
 }
@@ -262,13 +262,13 @@ function uploadProgress(
   let before = 0;
   let reportedAt = 0;
   return (bytes) => {
-    const all = storedBytes();
+    const total = storedBytes();
     const now = performance.now();
-    if (all === undefined) before = bytes;
+    if (total === undefined) before = bytes;
     else if (now - reportedAt >= PROGRESS_INTERVAL_MS) {
       reportedAt = now;
       const message = `uploading the remaining data to ${store}`;
-      report({ step: 'upload', message, bytes: bytes - before, totalBytes: all - before, subject: store });
+      report({ step: 'upload', message, bytes: bytes - before, totalBytes: total - before, subject: store });
     }
   };
 }

@@ -8,21 +8,21 @@ import { collectGarbage } from '../archive/free-memory.ts';
 import { withNewBackup } from '../catalog/assemble.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
 import { detectGeneration, earlierLineages } from '../catalog/generations.ts';
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
-import { signerOf, trustOf } from '../catalog/signing.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
+import { loadSigner, trustOf } from '../catalog/signing.ts';
 import { isImported, type Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
-import { type LastRecorded, lastRecorded } from '../changes/last-recorded.ts';
+import { type LastRecorded, readLastRecorded } from '../changes/last-recorded.ts';
 import { accessOf } from '../etcd/access.ts';
 import { chooseMembers } from '../etcd/choose.ts';
 import { ClusterLock } from '../etcd/cluster-lock.ts';
 import { openCoordination, type Coordination } from '../etcd/coordination.ts';
 import { hex } from '../etcd/ids.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/look.ts';
 import type { Candidate, ClusterAccess, ClusterView } from '../etcd/types.ts';
-import { remarksOf } from '../etcd/view.ts';
+import { notesOf } from '../etcd/view.ts';
 import { FACT_SCHEMA } from '../format/facts.ts';
 import { newId } from '../format/ids.ts';
 import { dataKey } from '../format/keys.ts';
@@ -38,20 +38,20 @@ import type { StoreFull } from '../store/full.ts';
 import type { Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { toolName } from '../version.ts';
-import { type AttemptResult, faultOfMember, type StoreResult } from './attempt.ts';
-import { ANSWER_MS, Destinations } from './destinations.ts';
+import { type AttemptResult, memberFailureOf, type StoreResult } from './attempt.ts';
+import { SLOW_STORE_GRACE_MS, Destinations } from './destinations.ts';
 import type { BackupFiles } from './files/files.ts';
-import { belongsTo, seenOf, type Belonging, type HistoryRequest } from './generation.ts';
+import { assignLineage, observedClusterOf, type LineageAssignment, type HistoryRequest } from './generation.ts';
 import { HistoryCheck } from './history-check.ts';
 import type { ControlPlaneFiles } from './kubernetes/control-plane.ts';
-import { whyBehind } from './lag.ts';
-import { composeManifest, resultOf, resultOfOther, skippedResult, type BackupResult, type Taken } from './manifest.ts';
-import { noSnapshot, receiveFrom, type Streamed, type Target } from './members.ts';
+import { lagWarning } from './lag.ts';
+import { composeManifest, resultOf, resultOfConcurrentBackup, skippedResult, type BackupResult, type CheckedSnapshot } from './manifest.ts';
+import { noSnapshotError, receiveFrom, type Streamed, type SnapshotTarget } from './members.ts';
 import { BackupProof } from './proof.ts';
 import { publishEach } from './publish.ts';
-import { uploadToReturned } from './returned-stores.ts';
-import { checkSpool, neededBytes, spoolFolder } from './spool-folder.ts';
-import { servesToo } from './taken-meanwhile.ts';
+import { uploadToRecovered } from './returned-stores.ts';
+import { checkSpool, neededBytes, spoolDirectory } from './spool-folder.ts';
+import { canReuseBackup } from './taken-meanwhile.ts';
 
 export type { BackupResult } from './manifest.ts';
 
@@ -71,9 +71,9 @@ export interface BackupRequest extends HistoryRequest {
    */
   readonly index?: 'now' | 'later' | 'apart' | undefined;
   /** If a store is full, first remove the backups that the retention policy allows to be removed. */
-  readonly makeRoom?: boolean | undefined;
+  readonly freeUpSpace?: boolean | undefined;
   /** A manual backup waits until another process has finished its backup or other work on the members. */
-  readonly byHand?: boolean | undefined;
+  readonly manual?: boolean | undefined;
 }
 
 export interface TakenBackup {
@@ -82,8 +82,8 @@ export interface TakenBackup {
   readonly catalog?: Catalog | undefined;
 }
 
-/** Longer than {@link ANSWER_MS}, because a backup that does not find its history would start a new one. */
-const HISTORY_MS = 30_000;
+/** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
+const HISTORY_LISTING_TIMEOUT_MS = 30_000;
 
 /**
  * @throws WardenError when no store has the backup. If only some have it, the outcome is `partial`.
@@ -94,7 +94,7 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
     context.config,
     names,
     context.logger,
-    async (stores) => (await takeBackup({ makeRoom: true, ...request }, stores, context)).result,
+    async (stores) => (await takeBackup({ freeUpSpace: true, ...request }, stores, context)).result,
   );
 }
 
@@ -137,7 +137,7 @@ export async function takeBackup(
   }
 }
 
-interface RunSetting {
+interface RunContext {
   readonly request: BackupRequest;
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
@@ -150,10 +150,10 @@ interface RunSetting {
 }
 
 /** The context for receiving a snapshot from a member. */
-interface ReceiveSetting {
-  readonly target: Target;
+interface ReceiveContext {
+  readonly target: SnapshotTarget;
   readonly view: ClusterView;
-  readonly belonging: Belonging;
+  readonly assignment: LineageAssignment;
   readonly recorded: Promise<LastRecorded | undefined>;
   readonly check: HistoryCheck;
   readonly proof: BackupProof;
@@ -161,106 +161,107 @@ interface ReceiveSetting {
 }
 
 class BackupRun {
-  readonly #setting: RunSetting;
+  readonly #runContext: RunContext;
   readonly #destinations: Destinations;
   readonly #lock: ClusterLock;
   /** The manifest and the result share this list. */
   readonly #warnings: BackupResult['warnings'][number][] = [];
   readonly #startedAt: Date;
   readonly #started = performance.now();
-  readonly #leaveByMs: number | undefined;
+  readonly #deadlineMs: number | undefined;
   #signer: Signer | undefined;
 
-  constructor(setting: RunSetting) {
-    const { request, cluster, stores, coordination, context } = setting;
+  constructor(params: RunContext) {
+    const { request, cluster, stores, coordination, context } = params;
     const { name, keyPrefix } = cluster;
-    this.#setting = setting;
+    this.#runContext = params;
     this.#destinations = new Destinations(stores, context.logger);
     const { logger, progress } = context;
-    const { byHand } = request;
-    this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: backupLockPurpose(name), keyPrefix, logger, byHand, progress });
+    const { manual } = request;
+    this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: backupLockPurpose(name), keyPrefix, logger, manual, progress });
     this.#startedAt = context.now();
-    this.#leaveByMs = request.leaveBy === undefined ? undefined : Date.parse(request.leaveBy);
+    this.#deadlineMs = request.leaveBy === undefined ? undefined : Date.parse(request.leaveBy);
   }
 
   async run(): Promise<TakenBackup> {
-    const { request, cluster, access, stores, context, afterListing } = this.#setting;
+    const { request, cluster, access, stores, context, afterListing } = this.#runContext;
     const { signal, logger } = context;
     context.progress({ step: 'choose', message: 'querying the members' });
     try {
       // Wait for both to settle before throwing, so that the lock is always released.
-      const [seen, lock] = await Promise.allSettled([lookAtCluster(access, { signal, logger }), this.#lock.take(signal)]);
-      if (seen.status === 'rejected') throw seen.reason;
+      const [probed, lock] = await Promise.allSettled([probeCluster(access, { signal, logger }), this.#lock.acquire(signal)]);
+      if (probed.status === 'rejected') throw probed.reason;
       if (lock.status === 'rejected') throw lock.reason;
-      let view = seen.value;
+      let view = probed.value;
       this.#lock.requireCluster(view.clusterId);
-      for (const remark of remarksOf(view)) this.#warn('cluster', remark);
+      for (const note of notesOf(view)) this.#warn('cluster', note);
       if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the cluster lock: ${this.#lock.missing}`);
       // If two first backups run concurrently, the lock ensures that the second sees the first. Otherwise each would
       // start its own history.
-      const catalog = await ownCatalog(stores, cluster.name, context, {
+      const catalog = await readTrustedCatalog(stores, cluster.name, context, {
         cache: catalogCache(context.config),
         // If the fast stores know this history, the slow ones add nothing.
-        patienceMs: (soFar) => (detectGeneration(soFar, seenOf(view)).kind === 'same' ? ANSWER_MS : HISTORY_MS),
+        timeoutMs: (soFar) =>
+          detectGeneration(soFar, observedClusterOf(view)).kind === 'same' ? SLOW_STORE_GRACE_MS : HISTORY_LISTING_TIMEOUT_MS,
       });
       this.#destinations.dropUnreachable(catalog);
       const { waitedFor } = this.#lock;
       // Since the members were probed, another process may have transferred leadership. It may also have taken a
       // backup, which would look as if the history had moved back.
-      if (waitedFor !== undefined || detectGeneration(catalog, seenOf(view)).kind === 'new') {
-        view = await lookAtCluster(access, { signal, logger });
+      if (waitedFor !== undefined || detectGeneration(catalog, observedClusterOf(view)).kind === 'new') {
+        view = await probeCluster(access, { signal, logger });
         this.#lock.requireCluster(view.clusterId);
       }
-      const belonging = belongsTo(catalog, view, request, randomBytes);
+      const assignment = assignLineage(catalog, view, request, randomBytes);
       if (await this.#isSlotServed(catalog)) return { result: skippedResult(cluster.name, this.#warnings) };
-      if (waitedFor !== undefined && belonging.parent !== undefined && servesToo(belonging, seen.value, cluster, request.label))
-        return { result: resultOfOther(belonging.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
+      if (waitedFor !== undefined && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
+        return { result: resultOfConcurrentBackup(assignment.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
       await afterListing?.(catalog);
-      return await this.#take({ ...context, signal: AbortSignal.any([signal, this.#lock.signal]) }, view, catalog, belonging);
+      return await this.#take({ ...context, signal: AbortSignal.any([signal, this.#lock.signal]) }, view, catalog, assignment);
     } finally {
       await this.#lock.release();
     }
   }
 
-  async #take(context: JobContext, view: ClusterView, catalog: Catalog, belonging: Belonging): Promise<TakenBackup> {
-    const { request, cluster, access, coordination } = this.#setting;
+  async #take(context: JobContext, view: ClusterView, catalog: Catalog, assignment: LineageAssignment): Promise<TakenBackup> {
+    const { request, cluster, access, coordination } = this.#runContext;
     const { signal, logger } = context;
     const { recipients } = cluster.encryption;
     const id = newId(this.#startedAt, randomBytes);
     const key = dataKey(cluster.name, id, recipients.length > 0 ? 'age' : 'none');
     const candidates = chooseMembers(view, cluster.member);
-    const roomFor = (bytes: number): number => neededBytes(bytes, belonging.parent?.manifest);
+    const spaceFor = (bytes: number): number => neededBytes(bytes, assignment.parent?.manifest);
     const largest = Math.max(0, ...candidates.map(({ status }) => status.dbSize));
-    const removed = await this.#checkStores(roomFor(largest), catalog, context);
-    if (this.#leaveByMs !== undefined) this.#destinations.leaveSlow();
+    const removed = await this.#checkStores(spaceFor(largest), catalog, context);
+    if (this.#deadlineMs !== undefined) this.#destinations.dropSlow();
     const stores = this.#destinations.ready;
     for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? []))
       if (code !== READABLE || recipients.length === 0) this.#warn(code, message);
-    const folder = await spoolFolder(this.#destinations.quick, context.config.stateDir);
-    await checkSpool(folder, roomFor(largest));
+    const directory = await spoolDirectory(this.#destinations.responsive, context.config.stateDir);
+    await checkSpool(directory, spaceFor(largest));
     const addresses = view.members.flatMap(({ askedAt }) => askedAt ?? []);
     // This reads a file for every process, so the stream does not wait for it.
     const wanted = { endpoints: addresses, clusterIds: [hex(view.clusterId)] };
-    const shared = sharedDeviceWarning(folder, cluster.dataDir, wanted, cluster.backup.maxRate).then((warning) => {
+    const shared = sharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate).then((warning) => {
       if (warning !== undefined) this.#warn('shared-device', warning);
     });
-    const proof = new BackupProof({ cluster, access, view, catalog, lineage: belonging.lineage, folder, context });
+    const proof = new BackupProof({ cluster, access, view, catalog, lineage: assignment.lineage, directory, context });
     // Without this revision, only records written by clients are compared with the last backup.
     const identityRevision = await coordination?.identityRevision(signal).catch((error: unknown) => {
       signal.throwIfAborted();
       logger.debug({ err: asError(error) }, 'failed to read the key that identifies this etcd cluster');
       return undefined;
     });
-    const recorded = lastRecorded(this.#destinations.quick, cluster, context);
-    const check = new HistoryCheck({ catalog, view, belonging, request, identityRevision, recorded, random: randomBytes, signal });
-    const target: Target = {
+    const recorded = readLastRecorded(this.#destinations.responsive, cluster, context);
+    const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision, recorded, random: randomBytes, signal });
+    const target: SnapshotTarget = {
       access,
       key,
-      spoolFolder: folder,
+      spoolDirectory: directory,
       stores,
       recipients,
       maxRate: cluster.backup.maxRate,
-      requireRoom: (bytes) => checkSpool(folder, roomFor(bytes)),
+      requireSpace: (bytes) => checkSpool(directory, spaceFor(bytes)),
       warn: (code, message) => this.#warn(code, message),
     };
     let files: BackupFiles | undefined;
@@ -273,38 +274,42 @@ class BackupRun {
           import('./kubernetes/control-plane.ts'),
         ]);
         const found = (controlPlane = new Found());
-        const look = (path: string, content: Buffer): void => found.see(path, content);
-        files = new Files(cluster, id, context, (code, message) => this.#warn(code, message), look);
+        const onFile = (path: string, content: Buffer): void => found.add(path, content);
+        files = new Files(cluster, id, context, (code, message) => this.#warn(code, message), onFile);
       }
-      streamed = await this.#receive(candidates, { target, view, belonging, recorded, check, proof, context });
+      streamed = await this.#receive(candidates, { target, view, assignment, recorded, check, proof, context });
       await shared;
       const { attempt } = streamed;
-      await check.note(attempt.db, attempt.head);
-      const storedFiles = await files?.sealed();
+      await check.recordFingerprints(attempt.db, attempt.head);
+      const storedFiles = await files?.waitForArchive();
       // The members compute their hashes in the meantime.
-      const kubernetes = await this.#kubernetesNeeds(attempt, controlPlane, folder, context);
+      const kubernetes = await this.#findKubernetesRequirements(attempt, controlPlane, directory, context);
       const verdict = await proof.finish(attempt);
       for (const { code, message } of verdict.warnings) this.#warn(code, message);
-      const follows = earlierLineages(catalog, check.belonging.lineage);
-      const taken: Taken = {
+      const follows = earlierLineages(catalog, check.assignment.lineage);
+      const taken: CheckedSnapshot = {
         streamed,
-        belonging: check.belonging,
+        assignment: check.assignment,
         follows,
         history: check.history,
         verdict,
         files: storedFiles,
         kubernetes,
       };
-      const manifest = this.#describe(id, taken, logger);
-      const [{ results, acceptances }] = await Promise.all([this.#publish(context, manifest, key, taken, files), files?.storeApart()]);
+      const manifest = this.#buildManifest(id, taken, logger);
+      const [{ results, acceptances }] = await Promise.all([this.#publish(context, manifest, key, taken, files), files?.storeSeparately()]);
       const result = resultOf(manifest, taken, results, performance.now() - this.#started, files?.result());
       const { revision, outcome, storedBytes, durationMs } = result;
       logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy: manifest.proof?.members }, LOG_MESSAGES.backupPublished);
       await this.#index(manifest, attempt, results);
       // Retention may use the old listing, because this verified backup justifies each removal.
-      const counts = this.#signer !== undefined || trustOf(cluster) === undefined;
-      const isEnough = !removed && counts && outcome === 'complete' && catalog.unreachable.length === 0 && !('failure' in attempt.examined);
-      return { result, catalog: isEnough && result.suspect === undefined ? withNewBackup(catalog, manifest, acceptances) : undefined };
+      const isTrusted = this.#signer !== undefined || trustOf(cluster) === undefined;
+      const canReuseCatalog =
+        !removed && isTrusted && outcome === 'complete' && catalog.unreachable.length === 0 && !('failure' in attempt.scanResult);
+      return {
+        result,
+        catalog: canReuseCatalog && result.suspect === undefined ? withNewBackup(catalog, manifest, acceptances) : undefined,
+      };
     } finally {
       proof.close();
       await files?.close();
@@ -312,49 +317,49 @@ class BackupRun {
     }
   }
 
-  async #kubernetesNeeds(
+  async #findKubernetesRequirements(
     attempt: AttemptResult,
     files: ControlPlaneFiles | undefined,
-    scratchFolder: string,
+    scratchDirectory: string,
     context: JobContext,
   ): Promise<Manifest['kubernetes']> {
-    const { examined } = attempt;
-    if ('failure' in examined || !(examined.kubernetes || examined.sealed)) return undefined;
-    const { findNeeds } = await import('./kubernetes/needs.ts');
-    const { cluster } = this.#setting;
-    return findNeeds(attempt, { cluster, files, scratchFolder, context, warn: (code, message) => this.#warn(code, message) });
+    const { scanResult } = attempt;
+    if ('failure' in scanResult || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
+    const { findRequirements } = await import('./kubernetes/needs.ts');
+    const { cluster } = this.#runContext;
+    return findRequirements(attempt, { cluster, files, scratchDirectory, context, warn: (code, message) => this.#warn(code, message) });
   }
 
   /** Tries the members in order until one delivers an intact snapshot that continues the history. */
-  async #receive(candidates: readonly Candidate[], setting: ReceiveSetting): Promise<Streamed> {
+  async #receive(candidates: readonly Candidate[], params: ReceiveContext): Promise<Streamed> {
     const failures: { readonly endpoint: string; readonly error: Error }[] = [];
     for (const candidate of candidates) {
       const { name, endpoint } = candidate.status;
       try {
-        return await this.#receiveFrom(candidate, candidate !== candidates.at(-1), setting);
+        return await this.#receiveFrom(candidate, candidate !== candidates.at(-1), params);
       } catch (thrown) {
-        const error = faultOfMember(thrown);
+        const error = memberFailureOf(thrown);
         if (error === undefined) throw thrown;
         failures.push({ endpoint, error });
         this.#warn('member-failed', `the snapshot stream from ${name || endpoint} failed: ${error.message}`);
         // A member must not hash and stream at the same time.
-        await setting.proof.settled();
+        await params.proof.settled();
       }
     }
-    throw noSnapshot(this.#setting.cluster.name, failures);
+    throw noSnapshotError(this.#runContext.cluster.name, failures);
   }
 
-  /** @param others whether another member can be tried if this one fails */
-  async #receiveFrom(candidate: Candidate, others: boolean, setting: ReceiveSetting): Promise<Streamed> {
-    const { target, view, belonging, recorded, check, proof, context } = setting;
+  /** @param hasFallback whether another member can be tried if this one fails */
+  async #receiveFrom(candidate: Candidate, hasFallback: boolean, params: ReceiveContext): Promise<Streamed> {
+    const { target, view, assignment, recorded, check, proof, context } = params;
     const { received, end } = await receiveFrom(candidate, target, context);
     try {
       const { db, head, keys } = received;
-      this.#checkRevision(head, candidate, view, belonging, await recorded);
-      await check.judge(db, head, candidate, others);
+      this.#checkRevision(head, candidate, view, assignment, await recorded);
+      await check.evaluate(db, head, candidate, hasFallback);
       // The members compute their hashes while the rest of the file is scanned.
       proof.begin(head, keys, candidate.status);
-      const attempt = await received.examine(!others);
+      const attempt = await received.scan(!hasFallback);
       return { candidate, attempt, ...(await end) };
     } catch (error) {
       await end;
@@ -365,34 +370,34 @@ class BackupRun {
 
   /** @returns whether backups were removed to free up space */
   async #checkStores(bytes: number, catalog: Catalog, context: JobContext): Promise<boolean> {
-    const { request, cluster, stores } = this.#setting;
+    const { request, cluster, stores } = this.#runContext;
     let removed = false;
-    const room = async (store: Store, full: StoreFull): Promise<void> => {
-      const { makeRoom } = await import('./make-room.ts');
+    const freeSpaceOn = async (store: Store, full: StoreFull): Promise<void> => {
+      const { freeUpSpace } = await import('./make-room.ts');
       removed = true;
-      await makeRoom(store, full, { stores, catalog, cluster, neededBytes: bytes, context });
+      await freeUpSpace(store, full, { stores, catalog, cluster, neededBytes: bytes, context });
     };
-    await this.#destinations.check(bytes, context.signal, request.makeRoom === true ? room : undefined);
+    await this.#destinations.check(bytes, context.signal, request.freeUpSpace === true ? freeSpaceOn : undefined);
     return removed;
   }
 
-  #describe(id: string, taken: Taken, logger: JobContext['logger']): Manifest {
-    const { request, cluster } = this.#setting;
+  #buildManifest(id: string, taken: CheckedSnapshot, logger: JobContext['logger']): Manifest {
+    const { request, cluster } = this.#runContext;
     const { attempt, candidate, clusterIdAtEnd } = taken.streamed;
     const { clusterId } = candidate.status;
-    const { doubt } = taken.belonging;
-    if (doubt !== undefined) {
+    const { uncertainty } = taken.assignment;
+    if (uncertainty !== undefined) {
       const accept = command('etcd-warden', 'accept-cluster', '--cluster', cluster.name);
       this.#warn(
         'history-unclear',
-        `${doubt}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
+        `${uncertainty}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
       );
     }
     if (clusterIdAtEnd !== clusterId)
       this.#warn('cluster-id-changed', `the cluster ID changed during the stream, from ${hex(clusterId)} to ${hex(clusterIdAtEnd)}`);
-    const { head, sealed, streamMs } = attempt;
+    const { head, encoded, streamMs } = attempt;
     logger.info(
-      { revision: String(head.revision), bytes: sealed.plainBytes, streamMs: Math.round(streamMs) },
+      { revision: String(head.revision), bytes: encoded.plainBytes, streamMs: Math.round(streamMs) },
       LOG_MESSAGES.snapshotChecked,
     );
     this.#signer = this.#openSigner();
@@ -412,7 +417,7 @@ class BackupRun {
   /** A backup without a signature is better than none. */
   #openSigner(): Signer | undefined {
     try {
-      return signerOf(this.#setting.cluster);
+      return loadSigner(this.#runContext.cluster);
     } catch (error) {
       this.#warn('not-signed', `the backup is not signed: ${asError(error).message}`);
       return undefined;
@@ -420,25 +425,25 @@ class BackupRun {
   }
 
   async #publish(
-    { signal, logger, progress, now, hurry }: JobContext,
+    { signal, logger, progress, now, yieldSignal }: JobContext,
     manifest: Manifest,
     key: string,
-    { streamed, belonging }: Taken,
+    { streamed, assignment }: CheckedSnapshot,
     files: BackupFiles | undefined,
   ): Promise<{ readonly results: readonly StoreResult[]; readonly acceptances: readonly Acceptance[] }> {
-    const { cluster, stores, caller } = this.#setting;
+    const { cluster, stores, caller } = this.#runContext;
     const { id, lineage, clusterId } = manifest;
-    const { accepts: reason } = belonging;
+    const { accepts: reason } = assignment;
     const time = now();
     const fields = { kind: 'accept', lineage, clusterId, backup: id } as const;
     const acceptances = reason === undefined ? [] : [{ schema: FACT_SCHEMA, time: time.toISOString(), tool: toolName, ...fields, reason }];
     progress({ step: 'publish', message: 'waiting for the stores' });
-    const { uploads, uploadTo, sealed } = streamed.attempt;
-    const over = new AbortController();
-    void Promise.all(uploads).then(() => over.abort());
-    const returned = uploadToReturned(this.#destinations.absent, uploadTo, {
-      neededBytes: sealed.storedBytes,
-      over: AbortSignal.any([over.signal, signal]),
+    const { uploads, uploadTo, encoded } = streamed.attempt;
+    const uploadsDone = new AbortController();
+    void Promise.all(uploads).then(() => uploadsDone.abort());
+    const returned = uploadToRecovered(this.#destinations.unavailable, uploadTo, {
+      neededBytes: encoded.storedBytes,
+      over: AbortSignal.any([uploadsDone.signal, signal]),
     });
     const signer = this.#signer;
     const published = await publishEach([...uploads, ...returned], {
@@ -462,13 +467,13 @@ class BackupRun {
       },
       // From here on only the stores are busy, so other jobs may use the members.
       first: async () => {
-        over.abort();
+        uploadsDone.abort();
         await this.#recordSlot(id);
         await this.#lock.release();
       },
-      leaveByMs: this.#leaveByMs,
-      hurry,
-      beganMs: this.#started,
+      deadlineMs: this.#deadlineMs,
+      yieldSignal,
+      startedMs: this.#started,
     });
     // If the caller has aborted this run, throw, although the published copies stay. If the deadline has passed
     // instead, the result reports which stores have the backup.
@@ -478,19 +483,20 @@ class BackupRun {
 
   /** Reads the open spool, because a host without a private key cannot read the backup later. */
   async #index(manifest: Manifest, attempt: AttemptResult, results: readonly StoreResult[]): Promise<void> {
-    const { request, cluster, stores, context } = this.#setting;
+    const { request, cluster, stores, context } = this.#runContext;
     const { encryption, index } = cluster;
     const isOnlyChance = encryption.recipients.length > 0 && encryption.identity === undefined;
-    if (!index.enabled || 'failure' in attempt.examined || (request.index === 'later' && !isOnlyChance)) return;
-    const { indexedApart, indexPublished } = await import('./key-index.ts');
-    if (request.index === 'apart' && indexedApart({ plainBytes: manifest.plain.bytes, stores: results }, cluster, context.config)) return;
+    if (!index.enabled || 'failure' in attempt.scanResult || (request.index === 'later' && !isOnlyChance)) return;
+    const { needsSeparateIndexJob, indexPublished } = await import('./key-index.ts');
+    if (request.index === 'apart' && needsSeparateIndexJob({ plainBytes: manifest.plain.bytes, stores: results }, cluster, context.config))
+      return;
     // Sorting the key index needs this memory.
-    await attempt.forget();
+    await attempt.releaseHashData();
     collectGarbage();
-    const holding = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
-    const late = this.#leaveByMs === undefined ? [] : [AbortSignal.timeout(Math.max(0, this.#leaveByMs - Date.now()))];
-    const indexing = { ...context, signal: AbortSignal.any([context.signal, ...late]) };
-    for (const { store, error } of await indexPublished(manifest, attempt.file, holding, encryption.recipients, indexing)) {
+    const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
+    const deadlineSignals = this.#deadlineMs === undefined ? [] : [AbortSignal.timeout(Math.max(0, this.#deadlineMs - Date.now()))];
+    const indexing = { ...context, signal: AbortSignal.any([context.signal, ...deadlineSignals]) };
+    for (const { store, error } of await indexPublished(manifest, attempt.file, storesWithBackup, encryption.recipients, indexing)) {
       if (error !== undefined) this.#warn('no-index', `${store} has no key index for this backup: ${error.message}`);
     }
   }
@@ -500,7 +506,7 @@ class BackupRun {
     { revision }: Head,
     { status }: Candidate,
     view: ClusterView,
-    { parent }: Belonging,
+    { parent }: LineageAssignment,
     recorded: LastRecorded | undefined,
   ): void {
     if (revision < status.revision) {
@@ -510,10 +516,10 @@ class BackupRun {
         { hint: 'the member was rolled back, or its database is damaged; back up a different member with --member' },
       );
     }
-    const highest = seenOf(view).revision;
+    const highest = observedClusterOf(view).revision;
     if (revision < highest)
       this.#warn('lagging-member', `the snapshot has revision ${revision}, but another member was already at revision ${highest}`);
-    const behind = whyBehind({ revision, status, view, parent, recorded });
+    const behind = lagWarning({ revision, status, view, parent, recorded });
     if (behind !== undefined) this.#warn('lagging-member', behind);
     if (parent !== undefined && revision < BigInt(parent.manifest.revision))
       this.#warn(
@@ -524,7 +530,7 @@ class BackupRun {
 
   /** etcd may record a backup that the stores do not show yet. */
   async #isSlotServed({ backups }: Catalog): Promise<boolean> {
-    const { request, coordination, context } = this.#setting;
+    const { request, coordination, context } = this.#runContext;
     const { slot } = request;
     if (slot === undefined) return false;
     const [slotMs, nowMs] = [Date.parse(slot), context.now().getTime()];
@@ -541,7 +547,7 @@ class BackupRun {
   }
 
   async #recordSlot(id: string): Promise<void> {
-    const { request, coordination, context, caller } = this.#setting;
+    const { request, coordination, context, caller } = this.#runContext;
     if (request.slot === undefined) return;
     await coordination
       ?.recordSlot(request.slot, id, caller)
@@ -550,6 +556,6 @@ class BackupRun {
 
   #warn(code: string, message: string): void {
     this.#warnings.push({ code, message });
-    this.#setting.context.logger.warn({ code }, message);
+    this.#runContext.context.logger.warn({ code }, message);
   }
 }

@@ -9,22 +9,22 @@ import type { ProgressEvent } from '../context.ts';
 export async function confirmStored(
   object: StoredObject,
   key: string,
-  sealed: Manifest['stored'],
+  expected: Manifest['stored'],
   store: Store,
   { signal, progress }: { readonly signal: AbortSignal; readonly progress: (event: ProgressEvent) => void },
 ): Promise<void> {
-  if (object.size !== sealed.bytes) throw differs(key, `${object.size} bytes`, `${sealed.bytes} bytes`);
-  if (object.crc32 !== sealed.crc32) throw differs(key, `CRC32 ${object.crc32}`, `CRC32 ${sealed.crc32}`);
+  if (object.size !== expected.bytes) throw mismatchError(key, `${object.size} bytes`, `${expected.bytes} bytes`);
+  if (object.crc32 !== expected.crc32) throw mismatchError(key, `CRC32 ${object.crc32}`, `CRC32 ${expected.crc32}`);
   if (object.confirmed === 'checksum') return;
   const message = `checking the copy on ${store.name}`;
   const read = await hashStored(store, key, {
     signal,
-    onProgress: (bytes) => progress({ step: 'read', message, bytes, totalBytes: sealed.bytes, subject: store.name }),
+    onProgress: (bytes) => progress({ step: 'read', message, bytes, totalBytes: expected.bytes, subject: store.name }),
   });
-  if (read.storedSha256 !== sealed.sha256) throw differs(key, `SHA-256 ${read.storedSha256}`, `SHA-256 ${sealed.sha256}`);
+  if (read.storedSha256 !== expected.sha256) throw mismatchError(key, `SHA-256 ${read.storedSha256}`, `SHA-256 ${expected.sha256}`);
 }
 
-function differs(key: string, found: string, written: string): WardenError {
+function mismatchError(key: string, found: string, written: string): WardenError {
   return new WardenError('verification-failed', `${key} has ${found}, but ${written} were written`, {
     hint: 'the store modifies objects; this object is not listed as a backup, and a later run removes it',
   });

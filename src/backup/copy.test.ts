@@ -10,20 +10,20 @@ import { keyOfData, keyOfManifest, seedBackup, seedCheck } from '../../test/supp
 import { clusterConfig, daemonConfig } from '../../test/support/daemon-fakes.ts';
 import { seededBytes } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { ours } from '../../test/support/signing-keys.ts';
+import { trustedSigner } from '../../test/support/signing-keys.ts';
 import { findUnsigned, signBackup } from '../catalog/sign.ts';
 import { WardenError } from '../errors.ts';
 import { copyBackup, copyMissing, missingOn, tryCopy } from './copy.ts';
 import { sweepStores } from './sweep.ts';
 import type { ProgressEvent } from '../context.ts';
 
-let folder = '';
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'copy-'))));
-afterEach(() => rmSync(folder, { recursive: true }));
+let directory = '';
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'copy-'))));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 const events: ProgressEvent[] = [];
 const context = () => ({
-  config: daemonConfig(folder, [clusterConfig()]),
+  config: daemonConfig(directory, [clusterConfig()]),
   signal: new AbortController().signal,
   logger: silentLogger,
   progress: (event: ProgressEvent) => void events.push(event),
@@ -53,9 +53,9 @@ describe('completing a copy', () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const { id } = seedBackup([a], { stores: ['a', 'b'], stored });
     const { signal, now } = context();
-    const trust = { keys: new Set([ours.publicKey]), except: [] };
-    const [unsigned] = (await findUnsigned([a], 'prod', ours, trust, signal)).backups;
-    await signBackup([a], unsigned!, { tool: 'x', now: now(), random: seededBytes(1), signal, signer: ours });
+    const trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
+    const [unsigned] = (await findUnsigned([a], 'prod', trustedSigner, trust, signal)).backups;
+    await signBackup([a], unsigned!, { tool: 'x', now: now(), random: seededBytes(1), signal, signer: trustedSigner });
     const before = await readCatalog([a, b], 'prod', { signal, trust });
     await copyBackup(before.backups[0]!, [a, b], b, context());
     expect((await readCatalog([b], 'prod', { signal, trust })).backups).toMatchObject([{ id }]);
@@ -170,25 +170,25 @@ describe('copying missing backups', () => {
   };
   const configured = () => {
     const cluster = clusterConfig({ backup: { stores: ['disk', 'other'] } });
-    const at = (name: string) => ({ type: 'local', name, path: join(folder, name) }) as const;
-    const config = daemonConfig(join(folder, 'state'), [cluster], { stores: { disk: at('disk'), other: at('other') } });
+    const at = (name: string) => ({ type: 'local', name, path: join(directory, name) }) as const;
+    const config = daemonConfig(join(directory, 'state'), [cluster], { stores: { disk: at('disk'), other: at('other') } });
     return { cluster, context: { ...context(), config } };
   };
 
   test('starts with the newest backup', async () => {
-    const ids = seed(join(folder, 'disk'), ['20', '21', '22']);
-    const { cluster, context: of } = configured();
-    const lines = await copyMissing(cluster, of);
+    const ids = seed(join(directory, 'disk'), ['20', '21', '22']);
+    const { cluster, context: jobContext } = configured();
+    const lines = await copyMissing(cluster, jobContext);
     expect(lines.map(({ id, to, outcome }) => [id, to, outcome])).toEqual(ids.toReversed().map((id) => [id, 'other', 'copied']));
   });
 
   test('gives up on a store that rejects uploads', async () => {
-    seed(join(folder, 'disk'), ['20', '21', '22']);
-    const { cluster, context: of } = configured();
+    seed(join(directory, 'disk'), ['20', '21', '22']);
+    const { cluster, context: jobContext } = configured();
     // The store can be listed, but not written to.
-    mkdirSync(join(folder, 'other'));
-    writeFileSync(join(folder, 'other', '.tmp'), 'a file where a directory is needed');
-    const lines = await copyMissing(cluster, of);
+    mkdirSync(join(directory, 'other'));
+    writeFileSync(join(directory, 'other', '.tmp'), 'a file where a directory is needed');
+    const lines = await copyMissing(cluster, jobContext);
     expect(lines).toMatchObject([{ to: 'other', outcome: 'failed' }]);
   });
 });

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { hashStored } from '../archive/decode.ts';
 import { createSpool } from '../archive/spool.ts';
-import { isWhole, sourcesOf } from '../catalog/copies.ts';
+import { hasCompleteCopy, sourcesOf } from '../catalog/copies.ts';
 import { isPublished } from '../catalog/guard.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import { removeDamaged } from '../catalog/remove.ts';
@@ -16,7 +16,7 @@ import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
 import { dataKey, manifestKey } from '../format/keys.ts';
-import { countLater } from '../format/later-fields.ts';
+import { countLaterFields } from '../format/later-fields.ts';
 import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../format/manifest.ts';
 import type { Manifest } from '../format/types.ts';
 import { command } from '../quote.ts';
@@ -26,7 +26,7 @@ import { temporaryName } from '../store/temporary.ts';
 import type { Store } from '../store/types.ts';
 import { confirmStored } from './confirm.ts';
 import { copyFiles, lacksFiles } from './files/copy.ts';
-import { spoolFolder } from './spool-folder.ts';
+import { spoolDirectory } from './spool-folder.ts';
 
 export interface CopyLine {
   readonly id: string;
@@ -43,7 +43,7 @@ export function missingOn(catalog: Catalog, store: string): Backup[] {
 
 /** Whether the store has a complete, undamaged copy of the backup, including its extra files. */
 export function isPresent(backup: Backup, store: string): boolean {
-  return isWhole(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
+  return hasCompleteCopy(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
 }
 
 /** Damage that only the `proved` level detects is inside the snapshot, so every copy has it. */
@@ -56,7 +56,7 @@ function hasDamagedBytes({ copies }: Backup, store: string): boolean {
  * Returns the missing backups that are meant for this store and that retention would keep there. Otherwise prune and
  * copy would undo each other's work forever if an object lock keeps a backup longer on another store.
  */
-export function owedTo(catalog: Catalog, store: string, policy: RetentionConfig, now: Date): Backup[] {
+export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig, now: Date): Backup[] {
   const input = { ...retentionView(catalog, store), policy, nowMs: now.getTime() };
   return missingOn(catalog, store).filter(
     (backup) => backup.manifest.stores.includes(store) && wouldKeep(input, retentionBackup(backup, true)),
@@ -64,22 +64,22 @@ export function owedTo(catalog: Catalog, store: string, policy: RetentionConfig,
 }
 
 /** The job stops after this time, and the next job starts again with the newest backup. */
-const ROUND_MS = 15 * 60_000;
+const MAX_ROUND_MS = 15 * 60_000;
 /** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
-const OF_THE_BACKUP: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
+const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
 
 /** Copies the backups that each store lacks, newest first, to all stores concurrently. */
 export async function copyMissing({ name, backup: { stores: names }, retention }: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   return withStores(context.config, names, context.logger, async (stores) => {
     const catalog = await loadCatalog(stores, name, context);
-    const endMs = performance.now() + ROUND_MS;
+    const endMs = performance.now() + MAX_ROUND_MS;
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
       const lines: CopyLine[] = [];
       if (catalog.unreachable.some(({ store }) => store === to.name)) return lines;
-      for (const backup of owedTo(catalog, to.name, retention, context.now()).toReversed()) {
+      for (const backup of pendingCopiesFor(catalog, to.name, retention, context.now()).toReversed()) {
         const line = await tryCopy(backup, stores, to, context);
         lines.push(line);
-        if ((line.error !== undefined && !OF_THE_BACKUP.has(line.error.code)) || performance.now() >= endMs) break;
+        if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
       }
       return lines;
     };
@@ -92,11 +92,11 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
   const { id, manifest } = backup;
   await to.requireSettled?.();
   const isDamaged = hasDamagedBytes(backup, to.name);
-  if (isWhole(backup, to.name) && !isDamaged && lacksFiles(backup, to.name)) {
+  if (hasCompleteCopy(backup, to.name) && !isDamaged && lacksFiles(backup, to.name)) {
     const from = backup.copies.find(({ files }) => files === 'present')!.store;
     return { id, from, to: to.name, outcome: 'copied', bytes: await copyFiles(backup, stores, to, context) };
   }
-  let last: Error | undefined;
+  let lastError: Error | undefined;
   for (const name of sourcesOf(backup)) {
     const from = stores.find((store) => store.name === name);
     if (from === undefined || from.name === to.name) continue;
@@ -111,7 +111,7 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       if (!(await isPublished(from, manifest.cluster, id, context.signal)))
         throw new WardenError('nothing-found', `${id} was removed from ${from.name} during the copy, so it is not published on ${to.name}`);
       await copySignatures(from, to, manifest, context.signal);
-      await putManifest(manifest, await storedManifest(manifest, from, context.signal), to, context.signal);
+      await putManifest(manifest, await readStoredManifest(manifest, from, context.signal), to, context.signal);
       // The copy is valid without its key index, which the daemon builds later.
       const { copyIndex } = await import('./key-index.ts');
       await copyIndex(manifest, from, to, context).catch((error: unknown) => {
@@ -122,12 +122,12 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       return { ...fields, outcome: 'copied', bytes: manifest.stored.bytes };
     } catch (thrown) {
       context.signal.throwIfAborted();
-      last = asError(thrown);
-      context.logger.warn({ ...fields, err: last }, 'the copy failed');
+      lastError = asError(thrown);
+      context.logger.warn({ ...fields, err: lastError }, 'the copy failed');
     }
   }
-  if (last instanceof WardenError) throw last;
-  if (last !== undefined) throw new WardenError('failed', last.message, { cause: last });
+  if (lastError instanceof WardenError) throw lastError;
+  if (lastError !== undefined) throw new WardenError('failed', lastError.message, { cause: lastError });
   throw new WardenError('nothing-found', `no other store has a complete copy of ${id}`, {
     hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
   });
@@ -157,7 +157,7 @@ async function discardDamaged(manifest: Manifest, from: Store, to: Store, { sign
     throw new WardenError('verification-failed', `${key} on ${from.name} has SHA-256 ${storedSha256}, but ${stored.sha256} was written`, {
       hint: `both copies are damaged, and both were kept: \`${command('etcd-warden', 'verify', id)}\``,
     });
-  const [kept] = await removeDamaged(to, key, { cluster, id, signal, sound: from });
+  const [kept] = await removeDamaged(to, key, { cluster, id, signal, intact: from });
   if (kept !== undefined)
     throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${kept.reason}`, {
       hint: 'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires',
@@ -171,14 +171,14 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
   const present = await to.head(key, { signal: context.signal });
   if (present !== undefined) {
     // A killed run may have left the data without a manifest.
-    if (await isSame(present, to, key, stored, context)) return;
+    if (await matchesStored(present, to, key, stored, context)) return;
     await discardDamaged(manifest, from, to, context);
   }
   await to.check(stored.bytes, { signal: context.signal });
-  const folder = await spoolFolder([to], context.config.stateDir);
+  const directory = await spoolDirectory([to], context.config.stateDir);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
-  const spool = await createSpool(join(folder, temporaryName()), stored.bytes);
+  const spool = await createSpool(join(directory, temporaryName()), stored.bytes);
   const accepted = Promise.withResolvers<void>();
   accepted.promise.catch(() => {}); // the upload may fail before it waits for this
   let bytes = 0;
@@ -228,7 +228,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
 }
 
 /** Reads the object if the store has no checksum of it. */
-async function isSame(
+async function matchesStored(
   present: { readonly size: number; readonly crc32?: string | undefined },
   to: Store,
   key: string,
@@ -243,13 +243,13 @@ async function isSame(
 }
 
 /** Returns the manifest bytes as they were signed. A newer release may have written fields that this release does not know. */
-export async function storedManifest(manifest: Manifest, from: Store, signal: AbortSignal): Promise<Buffer> {
+export async function readStoredManifest(manifest: Manifest, from: Store, signal: AbortSignal): Promise<Buffer> {
   const key = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   const body = await from.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
   const decoded = decodeManifest(body, key);
   // The catalog may have more fields, because older releases drop unknown fields when they copy a backup.
-  const isWhole = decoded.kind === 'manifest' && countLater(decoded.manifest) >= countLater(manifest);
-  return isWhole ? body : encodeManifest(manifest);
+  const isComplete = decoded.kind === 'manifest' && countLaterFields(decoded.manifest) >= countLaterFields(manifest);
+  return isComplete ? body : encodeManifest(manifest);
 }
 
 async function putManifest(manifest: Manifest, body: Buffer, to: Store, signal: AbortSignal): Promise<void> {

@@ -8,9 +8,9 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { StoreResult } from './attempt.ts';
 
 /** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
-export const ANSWER_MS = 3_000;
+export const SLOW_STORE_GRACE_MS = 3_000;
 
-export interface Absent {
+export interface UnavailableStore {
   readonly store: Store;
   /** Why the store could not accept the backup. */
   readonly error: Error;
@@ -36,7 +36,7 @@ export class Destinations {
   }
 
   /** The stores that respond quickly, or all stores if none does. The spool must not be on a slow store. */
-  get quick(): readonly Store[] {
+  get responsive(): readonly Store[] {
     const quick = this.#ready.filter(({ name }) => !this.#late.has(name));
     return quick.length === 0 ? this.#ready : quick;
   }
@@ -55,10 +55,10 @@ export class Destinations {
 
   /**
    * Drops stores without enough free space. Does not wait for slow stores.
-   * @param makeRoom frees up space on a full store, or throws if that is not possible
+   * @param freeUpSpace frees up space on a full store, or throws if that is not possible
    * @throws WardenError when no store is left
    */
-  async check(neededBytes: number, signal: AbortSignal, makeRoom?: (store: Store, full: StoreFull) => Promise<void>): Promise<void> {
+  async check(neededBytes: number, signal: AbortSignal, freeUpSpace?: (store: Store, full: StoreFull) => Promise<void>): Promise<void> {
     const full = new Map<Store, StoreFull>();
     const waiting = new Set(this.#ready.filter(({ name }) => !this.#late.has(name)));
     const checks = Array.from(waiting, async (store) => {
@@ -67,7 +67,7 @@ export class Destinations {
         return true;
       } catch (error) {
         signal.throwIfAborted();
-        if (error instanceof StoreFull && makeRoom !== undefined) {
+        if (error instanceof StoreFull && freeUpSpace !== undefined) {
           full.set(store, error);
           return true;
         }
@@ -78,28 +78,29 @@ export class Destinations {
         waiting.delete(store);
       }
     });
-    await waitForStores(checks, { untilMs: (sinceMs) => sinceMs + ANSWER_MS });
+    await waitForStores(checks, { untilMs: (sinceMs) => sinceMs + SLOW_STORE_GRACE_MS });
     for (const [store, error] of full) {
       try {
-        await makeRoom?.(store, error);
+        await freeUpSpace?.(store, error);
       } catch (thrown) {
         signal.throwIfAborted();
         this.#drop(store.name, asError(thrown));
       }
     }
-    for (const { name } of waiting) this.#late.set(name, tooSlow(name, 'did not respond within a few seconds, but another store did'));
+    for (const { name } of waiting)
+      this.#late.set(name, storeSlowError(name, 'did not respond within a few seconds, but another store did'));
     this.#requireOne();
   }
 
   /** Drops slow stores, unless there are no others. The backup is copied to them later. */
-  leaveSlow(): void {
-    const quick = this.quick;
+  dropSlow(): void {
+    const quick = this.responsive;
     for (const { name } of this.#ready) if (!quick.some((store) => store.name === name)) this.#failures.set(name, this.#late.get(name)!);
     this.#ready = quick;
   }
 
   /** The stores that could not accept the backup, or were skipped because they are slow. */
-  get absent(): readonly Absent[] {
+  get unavailable(): readonly UnavailableStore[] {
     return this.#all.flatMap((store) => {
       const error = this.#failures.get(store.name);
       return error === undefined ? [] : { store, error };
@@ -116,12 +117,16 @@ export class Destinations {
    */
   results(results: readonly StoreResult[]): StoreResult[] {
     const slow = this.#ready.filter(({ name }) => !results.some(({ store }) => store === name));
-    const left = slow.map(({ name }): StoreResult => ({ store: name, outcome: 'failed', error: errorDetails(tooSlow(name, UNFINISHED)) }));
+    const left = slow.map(({ name }): StoreResult => ({
+      store: name,
+      outcome: 'failed',
+      error: errorDetails(storeSlowError(name, UPLOAD_UNFINISHED_MESSAGE)),
+    }));
     const absent = this.#failed().filter((failed) => !results.some(({ store }) => store === failed.store));
     const all = [...results, ...left, ...absent];
-    if (!all.some((result) => result.outcome === 'stored')) throw noStoreHasIt(all);
-    const place = (name: string): number => this.#all.findIndex((store) => store.name === name);
-    return all.sort((a, b) => place(a.store) - place(b.store));
+    if (!all.some((result) => result.outcome === 'stored')) throw allStoresFailedError(all);
+    const position = (name: string): number => this.#all.findIndex((store) => store.name === name);
+    return all.sort((a, b) => position(a.store) - position(b.store));
   }
 
   #drop(name: string, error: Error): void {
@@ -131,26 +136,26 @@ export class Destinations {
   }
 
   #requireOne(): void {
-    if (this.#ready.length === 0) throw noStoreHasIt(this.#failed());
+    if (this.#ready.length === 0) throw allStoresFailedError(this.#failed());
   }
 }
 
-const UNFINISHED = 'did not finish the upload in time, but another store did';
+const UPLOAD_UNFINISHED_MESSAGE = 'did not finish the upload in time, but another store did';
 
-function tooSlow(name: string, how: string): WardenError {
-  return new WardenError('store-slow', `${name} ${how}`, {
+function storeSlowError(name: string, detail: string): WardenError {
+  return new WardenError('store-slow', `${name} ${detail}`, {
     hint: 'the daemon copies the backup to this store later; without a daemon, run `etcd-warden copy --missing`',
   });
 }
 
-function noStoreHasIt(results: readonly StoreResult[]): WardenError {
+function allStoresFailedError(results: readonly StoreResult[]): WardenError {
   if (results.length === 0)
     return new WardenError('failed', 'no store accepted the backup, because none is configured', {
       hint: 'add a store to the configuration, or run the command with --to and a path such as /var/backups/etcd, s3://bucket/prefix or azure://container/prefix',
     });
   const first = results.find((result) => result.error !== undefined)?.error;
-  const sentence = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
-  return new WardenError(first?.code ?? 'failed', `no store accepted the backup: ${sentence}`, {
+  const details = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
+  return new WardenError(first?.code ?? 'failed', `no store accepted the backup: ${details}`, {
     hint: first?.hint ?? 'this run stored nothing; the next run will retry',
   });
 }

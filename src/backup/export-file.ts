@@ -7,8 +7,8 @@ import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/prom
 import { dirname } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
 import { WardenError } from '../errors.ts';
-import { syncFolder } from '../store/local/folders.ts';
-import { roomIn } from '../store/local/room.ts';
+import { syncDirectory } from '../store/local/folders.ts';
+import { readFreeBytes } from '../store/local/room.ts';
 import type { ExportSink } from './export.ts';
 
 export interface ExportFile extends ExportSink {
@@ -20,7 +20,7 @@ export interface ExportFile extends ExportSink {
   close(): Promise<void>;
 }
 
-const NO_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
+const LINK_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
 /**
  * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a directory,
@@ -33,18 +33,18 @@ export async function createExportFile(
   const present = await lstat(path).catch(() => undefined);
   if (present?.isDirectory() === true)
     throw new WardenError('usage', `${path} is a directory`, { hint: `specify a file, such as ${path}/snapshot.db` });
-  if (present !== undefined && !force) throw exists(path);
-  await checkRoom(dirname(path), expectedBytes);
+  if (present !== undefined && !force) throw fileExistsError(path);
+  await checkFreeSpace(dirname(path), expectedBytes);
   const part = `${path}.part`;
   let handle: FileHandle | undefined = await create(part);
   let written = 0;
   let committed = false;
 
-  async function guard<T>(verb: string, act: (file: FileHandle) => Promise<T>): Promise<T> {
+  async function guard<T>(operation: string, act: (file: FileHandle) => Promise<T>): Promise<T> {
     try {
       return await act(handle!);
     } catch (error) {
-      throw await diskError(error, verb, part, Math.max(0, expectedBytes - written));
+      throw await diskError(error, operation, part, Math.max(0, expectedBytes - written));
     }
   }
 
@@ -67,7 +67,7 @@ export async function createExportFile(
       handle = undefined;
       await publish(part, path, force);
       committed = true;
-      await syncFolder(dirname(path));
+      await syncDirectory(dirname(path));
     },
     async close() {
       await handle?.close().catch(() => undefined);
@@ -89,12 +89,12 @@ async function create(part: string): Promise<FileHandle> {
   }
 }
 
-async function checkRoom(folder: string, expectedBytes: number): Promise<void> {
-  const free = await roomIn(folder).catch(async (error: unknown) => {
-    throw await diskError(error, 'use', folder, expectedBytes);
+async function checkFreeSpace(directory: string, expectedBytes: number): Promise<void> {
+  const free = await readFreeBytes(directory).catch(async (error: unknown) => {
+    throw await diskError(error, 'use', directory, expectedBytes);
   });
   if (free === undefined || free >= expectedBytes) return;
-  throw new WardenError('disk-full', `${folder} has ${free} bytes free, but the export needs ${expectedBytes}`, {
+  throw new WardenError('disk-full', `${directory} has ${free} bytes free, but the export needs ${expectedBytes}`, {
     hint: 'free up space, or specify a file on a larger disk',
   });
 }
@@ -107,13 +107,13 @@ async function publish(part: string, path: string, force: boolean): Promise<void
     await unlink(part);
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code ?? '';
-    if (code === 'EEXIST' && !force) throw exists(path);
-    if (force || !NO_LINKS.has(code)) throw await diskError(error, 'rename', part, 0);
-    if ((await lstat(path).catch(() => undefined)) !== undefined) throw exists(path);
+    if (code === 'EEXIST' && !force) throw fileExistsError(path);
+    if (force || !LINK_UNSUPPORTED_CODES.has(code)) throw await diskError(error, 'rename', part, 0);
+    if ((await lstat(path).catch(() => undefined)) !== undefined) throw fileExistsError(path);
     await rename(part, path);
   }
 }
 
-function exists(path: string): WardenError {
+function fileExistsError(path: string): WardenError {
   return new WardenError('refused', `${path} exists`, { hint: 'specify a different file, or overwrite it with --force' });
 }

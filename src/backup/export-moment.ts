@@ -1,20 +1,25 @@
 /** Exports the data at a point in time between two backups as a plain snapshot. */
 import { createHash } from 'node:crypto';
 import type { JobContext } from '../context.ts';
-import type { MomentInputs } from '../restore/changes/database.ts';
-import type { Moment } from '../restore/changes/types.ts';
-import { sourceOfMoment } from '../restore/changes/source.ts';
+import type { RecoveryPointInputs } from '../restore/changes/database.ts';
+import type { RecoveryPoint } from '../restore/changes/types.ts';
+import { sourceOfRecoveryPoint } from '../restore/changes/source.ts';
 import type { RestoreSource } from '../restore/types.ts';
-import type { Exported, ExportSink } from './export.ts';
+import type { ExportResult, ExportSink } from './export.ts';
 
-/** @throws WardenError the errors of {@link buildMoment} and of the sink */
-export async function exportMoment(moment: Moment, inputs: MomentInputs, sink: ExportSink, context: JobContext): Promise<Exported> {
+/** @throws WardenError the errors of {@link buildRecoveryPoint} and of the sink */
+export async function exportPointInTime(
+  moment: RecoveryPoint,
+  inputs: RecoveryPointInputs,
+  sink: ExportSink,
+  context: JobContext,
+): Promise<ExportResult> {
   const name = `${moment.backup.id} at revision ${moment.revision}`;
-  return exportSource(sourceOfMoment(moment, inputs, context, undefined), name, sink, context.signal);
+  return exportSource(sourceOfRecoveryPoint(moment, inputs, context, undefined), name, sink, context.signal);
 }
 
 /** Exports the data that a restore would read. Closes the source. */
-export async function exportSource(source: RestoreSource, name: string, sink: ExportSink, signal: AbortSignal): Promise<Exported> {
+export async function exportSource(source: RestoreSource, name: string, sink: ExportSink, signal: AbortSignal): Promise<ExportResult> {
   try {
     const sha256 = createHash('sha256');
     const take = (block: Buffer): Promise<void> => {

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { hashContent } from '../archive/decode.ts';
 import { sourcesOf } from '../catalog/copies.ts';
 import type { Backup } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/keys.ts';
@@ -20,14 +20,14 @@ export interface ExportSink {
   restart(): Promise<boolean>;
 }
 
-export interface Exported {
+export interface ExportResult {
   readonly source: string;
   readonly store: string | undefined;
   readonly bytes: number;
   readonly sha256: string;
 }
 
-const OF_ALL_COPIES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'key-missing']);
+const FATAL_ERROR_CODES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'key-missing']);
 
 /** @throws WardenError `nothing-found` when no store has a complete copy, or the last error */
 export async function exportBackup(
@@ -36,7 +36,7 @@ export async function exportBackup(
   sink: ExportSink,
   identities: readonly string[] | undefined,
   { signal, logger, progress }: JobContext,
-): Promise<Exported> {
+): Promise<ExportResult> {
   const { manifest, id, cluster } = backup;
   const { bytes: totalBytes, encryption } = manifest.stored;
   const key = dataKey(cluster, id, encryption);
@@ -48,13 +48,13 @@ export async function exportBackup(
     try {
       const message = `exporting ${id} from ${name}`;
       const onProgress = (bytes: number): void => progress({ step: 'read', message, bytes, totalBytes, subject: name });
-      const figures = await hashContent(store, key, { signal, identities, onPlain: (block) => sink.write(block), onProgress });
-      compareContent(key, manifest, figures);
-      return { source: id, store: name, bytes: figures.plainBytes, sha256: figures.plainSha256 };
+      const hashes = await hashContent(store, key, { signal, identities, onPlain: (block) => sink.write(block), onProgress });
+      compareContent(key, manifest, hashes);
+      return { source: id, store: name, bytes: hashes.plainBytes, sha256: hashes.plainSha256 };
     } catch (thrown) {
       signal.throwIfAborted();
       failure = asError(thrown);
-      if (!(failure instanceof WardenError) || OF_ALL_COPIES.has(failure.code)) throw failure;
+      if (!(failure instanceof WardenError) || FATAL_ERROR_CODES.has(failure.code)) throw failure;
       logger.warn({ id, store: name, err: failure }, 'failed to export this copy');
     }
   }
@@ -74,9 +74,9 @@ export async function exportFile(
   sink: ExportSink,
   identities: readonly string[] | undefined,
   context: JobContext,
-): Promise<Exported> {
+): Promise<ExportResult> {
   const { signal, progress, config } = context;
-  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchFolder: scratchFolder(config) });
+  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config) });
   try {
     const sha256 = createHash('sha256');
     const take = (block: Buffer): Promise<void> => {

@@ -1,24 +1,24 @@
 /** The clusters that a scan of the stores has found, and what the scan may have missed. */
 import type { Config } from '../config/types.ts';
-import type { SurveyResult } from './survey.ts';
+import type { BackupInventory } from './survey.ts';
 
 export interface OtherCluster {
   readonly name: string;
   /** Stays the same as long as a new inventory would give the same result. */
   readonly mark: string;
   /** Undefined if nothing has changed since the last scan. */
-  readonly survey?: SurveyResult;
+  readonly survey?: BackupInventory;
   /** An operator has marked the cluster as permanently retired, and it has not written since. */
   readonly dismissed?: boolean;
 }
 
-export type SurveyedCluster = OtherCluster & { readonly survey: SurveyResult };
+export type InventoriedCluster = OtherCluster & { readonly survey: BackupInventory };
 
-export function isSurveyed(cluster: OtherCluster): cluster is SurveyedCluster {
+export function hasInventory(cluster: OtherCluster): cluster is InventoriedCluster {
   return cluster.survey !== undefined;
 }
 
-export interface OthersResult {
+export interface OtherClustersResult {
   readonly clusters: readonly OtherCluster[];
   /** Why a store could not be listed completely. */
   readonly failed: Readonly<Record<string, string>>;
@@ -29,17 +29,17 @@ export interface OthersResult {
 }
 
 /** Returns the reasons why a scan of the stores may have missed clusters. */
-export function gapsOf({ clusters, failed, empty, isCut }: OthersResult, stores: Config['stores']): string[] {
+export function gapsOf({ clusters, failed, empty, isCut }: OtherClustersResult, stores: Config['stores']): string[] {
   const gaps = Object.entries(failed).map(([store, reason]) => `store ${store} cannot be listed: ${reason}`);
   for (const store of empty) {
     const cause = stores[store]?.type === 'local' ? 'its disk is not mounted, or its path is mistyped' : 'its address is mistyped';
     gaps.push(`store ${store} has no backups: perhaps ${cause}`);
   }
-  if (isCut && !isProgress(clusters)) gaps.push('the stores could not be listed completely within the timeout for one scan');
+  if (isCut && !madeProgress(clusters)) gaps.push('the stores could not be listed completely within the timeout for one scan');
   return gaps;
 }
 
 /** A truncated scan can be resumed only if it has read something. */
-export function isProgress(clusters: OthersResult['clusters']): boolean {
-  return clusters.some(isSurveyed);
+export function madeProgress(clusters: OtherClustersResult['clusters']): boolean {
+  return clusters.some(hasInventory);
 }

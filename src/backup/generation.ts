@@ -1,10 +1,10 @@
 /**
  * Assigns a backup to a lineage. Before the stream, only the IDs, revisions, raft terms and raft indexes of the members
- * are known ({@link belongsTo}). That is not enough, because every etcd with default settings has the same IDs. So
- * {@link afterComparison} later refines the assignment with the records of the snapshot.
+ * are known ({@link assignLineage}). That is not enough, because every etcd with default settings has the same IDs. So
+ * {@link refineAssignment} later refines the assignment with the records of the snapshot.
  */
 import type { Comparison } from '../catalog/fingerprints.ts';
-import { announcedRestore, currentGeneration, detectGeneration, type SeenCluster } from '../catalog/generations.ts';
+import { announcedRestore, currentGeneration, detectGeneration, type ObservedCluster } from '../catalog/generations.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
@@ -13,7 +13,7 @@ import { statusesOf } from '../etcd/view.ts';
 import { newLineage, type RandomBytes } from '../format/ids.ts';
 import type { HistoryRelation } from '../format/types.ts';
 
-export interface Belonging {
+export interface LineageAssignment {
   readonly lineage: string;
   readonly parent: Backup | undefined;
   readonly relation: HistoryRelation;
@@ -24,7 +24,7 @@ export interface Belonging {
   /** The reason to record, if the caller accepts this generation or an earlier one. */
   readonly accepts: string | undefined;
   /** Why it is unknown whether the history is the same. */
-  readonly doubt: string | undefined;
+  readonly uncertainty: string | undefined;
 }
 
 export interface HistoryRequest {
@@ -35,30 +35,30 @@ export interface HistoryRequest {
   readonly onNewGeneration: 'refuse' | 'open';
 }
 
-const NOTHING = { parent: undefined, opens: undefined, accepts: undefined, announced: false, doubt: undefined } as const;
+const ASSIGNMENT_DEFAULTS = { parent: undefined, opens: undefined, accepts: undefined, announced: false, uncertainty: undefined } as const;
 
 /** @throws WardenError `refused` for a new generation that the caller must accept first */
-export function belongsTo(catalog: Catalog, view: ClusterView, request: HistoryRequest, random: RandomBytes): Belonging {
-  const seen = seenOf(view);
-  const verdict = detectGeneration(catalog, seen);
-  if (verdict.kind === 'first') return { ...NOTHING, lineage: newLineage(random), relation: 'first' };
+export function assignLineage(catalog: Catalog, view: ClusterView, request: HistoryRequest, random: RandomBytes): LineageAssignment {
+  const observed = observedClusterOf(view);
+  const verdict = detectGeneration(catalog, observed);
+  if (verdict.kind === 'first') return { ...ASSIGNMENT_DEFAULTS, lineage: newLineage(random), relation: 'first' };
   const current = currentGeneration(catalog.generations);
   if (verdict.kind === 'same') {
     const { lineage, parent } = verdict;
-    const isDoubted = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
-    const accepts = request.acceptCluster && (current?.accepted === false || isDoubted) ? 'backup --accept-cluster' : undefined;
-    return { ...NOTHING, lineage, relation: 'assumed', parent: catalog.backups.find(({ id }) => id === parent), accepts };
+    const isUncertain = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
+    const accepts = request.acceptCluster && (current?.accepted === false || isUncertain) ? 'backup --accept-cluster' : undefined;
+    return { ...ASSIGNMENT_DEFAULTS, lineage, relation: 'assumed', parent: catalog.backups.find(({ id }) => id === parent), accepts };
   }
   const { previous, reason } = verdict;
-  if (view.quorum || current?.clusterId !== seen.clusterId) return newHistory(catalog, seen.clusterId, reason, request, random);
+  if (view.quorum || current?.clusterId !== observed.clusterId) return newHistory(catalog, observed.clusterId, reason, request, random);
   // Without quorum, the remaining members may be lagging. A backup of the last copy of the data must not be refused.
   return {
-    ...NOTHING,
+    ...ASSIGNMENT_DEFAULTS,
     lineage: previous,
     relation: 'unknown',
     parent: catalog.backups.findLast(({ manifest }) => manifest.lineage === previous),
     accepts: request.acceptCluster ? reason : undefined,
-    doubt: `${reason}; without a quorum, the member may just be lagging`,
+    uncertainty: `${reason}; without a quorum, the member may just be lagging`,
   };
 }
 
@@ -66,44 +66,44 @@ export function belongsTo(catalog: Catalog, view: ClusterView, request: HistoryR
  * @param comparison undefined if no earlier backup has records to compare
  * @throws WardenError `refused` for a new generation that the caller must accept first
  */
-export function afterComparison(
-  belonging: Belonging,
+export function refineAssignment(
+  assignment: LineageAssignment,
   comparison: Comparison | undefined,
   catalog: Catalog,
   clusterId: string,
   request: HistoryRequest,
   random: RandomBytes,
-): Belonging {
-  if (comparison === undefined) return belonging;
+): LineageAssignment {
+  if (comparison === undefined) return assignment;
   if (comparison.kind === 'other')
     return newHistory(catalog, clusterId, `${comparison.reason}, although both have the cluster ID ${clusterId}`, request, random);
-  const { parent, relation } = belonging;
+  const { parent, relation } = assignment;
   // A restored cluster has the old records too, so matching records do not rule out a history that moved back.
-  if (relation !== 'assumed') return belonging;
-  if (comparison.kind === 'same') return { ...belonging, relation: 'same' };
+  if (relation !== 'assumed') return assignment;
+  if (comparison.kind === 'same') return { ...assignment, relation: 'same' };
   const reason = `no record of the last backup${parent === undefined ? '' : ` ${parent.id}`} is left`;
-  const doubt = `${reason}, so this may be a different etcd cluster`;
-  return { ...belonging, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, doubt };
+  const uncertainty = `${reason}, so this may be a different etcd cluster`;
+  return { ...assignment, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, uncertainty };
 }
 
 /**
  * Returns why the stored backups do not belong to the observed cluster. Returns undefined if they do, if there are
  * none, or if a restore explains the difference.
- * @param seenAtMs the time of the observation; backups that finished later can have newer data
+ * @param observedAtMs the time of the observation; backups that finished later can have newer data
  */
-export function foreignHistory(catalog: Catalog, view: ClusterView, seenAtMs: number): string | undefined {
-  const seen = seenOf(view);
+export function foreignHistoryReason(catalog: Catalog, view: ClusterView, observedAtMs: number): string | undefined {
+  const observed = observedClusterOf(view);
   const current = currentGeneration(catalog.generations);
-  const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < seenAtMs);
+  const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < observedAtMs);
   if (!backups.some(({ manifest }) => manifest.lineage === current?.lineage)) return undefined;
   // Without quorum, the responding members may just be lagging.
-  if (!view.quorum && current?.clusterId === seen.clusterId) return undefined;
-  const verdict = detectGeneration({ ...catalog, backups }, seen);
-  return verdict.kind === 'new' && announcedRestore(catalog, seen.clusterId) === undefined ? verdict.reason : undefined;
+  if (!view.quorum && current?.clusterId === observed.clusterId) return undefined;
+  const verdict = detectGeneration({ ...catalog, backups }, observed);
+  return verdict.kind === 'new' && announcedRestore(catalog, observed.clusterId) === undefined ? verdict.reason : undefined;
 }
 
-function newHistory(catalog: Catalog, clusterId: string, reason: string, request: HistoryRequest, random: RandomBytes): Belonging {
-  const opened = { ...NOTHING, lineage: newLineage(random), relation: 'other' } as const;
+function newHistory(catalog: Catalog, clusterId: string, reason: string, request: HistoryRequest, random: RandomBytes): LineageAssignment {
+  const opened = { ...ASSIGNMENT_DEFAULTS, lineage: newLineage(random), relation: 'other' } as const;
   const restored = announcedRestore(catalog, clusterId);
   if (restored !== undefined) {
     const source = restored.restore?.source.backup;
@@ -121,7 +121,7 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
 }
 
 /** Uses the highest values of all members, because a lagging member would look like a history that moved back. */
-export function seenOf(view: ClusterView): SeenCluster {
+export function observedClusterOf(view: ClusterView): ObservedCluster {
   const statuses = statusesOf(view);
   const highest = (values: readonly bigint[]): bigint => values.reduce((a, b) => (a > b ? a : b), 0n);
   return {

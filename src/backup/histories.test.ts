@@ -19,7 +19,7 @@ import type { Head } from '../mvcc/head.ts';
 import { daemonConfig } from '../../test/support/daemon-fakes.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { pruneCluster } from './prune.ts';
-import { belongsTo } from './generation.ts';
+import { assignLineage } from './generation.ts';
 import { HistoryCheck } from './history-check.ts';
 
 const { signal } = new AbortController();
@@ -73,11 +73,11 @@ function compacted(etcd: Etcd): Etcd {
 }
 
 /** Simulates a restore with etcdutl and the same settings, so the IDs stay the same. `bump` is --bump-revision. */
-const restored = (name: string, from: Etcd, raise: bigint): Etcd => ({
+const restored = (name: string, from: Etcd, bump: bigint): Etcd => ({
   ...from,
   name,
-  revision: from.revision + raise,
-  compactRevision: raise === 0n ? from.compactRevision : from.revision + raise,
+  revision: from.revision + bump,
+  compactRevision: bump === 0n ? from.compactRevision : from.revision + bump,
   raftIndex: 6n,
   own: false,
 });
@@ -112,13 +112,13 @@ async function backUp(etcd: Etcd, store: MemoryStore, catalog: Catalog, at: numb
   const view = viewOf(etcd);
   const random = seededBytes(at % 1_000_003);
   try {
-    const belonging = belongsTo(catalog, view, request, random);
-    const check = new HistoryCheck({ catalog, view, belonging, request, identityRevision: undefined, random, signal });
+    const assignment = assignLineage(catalog, view, request, random);
+    const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision: undefined, random, signal });
     const [member] = view.members;
     const file = await fileOf(etcd);
-    await check.judge(file, headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
-    await check.note(file, headOf(etcd));
-    const { lineage, parent } = check.belonging;
+    await check.evaluate(file, headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
+    await check.recordFingerprints(file, headOf(etcd));
+    const { lineage, parent } = check.assignment;
     return seedBackup([store], {
       time: new Date(at).toISOString(),
       lineage,
@@ -163,7 +163,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
     /** The newest backup of each etcd. */
     const last = new Map<string, { readonly id: string; readonly etcd: Etcd }>();
     const contents = new Map<string, Etcd>();
-    const story: string[] = [];
+    const trace: string[] = [];
     let now = START;
     let current = 0;
     for (let step = 0; step < 14; step += 1) {
@@ -194,7 +194,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
         const manifest = await backUp(taken, store, before, at, random.below(2) === 0);
         if (manifest !== undefined) contents.set(manifest.id, taken);
         if (manifest !== undefined && taken.own) last.set(taken.name, { id: manifest.id, etcd: taken });
-        story.push(`${taken.name} at revision ${taken.revision}, compacted at ${taken.compactRevision}: ${manifest?.id ?? 'refused'}`);
+        trace.push(`${taken.name} at revision ${taken.revision}, compacted at ${taken.compactRevision}: ${manifest?.id ?? 'refused'}`);
         return manifest;
       };
       // Another process backs up the other etcd to the same store at the same time.
@@ -212,7 +212,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       for (const [name, { etcd: lost }] of last)
         expect(
           left.some((kept) => hasDataOf(kept, lost)),
-          `${name} has lost its last backup\n${story.join('\n')}`,
+          `${name} has lost its last backup\n${trace.join('\n')}`,
         ).toBe(true);
     }
   },
@@ -230,10 +230,10 @@ test('if the records of one member differ from the last backup, a second member 
   const candidate = { status: (view.members[0] as { status: MemberStatus }).status, secondRate: [] };
   const request = { cluster: 'prod', onNewGeneration: 'refuse', acceptCluster: false } as const;
   const checked = async (second: Etcd) => {
-    const belonging = belongsTo(catalog, view, request, seededBytes(1));
-    const check = new HistoryCheck({ catalog, view, belonging, request, identityRevision: undefined, random: seededBytes(1), signal });
-    await expect(check.judge(await fileOf(damaged), headOf(damaged), candidate, true)).rejects.toMatchObject({ code: 'history-broken' });
-    await check.judge(await fileOf(second), headOf(second), candidate, true);
+    const assignment = assignLineage(catalog, view, request, seededBytes(1));
+    const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision: undefined, random: seededBytes(1), signal });
+    await expect(check.evaluate(await fileOf(damaged), headOf(damaged), candidate, true)).rejects.toMatchObject({ code: 'history-broken' });
+    await check.evaluate(await fileOf(second), headOf(second), candidate, true);
     return check.history.relation;
   };
   expect(await checked(now)).toBe('same');
@@ -256,12 +256,12 @@ test('a backup does not continue a history if the cluster has lost changes that 
   const relationOf = async (etcd: Etcd, records: readonly string[], ended: boolean) => {
     const view = viewOf(etcd);
     const request = { cluster: 'prod', onNewGeneration: 'open', acceptCluster: false } as const;
-    const belonging = belongsTo(catalog, view, request, seededBytes(1));
+    const assignment = assignLineage(catalog, view, request, seededBytes(1));
     const last = Promise.resolve({ lineage, revision: recorded.revision, records, salt, ended });
-    const options = { catalog, view, belonging, request, identityRevision: undefined, random: seededBytes(1), signal, recorded: last };
+    const options = { catalog, view, assignment, request, identityRevision: undefined, random: seededBytes(1), signal, recorded: last };
     const check = new HistoryCheck(options);
     const [member] = view.members;
-    await check.judge(await fileOf(etcd), headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
+    await check.evaluate(await fileOf(etcd), headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
     return check.history.relation;
   };
   expect(await relationOf(now, [], false)).toBe('same');

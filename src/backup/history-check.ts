@@ -8,10 +8,10 @@ import type { Candidate, ClusterView } from '../etcd/types.ts';
 import type { RandomBytes } from '../format/ids.ts';
 import type { Manifest } from '../format/types.ts';
 import type { Head } from '../mvcc/head.ts';
-import { afterComparison, type Belonging, type HistoryRequest, seenOf } from './generation.ts';
+import { refineAssignment, type LineageAssignment, type HistoryRequest, observedClusterOf } from './generation.ts';
 
 /** If no record of the newest backup is left, earlier ones are compared. */
-const MOST_COMPARED = 8;
+const MAX_COMPARED_BACKUPS = 8;
 
 /** etcd 3.4, and 3.5 before 3.5.3, may store the index of an entry one commit late. */
 const INDEX_AHEAD = 1n;
@@ -20,7 +20,7 @@ export interface HistoryCheckOptions {
   readonly catalog: Catalog;
   readonly view: ClusterView;
   /** The preliminary assignment, based on the member statuses. */
-  readonly belonging: Belonging;
+  readonly assignment: LineageAssignment;
   readonly request: HistoryRequest;
   /** The revision of etcd-warden's identity key, which never changes. Undefined if the key could not be written. */
   readonly identityRevision: bigint | undefined;
@@ -36,41 +36,41 @@ export class HistoryCheck {
   readonly #clusterId: string;
   readonly #salt: string;
   #hasDiffered = false;
-  #belonging: Belonging;
+  #assignment: LineageAssignment;
   #raftIndex = 0n;
   #records: readonly string[] = [];
 
   constructor(options: HistoryCheckOptions) {
     this.#options = options;
-    this.#belonging = options.belonging;
-    this.#clusterId = seenOf(options.view).clusterId;
+    this.#assignment = options.assignment;
+    this.#clusterId = observedClusterOf(options.view).clusterId;
     this.#salt = saltOf({ cluster: options.request.cluster, clusterId: this.#clusterId });
   }
 
-  get belonging(): Belonging {
-    return this.#belonging;
+  get assignment(): LineageAssignment {
+    return this.#assignment;
   }
 
   get history(): NonNullable<Manifest['history']> {
-    return { relation: this.#belonging.relation, raftIndex: String(this.#raftIndex), records: this.#records };
+    return { relation: this.#assignment.relation, raftIndex: String(this.#raftIndex), records: this.#records };
   }
 
   /**
-   * @param others whether another member can be tried
+   * @param hasFallback whether another member can be tried
    * @throws WardenError `refused` for a different history that the caller must accept first, `history-broken` when
    *   another member should decide
    */
-  async judge(db: Bolt, head: Head, candidate: Candidate, others: boolean): Promise<void> {
+  async evaluate(db: Bolt, head: Head, candidate: Candidate, hasFallback: boolean): Promise<void> {
     this.#raftIndex = head.consistentIndex ?? 0n;
     try {
-      await this.#judge(db, head, candidate, others);
+      await this.#evaluate(db, head, candidate, hasFallback);
     } catch (error) {
-      if (others || !isDamage(error)) throw error;
+      if (hasFallback || !isDamage(error)) throw error;
     }
   }
 
   /** Fingerprints some records of the accepted snapshot for the next backup. The members can compute their hashes in the meantime. */
-  async note(db: Bolt, head: Head): Promise<void> {
+  async recordFingerprints(db: Bolt, head: Head): Promise<void> {
     const { identityRevision, signal } = this.#options;
     try {
       const records = await db.bucket('key', signal);
@@ -81,12 +81,12 @@ export class HistoryCheck {
     }
   }
 
-  async #judge(db: Bolt, head: Head, { status }: Candidate, others: boolean): Promise<void> {
-    const { catalog, belonging, request, random, signal } = this.#options;
+  async #evaluate(db: Bolt, head: Head, { status }: Candidate, hasFallback: boolean): Promise<void> {
+    const { catalog, assignment, request, random, signal } = this.#options;
     const records = await db.bucket('key', signal);
     if (records === undefined) return;
     const comparison = await this.#compare(records, head);
-    if (comparison?.kind === 'other' && others && !this.#hasDiffered) {
+    if (comparison?.kind === 'other' && hasFallback && !this.#hasDiffered) {
       // A single member may have damaged data, so a second member decides.
       this.#hasDiffered = true;
       const message = `${status.name || status.endpoint} does not continue the last backup: ${comparison.reason}`;
@@ -94,17 +94,17 @@ export class HistoryCheck {
         hint: 'another member is tried next; if that member continues the last backup, this member is damaged',
       });
     }
-    this.#belonging = afterComparison(belonging, comparison, catalog, this.#clusterId, request, random);
+    this.#assignment = refineAssignment(assignment, comparison, catalog, this.#clusterId, request, random);
   }
 
   /** @returns undefined if there is nothing to compare with */
   async #compare(records: Bucket, head: Head): Promise<Comparison | undefined> {
-    const { belonging, catalog, signal } = this.#options;
-    if (belonging.relation === 'first' || belonging.relation === 'other') return undefined;
-    const ended = await this.#compareRecorded(records, head);
+    const { assignment, catalog, signal } = this.#options;
+    if (assignment.relation === 'first' || assignment.relation === 'other') return undefined;
+    const ended = await this.#compareChangeLog(records, head);
     if (ended !== undefined) return ended;
     let comparison: Comparison | undefined;
-    for (const { id, manifest } of comparable(catalog, belonging.lineage)) {
+    for (const { id, manifest } of comparableBackups(catalog, assignment.lineage)) {
       if (hasYoungerLog(head, manifest)) {
         const before = `at backup ${id} it was ${manifest.history?.raftIndex} for revision ${manifest.revision}`;
         const reason = `the raft index ${head.consistentIndex} is too low for revision ${head.revision}: ${before}`;
@@ -118,10 +118,10 @@ export class HistoryCheck {
   }
 
   /** The change log extends past the last backup, so it can reveal a rollback that the backups cannot. */
-  async #compareRecorded(records: Bucket, head: Head): Promise<Comparison | undefined> {
-    const { belonging, signal } = this.#options;
+  async #compareChangeLog(records: Bucket, head: Head): Promise<Comparison | undefined> {
+    const { assignment, signal } = this.#options;
     const recorded = await this.#options.recorded;
-    if (recorded?.lineage !== belonging.lineage) return undefined;
+    if (recorded?.lineage !== assignment.lineage) return undefined;
     const isComparable = recorded.salt === this.#salt;
     const comparison = await compareFingerprints(isComparable ? recorded.records : [], records, head, { salt: this.#salt, signal });
     if (comparison.kind === 'other') return { kind: 'other', reason: `${comparison.reason} as in the change log` };
@@ -149,12 +149,12 @@ function hasYoungerLog({ revision, consistentIndex }: Head, before: Manifest): b
 }
 
 /** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */
-function comparable({ backups }: Catalog, lineage: string): Backup[] {
+function comparableBackups({ backups }: Catalog, lineage: string): Backup[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
   const seam = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');
   return own
     .slice(Math.max(0, seam))
     .filter(({ manifest, suspect }) => manifest.history !== undefined && suspect === undefined)
-    .slice(-MOST_COMPARED)
+    .slice(-MAX_COMPARED_BACKUPS)
     .reverse();
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { timeGiven, timeOfSnapshot } from './import-time.ts';
+import { parseTimeOption, timeOfSnapshot } from './import-time.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.000Z');
 const modified = new Date('2026-11-22T10:00:00.000Z');
@@ -50,12 +50,14 @@ describe('the time of a snapshot from another tool', () => {
     ['2026-11-22T10:00:01.5', '2026-11-22T10:00:01.500Z'],
     ['2026-11-22T10:00:00+02:00', '2026-11-22T08:00:00.000Z'],
   ])('--time %s', (text, time) => {
-    expect(timeGiven(text, NOW).toISOString()).toBe(time);
+    expect(parseTimeOption(text, NOW).toISOString()).toBe(time);
   });
 
   test('refuses invalid times, and those in the future', () => {
-    for (const text of ['yesterday', '', '22', '1763805600']) expect(() => timeGiven(text, NOW)).toThrow(/is not a time/);
-    expect(() => timeGiven('2026-11-23', NOW)).toThrow(expect.objectContaining({ code: 'usage', hint: expect.stringContaining('--time') }));
+    for (const text of ['yesterday', '', '22', '1763805600']) expect(() => parseTimeOption(text, NOW)).toThrow(/is not a time/);
+    expect(() => parseTimeOption('2026-11-23', NOW)).toThrow(
+      expect.objectContaining({ code: 'usage', hint: expect.stringContaining('--time') }),
+    );
     expect(() => timeOfSnapshot({ path: 'x.db', modified: new Date('2027-01-01') }, [], NOW)).toThrow(/in the future/);
   });
 });

@@ -1,7 +1,7 @@
 /** Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time. */
 import { basename, dirname, resolve } from 'node:path';
 import { isCopyTime } from '../catalog/imported.ts';
-import { SKEW_MS, timeNamed } from '../catalog/snapshot-names.ts';
+import { SKEW_MS, parseTimeInName } from '../catalog/snapshot-names.ts';
 import { WardenError } from '../errors.ts';
 
 export interface DatedFile {
@@ -27,14 +27,14 @@ export function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], no
 }
 
 function timeFromNames({ path, modified }: DatedFile, others: readonly DatedFile[]): Date | undefined {
-  const folder = dirname(resolve(path));
+  const directory = dirname(resolve(path));
   // The date in the name of a directory with several snapshots is the date of a copy.
-  const isAlone = others.every((other) => dirname(resolve(other.path)) !== folder || resolve(other.path) === resolve(path));
-  return timeNamed(basename(path), modified) ?? (isAlone ? timeNamed(basename(folder), modified) : undefined);
+  const isAlone = others.every((other) => dirname(resolve(other.path)) !== directory || resolve(other.path) === resolve(path));
+  return parseTimeInName(basename(path), modified) ?? (isAlone ? parseTimeInName(basename(directory), modified) : undefined);
 }
 
 /** @throws WardenError `usage` */
-export function timeGiven(text: string, now: Date): Date {
+export function parseTimeOption(text: string, now: Date): Date {
   const time = new Date(/^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?)?$/.test(text) ? `${withTime(text)}Z` : text);
   if (Number.isNaN(time.getTime()) || !/^\d{4}-/.test(text))
     throw new WardenError('usage', `--time ${JSON.stringify(text)} is not a time`, {

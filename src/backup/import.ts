@@ -8,37 +8,37 @@ import { stat } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
 import { collectGarbage, createSweeper } from '../archive/free-memory.ts';
-import { openSealed, type OpenArchive } from '../archive/open.ts';
-import { createSealer } from '../archive/sealer.ts';
+import { openFinishedSpool, type OpenArchive } from '../archive/open.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import { isWhole } from '../catalog/copies.ts';
-import { ownCatalog } from '../catalog/load.ts';
-import { settingsOf, signerOf } from '../catalog/signing.ts';
+import { hasCompleteCopy } from '../catalog/copies.ts';
+import { readTrustedCatalog } from '../catalog/load.ts';
+import { settingsOf, loadSigner } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import { IMPORTED_LINEAGE, newId } from '../format/ids.ts';
 import { dataKey } from '../format/keys.ts';
-import { tidyText } from '../format/manifest.ts';
+import { sanitizeText } from '../format/manifest.ts';
 import type { Signer } from '../format/sshsig.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../format/types.ts';
 import { openSnapshotFile } from '../inspect/file.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
-import type { Examination, Examined } from '../mvcc/examination/types.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../mvcc/examination/types.ts';
 import { readHead, releaseOf } from '../mvcc/head.ts';
-import { membersOf } from '../mvcc/members.ts';
+import { readStoredMembers } from '../mvcc/members.ts';
 import { requireKnownSchema } from '../mvcc/schema.ts';
 import { temporaryName } from '../store/temporary.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { readSnapshot } from '../verify/read-snapshot.ts';
 import { toolName } from '../version.ts';
-import { upload, type Sealed, type StoreResult } from './attempt.ts';
+import { upload, type EncodedSnapshot, type StoreResult } from './attempt.ts';
 import { Destinations } from './destinations.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from './manifest.ts';
 import { publishEach } from './publish.ts';
-import { checkSpool, neededBytes, spoolFolder } from './spool-folder.ts';
+import { checkSpool, neededBytes, spoolDirectory } from './spool-folder.ts';
 
 export interface ImportRequest {
   readonly cluster: string;
@@ -79,80 +79,80 @@ export async function importSnapshot(
 ): Promise<ImportLine> {
   const { signal, logger, config, progress } = context;
   const { recipients, identities } = request;
-  const signer = signerOf(settingsOf(config, request.cluster));
+  const signer = loadSigner(settingsOf(config, request.cluster));
   const started = performance.now();
   const { mtime, size } = await stat(path).catch((error: NodeJS.ErrnoException) => {
     throw new WardenError('nothing-found', `there is no file ${path}`, { cause: error });
   });
   const given = request.time === undefined ? undefined : { time: request.time, undated: false };
   const destinations = new Destinations(stores, logger);
-  const catalog = await ownCatalog(stores, request.cluster, context);
+  const catalog = await readTrustedCatalog(stores, request.cluster, context);
   destinations.dropUnreachable(catalog);
-  const dated = given ?? timeOfSnapshot({ path, modified: mtime }, await othersOf(path, request.files, catalog), context.now());
-  const scratch = inspectScratch(scratchFolder(config), { encrypted: recipients.length > 0 });
-  const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchFolder: scratchFolder(config), scratch });
+  const dated = given ?? timeOfSnapshot({ path, modified: mtime }, await readOtherFiles(path, request.files, catalog), context.now());
+  const scratch = inspectScratch(scratchDirectory(config), { encrypted: recipients.length > 0 });
+  const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
   try {
     requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
-    const room = neededBytes(file.size, undefined);
-    await destinations.check(room, signal);
-    const folder = await spoolFolder(destinations.ready, config.stateDir);
-    await checkSpool(folder, room);
-    const { createExamination } = await import('../mvcc/examination/examination.ts');
-    let examination: Examination | undefined = await createExamination({ scratch, seed: randomInt(2 ** 32) });
-    const sealer = await createSealer({
-      spoolPath: join(folder, temporaryName()),
+    const requiredBytes = neededBytes(file.size, undefined);
+    await destinations.check(requiredBytes, signal);
+    const directory = await spoolDirectory(destinations.ready, config.stateDir);
+    await checkSpool(directory, requiredBytes);
+    const { createIntegrityScan } = await import('../mvcc/examination/examination.ts');
+    let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) });
+    const writer = await createArchiveWriter({
+      spoolPath: join(directory, temporaryName()),
       maxPlainBytes: file.size,
       recipients,
       signal,
-      onPlain: (block) => examination?.write(block),
+      onPlain: (block) => scan?.write(block),
     });
     let opened: OpenArchive | undefined;
     try {
-      const plain = await readSnapshot(file, path, (block) => sealer.write(block), context);
+      const plain = await readSnapshot(file, path, (block) => writer.write(block), context);
       // The backup always gets a trailer, as etcdctl writes it.
-      await sealer.write(plain.databaseSha256);
-      const sealed = await sealer.finish();
+      await writer.write(plain.databaseSha256);
+      const encoded = await writer.finish();
       progress({ step: 'check', message: `checking ${path}` });
       // A local store renames the spool, so it must stay open for the key index.
-      opened = await openSealed(sealer.sealed());
-      let examined: Examined | undefined = await examination.finish(opened, signal);
-      const { keyCount } = examined;
+      opened = await openFinishedSpool(writer.finishedSpool());
+      let scanResult: IntegrityScanResult | undefined = await scan.finish(opened, signal);
+      const { keyCount } = scanResult;
       const databaseSha256 = plain.databaseSha256.toString('hex');
       const earlier = importedBefore(catalog, databaseSha256, destinations.ready, given !== undefined);
       if (earlier !== undefined) return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [] };
-      const { members } = await membersOf(await openBolt(opened, signal), signal);
+      const { members } = await readStoredMembers(await openBolt(opened, signal), signal);
       // An unwrapped file with a trailer has the same bytes as the backup.
-      const sha256 = plain.trailer && file.size === size ? sealed.plainSha256 : await sha256Of(path, signal);
-      const origin = { name: tidyText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
+      const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
+      const origin = { name: sanitizeText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
       const imported = dated.undated ? { ...origin, undated: true as const } : origin;
-      const manifest = compose(
+      const manifest = composeImportManifest(
         request,
         dated.time,
-        examined,
-        { ...sealed, databaseSha256 },
+        scanResult,
+        { ...encoded, databaseSha256 },
         {
           stores: stores.map(({ name }) => name),
           imported,
           totalMs: performance.now() - started,
         },
       );
-      const results = destinations.results(await publish(manifest, signer, sealer.spool, destinations.ready, context));
+      const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
       // Sorting the key index needs this memory.
-      await examination.close();
-      examination = examined = undefined;
+      await scan.close();
+      scan = scanResult = undefined;
       collectGarbage();
       if (config.clusters[manifest.cluster]?.index.enabled === true) {
-        const holding = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
+        const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
         const { indexPublished } = await import('./key-index.ts');
-        await indexPublished(manifest, opened, holding, recipients, context);
+        await indexPublished(manifest, opened, storesWithBackup, recipients, context);
       }
       const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
       logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
       return { ...lineOf(path, manifest), keyCount, outcome, stores: results };
     } finally {
-      await examination?.close();
+      await scan?.close();
       await opened?.close();
-      await sealer.abort();
+      await writer.abort();
     }
   } finally {
     await file.close();
@@ -177,11 +177,11 @@ async function publish(
   return publishEach(uploads, { manifest, signer, key, stores, logger, signal, progress });
 }
 
-function compose(
+function composeImportManifest(
   { cluster, label }: ImportRequest,
   time: Date,
-  { head, keyCount }: Examined,
-  sealed: Sealed,
+  { head, keyCount }: IntegrityScanResult,
+  encoded: EncodedSnapshot,
   { totalMs, stores, imported }: Pick<Manifest, 'stores' | 'imported'> & { readonly totalMs: number },
 ): Manifest {
   const ms = Math.round(totalMs);
@@ -200,7 +200,7 @@ function compose(
     ...(head.storageVersion === undefined ? {} : { storageVersion: head.storageVersion }),
     raftTerm: String(head.term ?? 0n),
     marks: [],
-    ...contentFields(head, sealed),
+    ...contentFields(head, encoded),
     keyCount,
     unproved: { code: 'imported', reason: 'the backup was imported, so no member could be queried' },
     timings: { streamMs: ms, totalMs: ms },
@@ -211,7 +211,7 @@ function compose(
 }
 
 /** Returns the other files of this command, and previously imported files whose time may also come from a copy. */
-async function othersOf(path: string, files: readonly string[], { backups }: Catalog): Promise<DatedFile[]> {
+async function readOtherFiles(path: string, files: readonly string[], { backups }: Catalog): Promise<DatedFile[]> {
   const others = files.filter((file) => resolve(file) !== resolve(path));
   const found = await Promise.all(others.map((file) => stat(file).catch(() => undefined)));
   const stored = backups.flatMap(({ manifest: { imported, time } }) =>
@@ -235,7 +235,7 @@ function importedBefore(catalog: Catalog, databaseSha256: string, stores: readon
     (backup) =>
       backup.manifest.plain.databaseSha256 === databaseSha256 &&
       !(hasTime && backup.undated === true) &&
-      stores.every(({ name }) => isWhole(backup, name)),
+      stores.every(({ name }) => hasCompleteCopy(backup, name)),
   )?.manifest;
 }
 
@@ -253,7 +253,7 @@ function lineOf(file: string, manifest: Manifest): Omit<ImportLine, 'outcome' | 
 }
 
 /** Hashes the file as it is on disk. */
-async function sha256Of(path: string, signal: AbortSignal): Promise<string> {
+async function hashFile(path: string, signal: AbortSignal): Promise<string> {
   const sha256 = createHash('sha256');
   try {
     const sweep = createSweeper();

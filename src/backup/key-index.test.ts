@@ -10,7 +10,7 @@ import { sampleManifest } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
 import { randomHistory, recordsOf, type Change } from '../../test/support/records.ts';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { openObject } from '../archive/open.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Backup } from '../catalog/types.ts';
@@ -27,13 +27,13 @@ const IDENTITY = await generateIdentity();
 const RECIPIENT = await identityToRecipient(IDENTITY);
 const signal = new AbortController().signal;
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'index-'));
+  directory = mkdtempSync(join(tmpdir(), 'index-'));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-interface Made {
+interface TestBackup {
   readonly manifest: Manifest;
   readonly changes: readonly Change[];
   readonly plain: Buffer;
@@ -41,129 +41,131 @@ interface Made {
 }
 
 /** Creates a complete backup on the stores `local` and `s3`, without an index. */
-async function backup(options: { encrypted?: boolean; time?: string; stores?: readonly MemoryStore[] } = {}): Promise<Made> {
+async function backup(options: { encrypted?: boolean; time?: string; stores?: readonly MemoryStore[] } = {}): Promise<TestBackup> {
   const stores = options.stores ?? [memoryStore('local'), memoryStore('s3')];
   const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`/registry/pods/p${i}`));
   const changes = randomHistory(seeded(3), { keys, transactions: 100 });
   const database = boltFile({ key: recordsOf(changes), meta: [['consistent_index', Buffer.alloc(8, 1)]] }, { inlineBytes: 0 }).bytes;
   const plain = Buffer.concat([database, createHash('sha256').update(database).digest()]);
-  const spoolPath = join(folder, `data-${options.time ?? ''}`);
-  const sealer = await createSealer({
+  const spoolPath = join(directory, `data-${options.time ?? ''}`);
+  const writer = await createArchiveWriter({
     spoolPath,
     maxPlainBytes: plain.length,
     recipients: options.encrypted === true ? [RECIPIENT] : [],
     signal,
   });
-  await sealer.write(plain);
-  const sealed = await sealer.finish();
+  await writer.write(plain);
+  const encoded = await writer.finish();
   const body = readFileSync(spoolPath);
-  await sealer.abort();
+  await writer.abort();
   const manifest = sampleManifest({
     ...(options.time === undefined ? {} : { time: options.time }),
     stores: stores.map(({ name }) => name),
-    plain: { bytes: plain.length, sha256: sealed.plainSha256, databaseSha256: 'b'.repeat(64) },
+    plain: { bytes: plain.length, sha256: encoded.plainSha256, databaseSha256: 'b'.repeat(64) },
     stored: {
       bytes: body.length,
-      sha256: sealed.storedSha256,
-      crc32: sealed.storedCrc32,
+      sha256: encoded.storedSha256,
+      crc32: encoded.storedCrc32,
       compression: 'zstd-seekable',
-      encryption: sealed.encryption,
+      encryption: encoded.encryption,
     },
   });
   for (const store of stores) {
-    await store.put(dataKey('prod', manifest.id, sealed.encryption), body, { signal });
+    await store.put(dataKey('prod', manifest.id, encoded.encryption), body, { signal });
     await store.put(manifestKey('prod', manifest.id, manifest.revision), encodeManifest(manifest), { signal });
   }
   return { manifest, changes, plain, stores };
 }
 
-function contextFor(recipients: readonly string[] = []): JobContext & { said(part: string): boolean; steps: string[] } {
-  const { logger, said } = recordingLogger();
+function contextFor(recipients: readonly string[] = []): JobContext & { logged(part: string): boolean; steps: string[] } {
+  const { logger, logged } = recordingLogger();
   const steps: string[] = [];
-  const config = daemonConfig(folder, [clusterConfig({ encryption: { recipients, identity: undefined } })]);
-  return { config, signal, logger, said, steps, now: () => new Date(), progress: ({ step }) => void steps.push(step) };
+  const config = daemonConfig(directory, [clusterConfig({ encryption: { recipients, identity: undefined } })]);
+  return { config, signal, logger, logged, steps, now: () => new Date(), progress: ({ step }) => void steps.push(step) };
 }
 
-async function backupOf({ manifest, stores }: Made): Promise<Backup> {
+async function readBackup({ manifest, stores }: TestBackup): Promise<Backup> {
   const { backups } = await readCatalog(stores, 'prod', { signal });
   return backups.find(({ id }) => id === manifest.id)!;
 }
 
-async function directoryOn(made: Made, store: MemoryStore, identities?: readonly string[]): Promise<KeyDirectory | undefined> {
-  const file = await openObject(store, dataKey('prod', made.manifest.id, made.manifest.stored.encryption), { signal, identities });
-  const snapshot: OpenedSnapshot = { name: made.manifest.id, file, backup: await backupOf(made), store, close: () => file.close() };
+async function openDirectoryOn(fixture: TestBackup, store: MemoryStore, identities?: readonly string[]): Promise<KeyDirectory | undefined> {
+  const file = await openObject(store, dataKey('prod', fixture.manifest.id, fixture.manifest.stored.encryption), { signal, identities });
+  const snapshot: OpenedSnapshot = { name: fixture.manifest.id, file, backup: await readBackup(fixture), store, close: () => file.close() };
   return openKeyIndex(snapshot, { identities, signal });
 }
 
 /** Whether the index on a store returns the newest value of a key. */
-async function answers(made: Made, store: MemoryStore, identities?: readonly string[]): Promise<boolean> {
-  const directory = await directoryOn(made, store, identities);
-  const wanted = made.changes.findLast(({ tombstone }) => !tombstone)!;
+async function findsNewestValue(fixture: TestBackup, store: MemoryStore, identities?: readonly string[]): Promise<boolean> {
+  const directory = await openDirectoryOn(fixture, store, identities);
+  const wanted = fixture.changes.findLast(({ tombstone }) => !tombstone)!;
   const entry = await directory?.find(wanted.key, signal);
   const revision = entry?.revisions.find(({ main, sub }) => main === wanted.main && sub === wanted.sub);
   return revision !== undefined && (await directory!.value(entry!, revision, signal)).equals(wanted.value);
 }
 
-function has(store: MemoryStore, { manifest }: Made): boolean {
+function has(store: MemoryStore, { manifest }: TestBackup): boolean {
   return store.objects.has(indexKey('prod', manifest.id, manifest.stored.encryption));
 }
 
 describe('the index of a published backup', () => {
   test.each([false, true])('is on every store, without temporary files (encrypted: %s)', async (encrypted) => {
-    const made = await backup({ encrypted });
+    const fixture = await backup({ encrypted });
     const context = contextFor();
-    const lines = await indexPublished(made.manifest, inMemory(made.plain), made.stores, encrypted ? [RECIPIENT] : [], context);
-    expect(lines).toEqual(made.stores.map(({ name }) => ({ id: made.manifest.id, store: name, outcome: 'built', bytes: lines[0]!.bytes })));
-    for (const store of made.stores) expect(await answers(made, store, encrypted ? [IDENTITY] : undefined)).toBe(true);
+    const lines = await indexPublished(fixture.manifest, inMemory(fixture.plain), fixture.stores, encrypted ? [RECIPIENT] : [], context);
+    expect(lines).toEqual(
+      fixture.stores.map(({ name }) => ({ id: fixture.manifest.id, store: name, outcome: 'built', bytes: lines[0]!.bytes })),
+    );
+    for (const store of fixture.stores) expect(await findsNewestValue(fixture, store, encrypted ? [IDENTITY] : undefined)).toBe(true);
     expect(context.steps).toContain('index');
-    expect(readdirSync(join(folder, 'spool'))).toEqual([]);
+    expect(readdirSync(join(directory, 'spool'))).toEqual([]);
     if (encrypted) {
-      const key = indexKey('prod', made.manifest.id, 'age');
-      expect(made.stores[0]!.objects.get(key)!.body.toString('latin1', 0, 21)).toBe('age-encryption.org/v1');
-      await expect(directoryOn(made, made.stores[0]!, undefined)).rejects.toMatchObject({ code: 'key-missing' });
+      const key = indexKey('prod', fixture.manifest.id, 'age');
+      expect(fixture.stores[0]!.objects.get(key)!.body.toString('latin1', 0, 21)).toBe('age-encryption.org/v1');
+      await expect(openDirectoryOn(fixture, fixture.stores[0]!, undefined)).rejects.toMatchObject({ code: 'key-missing' });
     }
   });
 
   test('is stored even if another store rejects it', async () => {
-    const made = await backup();
-    const [local, s3] = made.stores as [MemoryStore, MemoryStore];
+    const fixture = await backup();
+    const [local, s3] = fixture.stores as [MemoryStore, MemoryStore];
     local.fail('upload', new WardenError('store-denied', 'no'), '.index.');
     const context = contextFor();
-    const lines = await indexPublished(made.manifest, inMemory(made.plain), made.stores, [], context);
+    const lines = await indexPublished(fixture.manifest, inMemory(fixture.plain), fixture.stores, [], context);
     expect(lines).toMatchObject([
       { store: 'local', outcome: 'failed', error: { code: 'store-denied' } },
       { store: 's3', outcome: 'built' },
     ]);
-    expect(has(s3, made)).toBe(true);
-    expect(context.said('failed to upload the key index')).toBe(true);
+    expect(has(s3, fixture)).toBe(true);
+    expect(context.logged('failed to upload the key index')).toBe(true);
   });
 
   test('reports a failed build for each store, and does not throw', async () => {
-    const made = await backup({ encrypted: true });
-    const damaged = Buffer.from(made.plain);
+    const fixture = await backup({ encrypted: true });
+    const damaged = Buffer.from(fixture.plain);
     damaged.fill(0xff, 3 * 1024, 20 * 1024);
     for (const [file, recipients, code] of [
-      [made.plain, [], 'refused'],
+      [fixture.plain, [], 'refused'],
       [damaged, [RECIPIENT], 'bolt-damaged'],
     ] as const) {
-      const lines = await indexPublished(made.manifest, inMemory(file), made.stores, recipients, contextFor());
+      const lines = await indexPublished(fixture.manifest, inMemory(file), fixture.stores, recipients, contextFor());
       expect(lines.map(({ outcome, error }) => [outcome, error?.code])).toEqual([
         ['failed', code],
         ['failed', code],
       ]);
     }
-    expect(readdirSync(join(folder, 'spool'))).toEqual([]);
+    expect(readdirSync(join(directory, 'spool'))).toEqual([]);
   });
 });
 
 describe('missing indexes', () => {
   test('are built for the newest backups, from a store that has them', async () => {
     const stores = [memoryStore('local'), memoryStore('s3')];
-    const made = [];
-    for (const hour of [10, 11, 12, 13]) made.push(await backup({ stores, time: `2026-11-22T${hour}:00:00.123Z` }));
+    const fixture = [];
+    for (const hour of [10, 11, 12, 13]) fixture.push(await backup({ stores, time: `2026-11-22T${hour}:00:00.123Z` }));
     const lines = await indexNewest(stores, clusterConfig(), undefined, contextFor());
     expect(lines.map(({ id, store, outcome }) => [id, store, outcome])).toEqual(
-      made
+      fixture
         .slice(1)
         .toReversed()
         .flatMap(({ manifest: { id } }) => [
@@ -171,101 +173,104 @@ describe('missing indexes', () => {
           [id, 's3', 'built'],
         ]),
     );
-    expect(await answers(made[3]!, stores[1]!)).toBe(true);
-    expect(has(stores[0]!, made[0]!)).toBe(false);
+    expect(await findsNewestValue(fixture[3]!, stores[1]!)).toBe(true);
+    expect(has(stores[0]!, fixture[0]!)).toBe(false);
     expect(await indexNewest(stores, clusterConfig(), undefined, contextFor())).toEqual([]);
   });
 
   test('are reported in store order, whichever store responds first', async () => {
-    const made = await backup();
-    const [slow, quick] = made.stores as [MemoryStore, MemoryStore];
+    const fixture = await backup();
+    const [slow, quick] = fixture.stores as [MemoryStore, MemoryStore];
     const { head } = slow;
     slow.head = async (...call) => {
       await new Promise((resolve) => setTimeout(resolve, 20));
       return head(...call);
     };
-    const lines = await indexNewest(made.stores, clusterConfig(), undefined, contextFor());
+    const lines = await indexNewest(fixture.stores, clusterConfig(), undefined, contextFor());
     expect(lines.map(({ store }) => store)).toEqual([slow.name, quick.name]);
   });
 
   test('are copied from another store, which needs no identity', async () => {
-    const made = await backup({ encrypted: true });
-    const [local, s3] = made.stores as [MemoryStore, MemoryStore];
-    await indexPublished(made.manifest, inMemory(made.plain), [s3], [RECIPIENT], contextFor());
+    const fixture = await backup({ encrypted: true });
+    const [local, s3] = fixture.stores as [MemoryStore, MemoryStore];
+    await indexPublished(fixture.manifest, inMemory(fixture.plain), [s3], [RECIPIENT], contextFor());
     const lines = await indexNewest(
-      made.stores,
+      fixture.stores,
       clusterConfig({ encryption: { recipients: [RECIPIENT], identity: undefined } }),
       undefined,
       contextFor(),
     );
     expect(lines).toMatchObject([{ store: 'local', outcome: 'copied' }]);
-    expect(await answers(made, local, [IDENTITY])).toBe(true);
-    expect(await copyIndex(made.manifest, s3, local, contextFor())).toMatchObject({ outcome: 'present' });
+    expect(await findsNewestValue(fixture, local, [IDENTITY])).toBe(true);
+    expect(await copyIndex(fixture.manifest, s3, local, contextFor())).toMatchObject({ outcome: 'present' });
   });
 
   test('are built for the reachable stores if another store fails', async () => {
-    const made = await backup();
-    const [local, s3] = made.stores as [MemoryStore, MemoryStore];
+    const fixture = await backup();
+    const [local, s3] = fixture.stores as [MemoryStore, MemoryStore];
     s3.fail('head', new WardenError('store-unavailable', 'no route'));
-    const lines = await indexNewest(made.stores, clusterConfig(), undefined, contextFor());
+    const lines = await indexNewest(fixture.stores, clusterConfig(), undefined, contextFor());
     expect(lines.map(({ store, outcome, error }) => [store, outcome, error?.code])).toEqual([
       ['s3', 'failed', 'store-unavailable'],
       ['local', 'built', undefined],
     ]);
-    expect(has(local, made)).toBe(true);
+    expect(has(local, fixture)).toBe(true);
   });
 
   test('of an encrypted backup cannot be built without an identity, which the result reports', async () => {
-    const made = await backup({ encrypted: true });
+    const fixture = await backup({ encrypted: true });
     const cluster = clusterConfig({ encryption: { recipients: [RECIPIENT], identity: undefined } });
-    expect(await indexNewest(made.stores, cluster, undefined, contextFor())).toMatchObject([
+    expect(await indexNewest(fixture.stores, cluster, undefined, contextFor())).toMatchObject([
       { store: 'local', outcome: 'failed', error: { code: 'key-missing' } },
       { store: 's3', outcome: 'failed', error: { code: 'key-missing' } },
     ]);
-    expect(await indexNewest(made.stores, cluster, [IDENTITY], contextFor([RECIPIENT]))).toMatchObject([
+    expect(await indexNewest(fixture.stores, cluster, [IDENTITY], contextFor([RECIPIENT]))).toMatchObject([
       { outcome: 'built' },
       { outcome: 'built' },
     ]);
-    expect(await answers(made, made.stores[1]!, [IDENTITY])).toBe(true);
+    expect(await findsNewestValue(fixture, fixture.stores[1]!, [IDENTITY])).toBe(true);
   });
 
   test('of a suspect backup are not built', async () => {
-    const made = await backup();
-    const suspect = { ...made.manifest, suspect: 'CORRUPT' };
-    for (const store of made.stores) {
+    const fixture = await backup();
+    const suspect = { ...fixture.manifest, suspect: 'CORRUPT' };
+    for (const store of fixture.stores) {
       const key = manifestKey('prod', suspect.id, suspect.revision);
       store.objects.set(key, { body: encodeManifest(suspect), modified: store.now });
     }
-    expect(await indexNewest(made.stores, clusterConfig(), undefined, contextFor())).toEqual([]);
+    expect(await indexNewest(fixture.stores, clusterConfig(), undefined, contextFor())).toEqual([]);
   });
 
   test('are built if the copy fails', async () => {
-    const made = await backup();
-    const [local, s3] = made.stores as [MemoryStore, MemoryStore];
-    await indexPublished(made.manifest, inMemory(made.plain), [s3], [], contextFor());
+    const fixture = await backup();
+    const [local, s3] = fixture.stores as [MemoryStore, MemoryStore];
+    await indexPublished(fixture.manifest, inMemory(fixture.plain), [s3], [], contextFor());
     s3.fail('stream', new WardenError('store-unavailable', 'gone'), '.index.');
     const context = contextFor();
-    expect(await indexNewest(made.stores, clusterConfig(), undefined, context)).toMatchObject([{ store: 'local', outcome: 'built' }]);
-    expect(context.said('failed to copy the key index')).toBe(true);
-    expect(await answers(made, local)).toBe(true);
+    expect(await indexNewest(fixture.stores, clusterConfig(), undefined, context)).toMatchObject([{ store: 'local', outcome: 'built' }]);
+    expect(context.logged('failed to copy the key index')).toBe(true);
+    expect(await findsNewestValue(fixture, local)).toBe(true);
   });
 });
 
 describe('repairing an index', () => {
   test('replaces a damaged index', async () => {
-    const made = await backup();
-    const [local] = made.stores as [MemoryStore];
-    await indexPublished(made.manifest, inMemory(made.plain), made.stores, [], contextFor());
-    const key = indexKey('prod', made.manifest.id, 'none');
+    const fixture = await backup();
+    const [local] = fixture.stores as [MemoryStore];
+    await indexPublished(fixture.manifest, inMemory(fixture.plain), fixture.stores, [], contextFor());
+    const key = indexKey('prod', fixture.manifest.id, 'none');
     const body = Buffer.from(local.objects.get(key)!.body);
     body[20]! ^= 0xff;
     local.objects.set(key, { body, modified: local.now });
-    await expect(answers(made, local)).rejects.toMatchObject({
+    await expect(findsNewestValue(fixture, local)).rejects.toMatchObject({
       code: 'index-invalid',
-      hint: expect.stringContaining(`verify ${made.manifest.id} --repair-index`),
+      hint: expect.stringContaining(`verify ${fixture.manifest.id} --repair-index`),
     });
-    expect(await repairIndex(await backupOf(made), local, undefined, contextFor())).toMatchObject({ store: 'local', outcome: 'built' });
-    expect(await answers(made, local)).toBe(true);
+    expect(await repairIndex(await readBackup(fixture), local, undefined, contextFor())).toMatchObject({
+      store: 'local',
+      outcome: 'built',
+    });
+    expect(await findsNewestValue(fixture, local)).toBe(true);
   });
 
   test('detects and replaces a truncated index, and the index of a different backup', async () => {
@@ -273,30 +278,30 @@ describe('repairing an index', () => {
     const one = await backup({ stores, time: '2026-11-22T10:00:00.123Z' });
     const other = await backup({ stores, time: '2026-11-22T11:00:00.123Z' });
     const [local] = stores as [MemoryStore];
-    for (const made of [one, other]) await indexPublished(made.manifest, inMemory(made.plain), stores, [], contextFor());
+    for (const fixture of [one, other]) await indexPublished(fixture.manifest, inMemory(fixture.plain), stores, [], contextFor());
     const key = indexKey('prod', one.manifest.id, 'none');
     local.objects.set(key, local.objects.get(indexKey('prod', other.manifest.id, 'none'))!);
-    await expect(directoryOn(one, local)).rejects.toMatchObject({
+    await expect(openDirectoryOn(one, local)).rejects.toMatchObject({
       code: 'index-invalid',
       message: `the key index of ${one.manifest.id} is unusable: it belongs to a different backup, ${other.manifest.id}`,
     });
     const { body } = local.objects.get(key)!;
     for (const length of [0, 5, 40, body.length - 1]) {
       local.objects.set(key, { body: body.subarray(0, length), modified: local.now });
-      await expect(directoryOn(one, local)).rejects.toMatchObject({ code: 'index-invalid' });
+      await expect(openDirectoryOn(one, local)).rejects.toMatchObject({ code: 'index-invalid' });
     }
-    await repairIndex(await backupOf(one), local, undefined, contextFor());
-    expect(await answers(one, local)).toBe(true);
+    await repairIndex(await readBackup(one), local, undefined, contextFor());
+    expect(await findsNewestValue(one, local)).toBe(true);
   });
 
   test('is refused without a key, without recipients, and if the store deletes nothing', async () => {
-    const made = await backup({ encrypted: true });
-    const [local] = made.stores as [MemoryStore];
-    const known = await backupOf(made);
+    const fixture = await backup({ encrypted: true });
+    const [local] = fixture.stores as [MemoryStore];
+    const known = await readBackup(fixture);
     await expect(repairIndex(known, local, undefined, contextFor([RECIPIENT]))).rejects.toMatchObject({ code: 'key-missing' });
     await expect(repairIndex(known, local, [IDENTITY], contextFor())).rejects.toMatchObject({ code: 'refused' });
-    await indexPublished(made.manifest, inMemory(made.plain), [local], [RECIPIENT], contextFor());
-    local.lock(indexKey('prod', made.manifest.id, 'age'), new Date('2027-01-01T00:00:00.000Z'));
+    await indexPublished(fixture.manifest, inMemory(fixture.plain), [local], [RECIPIENT], contextFor());
+    local.lock(indexKey('prod', fixture.manifest.id, 'age'), new Date('2027-01-01T00:00:00.000Z'));
     await expect(repairIndex(known, local, [IDENTITY], contextFor([RECIPIENT]))).rejects.toMatchObject({
       code: 'refused',
       message: expect.stringContaining('until 2027-01-01T00:00:00.000Z: object lock'),
@@ -304,11 +309,11 @@ describe('repairing an index', () => {
   });
 
   test('is refused if the data does not match the manifest', async () => {
-    const made = await backup();
-    const [local] = made.stores as [MemoryStore];
-    const known = await backupOf(made);
+    const fixture = await backup();
+    const [local] = fixture.stores as [MemoryStore];
+    const known = await readBackup(fixture);
     const wrong = { ...known, manifest: { ...known.manifest, plain: { ...known.manifest.plain, sha256: 'd'.repeat(64) } } };
     await expect(repairIndex(wrong, local, undefined, contextFor())).rejects.toMatchObject({ code: 'verification-failed' });
-    expect(has(local, made)).toBe(false);
+    expect(has(local, fixture)).toBe(false);
   });
 });

@@ -8,15 +8,15 @@ import { decodeStream } from '../archive/decode.ts';
 import { collectGarbage, createSweeper } from '../archive/free-memory.ts';
 import { openObject } from '../archive/open.ts';
 import { createScratch } from '../archive/scratch.ts';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { createSpool } from '../archive/spool.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import { isWhole, sourcesOf } from '../catalog/copies.ts';
-import { catalogCache, ownCatalog, PATIENCE_MS } from '../catalog/load.ts';
+import { hasCompleteCopy, sourcesOf } from '../catalog/copies.ts';
+import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import { copySignatures, signObjects } from '../catalog/sign.ts';
 import { factContext } from '../catalog/signing.ts';
 import type { Backup } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
@@ -31,7 +31,7 @@ import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { StoreResult } from './attempt.ts';
 import { confirmStored } from './confirm.ts';
 import { storedFields } from './manifest.ts';
-import { spoolFolder } from './spool-folder.ts';
+import { spoolDirectory } from './spool-folder.ts';
 
 export interface IndexLine {
   readonly id: string;
@@ -42,29 +42,29 @@ export interface IndexLine {
 }
 
 /** Missing indexes are added only for the newest backups, which users query most. */
-const NEWEST = 3;
+const NEWEST_INDEXED_BACKUPS = 3;
 
 /** For smaller databases, a separate process would need more memory than it saves. */
-const LARGE = 128 * 2 ** 20;
+const SEPARATE_JOB_MIN_BYTES = 128 * 2 ** 20;
 
 /** The size of one frame. */
-const STEP = 2 ** 20;
+const READ_BLOCK_BYTES = 2 ** 20;
 
 /** A garbage collection takes about 15 ms. */
-const COLLECT_EVERY = 32;
+const GC_INTERVAL_BLOCKS = 32;
 
 /**
  * Whether a separate `index` job should index a new backup. That job must be able to read the
  * backup again, without a download from S3.
  */
-export function indexedApart(
+export function needsSeparateIndexJob(
   { plainBytes, stores }: { readonly plainBytes: number; readonly stores: readonly StoreResult[] },
   { encryption, index }: Pick<ClusterConfig, 'encryption' | 'index'>,
   config: Pick<Config, 'stores'>,
 ): boolean {
   const isReadable = encryption.recipients.length === 0 || encryption.identity !== undefined;
   const isLocal = stores.some(({ store, outcome }) => outcome === 'stored' && config.stores[store]?.type === 'local');
-  return index.enabled && isReadable && isLocal && plainBytes >= LARGE;
+  return index.enabled && isReadable && isLocal && plainBytes >= SEPARATE_JOB_MIN_BYTES;
 }
 
 interface PlainSource {
@@ -85,7 +85,7 @@ export async function indexPublished(
   context: JobContext,
 ): Promise<IndexLine[]> {
   try {
-    const source = { file, stream: () => inOrder(file, context.signal) };
+    const source = { file, stream: () => readInOrder(file, context.signal) };
     return await withIndex(manifest, source, { stores, recipients }, context, (index) => sendAll(manifest, index, stores, context));
   } catch (error) {
     context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to build the key index');
@@ -105,20 +105,23 @@ export async function indexNewest(
 ): Promise<IndexLine[]> {
   const { signal } = context;
   context.progress({ step: 'index', message: 'looking for key indexes' });
-  const { backups } = await ownCatalog(stores, cluster.name, context, { cache: catalogCache(context.config), patienceMs: PATIENCE_MS });
+  const { backups } = await readTrustedCatalog(stores, cluster.name, context, {
+    cache: catalogCache(context.config),
+    timeoutMs: SLOW_STORE_TIMEOUT_MS,
+  });
   // The index of a suspect backup may be impossible to build, and would be retried forever.
-  const newest = backups.filter(({ state, suspect }) => state !== 'damaged' && suspect === undefined).slice(-NEWEST);
+  const newest = backups.filter(({ state, suspect }) => state !== 'damaged' && suspect === undefined).slice(-NEWEST_INDEXED_BACKUPS);
   const lines: IndexLine[] = [];
-  const silent = new Set<string>();
+  const unreachable = new Set<string>();
   for (const backup of newest.toReversed()) {
     const isPresent = new Map<Store, boolean>();
     const heads = stores.map(async (store) => {
-      if (silent.has(store.name) || !isWhole(backup, store.name)) return;
+      if (unreachable.has(store.name) || !hasCompleteCopy(backup, store.name)) return;
       try {
         isPresent.set(store, (await store.head(keyOf(backup.manifest), { signal })) !== undefined);
       } catch (error) {
         signal.throwIfAborted();
-        silent.add(store.name);
+        unreachable.add(store.name);
         lines.push(failed(backup.id, store.name, error));
       }
     });
@@ -146,7 +149,7 @@ export async function repairIndex(
 ): Promise<IndexLine> {
   const { manifest } = backup;
   const recipients = context.config.clusters[manifest.cluster]?.encryption.recipients ?? [];
-  return fromStore(manifest, store, identities, context, (source) =>
+  return withStoredBackup(manifest, store, identities, context, (source) =>
     withIndex(manifest, source, { stores: [store], recipients }, context, async (index) => {
       // Stores never overwrite objects. Until the upload completes, readers find no index and read the backup itself.
       const removal = await store.delete(keyOf(manifest), { signal: context.signal });
@@ -169,8 +172,8 @@ export async function copyIndex(manifest: Manifest, from: Store, to: Store, cont
   if (source === undefined) return undefined;
   const line = { id: manifest.id, store: to.name, bytes: source.size };
   if ((await to.head(key, { signal })) !== undefined) return { ...line, outcome: 'present' };
-  const folder = await spoolFolder([to], context.config.stateDir);
-  const spool = await createSpool(join(folder, temporaryName()), source.size);
+  const directory = await spoolDirectory([to], context.config.stateDir);
+  const spool = await createSpool(join(directory, temporaryName()), source.size);
   try {
     for await (const block of from.stream(key, { signal })) await spool.append([block]);
     const { length, sha256, crc32 } = spool.end();
@@ -205,10 +208,10 @@ async function addMissing(
     missing = missing.filter(({ name }) => !lines.some((line) => line.store === name));
   }
   if (missing.length === 0) return lines;
-  const source = bestOf(backup, [...lacking, ...holding]);
+  const source = bestSourceOf(backup, [...lacking, ...holding]);
   const build = { stores: missing, recipients: cluster.encryption.recipients };
   try {
-    const built = await fromStore(manifest, source, identities, context, (plain) =>
+    const built = await withStoredBackup(manifest, source, identities, context, (plain) =>
       withIndex(manifest, plain, build, context, (index) => sendAll(manifest, index, missing, context)),
     );
     return [...lines, ...built];
@@ -220,14 +223,14 @@ async function addMissing(
 }
 
 /** Prefers an intact copy on a local store. */
-function bestOf(backup: Backup, stores: readonly Store[]): Store {
+function bestSourceOf(backup: Backup, stores: readonly Store[]): Store {
   const sources = sourcesOf(backup);
   const known = stores.filter(({ name }) => sources.includes(name));
   return known.find(({ kind }) => kind === 'local') ?? known[0] ?? stores[0]!;
 }
 
 /** Checks the hash, because an index built from corrupt data would return wrong results forever. */
-async function fromStore<Result>(
+async function withStoredBackup<Result>(
   manifest: Manifest,
   store: Store,
   identities: readonly string[] | undefined,
@@ -266,15 +269,15 @@ async function fromStore<Result>(
   }
 }
 
-async function* inOrder(file: RandomAccess, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
-  for (let at = 0; at < file.size; at += STEP) {
-    yield await file.read(at, Math.min(STEP, file.size - at), signal);
+async function* readInOrder(file: RandomAccess, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  for (let at = 0; at < file.size; at += READ_BLOCK_BYTES) {
+    yield await file.read(at, Math.min(READ_BLOCK_BYTES, file.size - at), signal);
     // Frames stay in the file's cache for so long that V8's minor garbage collections miss them.
-    if ((at / STEP) % COLLECT_EVERY === COLLECT_EVERY - 1) collectGarbage();
+    if ((at / READ_BLOCK_BYTES) % GC_INTERVAL_BLOCKS === GC_INTERVAL_BLOCKS - 1) collectGarbage();
   }
 }
 
-interface SealedIndex {
+interface EncodedIndex {
   readonly spool: GrowingFile;
   readonly stored: Manifest['stored'];
 }
@@ -284,7 +287,7 @@ async function withIndex<Result>(
   source: PlainSource,
   to: { readonly stores: readonly Store[]; readonly recipients: readonly string[] },
   context: JobContext,
-  use: (index: SealedIndex) => Promise<Result>,
+  use: (index: EncodedIndex) => Promise<Result>,
 ): Promise<Result> {
   const { id, plain } = manifest;
   const encrypted = manifest.stored.encryption === 'age';
@@ -292,8 +295,8 @@ async function withIndex<Result>(
     const message = `cannot build the key index of ${id}: the backup is encrypted, and no recipients are configured`;
     throw new WardenError('refused', message, { hint: 'set encryption.recipients: an unencrypted index would expose every key' });
   }
-  const sealer = await createSealer({
-    spoolPath: join(await spoolFolder(to.stores, context.config.stateDir), temporaryName()),
+  const writer = await createArchiveWriter({
+    spoolPath: join(await spoolDirectory(to.stores, context.config.stateDir), temporaryName()),
     // Each record is smaller in the index than in the database.
     maxPlainBytes: plain.bytes,
     recipients: encrypted ? to.recipients : [],
@@ -304,24 +307,25 @@ async function withIndex<Result>(
     const { keys, revisions } = await buildKeyIndex({
       subject: subjectOf(manifest),
       ...source,
-      sink: sealer,
-      scratch: createScratch(scratchFolder(context.config), { encrypted }),
+      sink: writer,
+      scratch: createScratch(scratchDirectory(context.config), { encrypted }),
       signal: context.signal,
       onProgress: (bytes) => context.progress({ step: 'index', message, bytes, totalBytes: plain.bytes }),
     });
-    const stored = storedFields(await sealer.finish());
+    const stored = storedFields(await writer.finish());
     context.logger.info({ id, keys, revisions, bytes: stored.bytes }, LOG_MESSAGES.keyIndexBuilt);
-    return await use({ spool: sealer.spool, stored });
+    return await use({ spool: writer.spool, stored });
   } finally {
-    await sealer.abort();
+    await writer.abort();
   }
 }
 
-async function sendAll(manifest: Manifest, index: SealedIndex, stores: readonly Store[], context: JobContext): Promise<IndexLine[]> {
+async function sendAll(manifest: Manifest, index: EncodedIndex, stores: readonly Store[], context: JobContext): Promise<IndexLine[]> {
   const { id } = manifest;
   const lines: IndexLine[] = [];
   // The store whose directory holds the spool comes last, because it renames the spool.
-  const hasSpool = ({ spoolFolder: folder }: Store): boolean => folder !== undefined && index.spool.path.startsWith(`${folder}/`);
+  const hasSpool = ({ spoolDirectory: directory }: Store): boolean =>
+    directory !== undefined && index.spool.path.startsWith(`${directory}/`);
   for (const store of [...stores].sort((a, b) => Number(hasSpool(a)) - Number(hasSpool(b)))) {
     try {
       const outcome = await send(manifest, index, store, context);
@@ -342,7 +346,7 @@ async function sendAll(manifest: Manifest, index: SealedIndex, stores: readonly 
 }
 
 /** The index needs its own signature, because it is built after the manifest. */
-async function signIndex(manifest: Manifest, { stored }: SealedIndex, stores: readonly Store[], context: JobContext): Promise<void> {
+async function signIndex(manifest: Manifest, { stored }: EncodedIndex, stores: readonly Store[], context: JobContext): Promise<void> {
   const facts = factContext(context, manifest.cluster);
   if (facts.signer === undefined || stores.length === 0) return;
   await signObjects(stores, manifest, [stored.sha256], facts).catch((error: unknown) => {
@@ -351,7 +355,7 @@ async function signIndex(manifest: Manifest, { stored }: SealedIndex, stores: re
   });
 }
 
-async function send(manifest: Manifest, { spool, stored }: SealedIndex, store: Store, context: JobContext): Promise<'built' | 'present'> {
+async function send(manifest: Manifest, { spool, stored }: EncodedIndex, store: Store, context: JobContext): Promise<'built' | 'present'> {
   const { signal, progress } = context;
   const key = keyOf(manifest);
   try {

@@ -14,11 +14,11 @@ export interface OnlyMember {
 }
 
 /** @returns a warning for the user, or undefined if the member could be compared with another member or is the only voter */
-export function whyBehind({ revision, status, view, parent, recorded }: OnlyMember): string | undefined {
+export function lagWarning({ revision, status, view, parent, recorded }: OnlyMember): string | undefined {
   // Behind a load balancer, several members respond at one address.
   if (view.voters < 2 || statusesOf(view).length > 1 || status.balanced === true) return undefined;
   const name = labelOf({ id: status.memberId, name: status.name });
-  const waiting = status.raftIndex - status.raftAppliedIndex;
+  const unapplied = status.raftIndex - status.raftAppliedIndex;
   const known = [
     { revision: parent === undefined ? 0n : BigInt(parent.manifest.revision), what: `backup ${parent?.id} has` },
     { revision: recorded?.revision ?? 0n, what: 'the change log has' },
@@ -27,7 +27,7 @@ export function whyBehind({ revision, status, view, parent, recorded }: OnlyMemb
     ...(known.revision > revision
       ? [`at least ${known.revision - revision} revisions, because ${known.what} revision ${known.revision}`]
       : []),
-    ...(waiting > 0n ? [`${waiting} raft log entries that the member had not applied`] : []),
+    ...(unapplied > 0n ? [`${unapplied} raft log entries that the member had not applied`] : []),
     ...(status.leader === 0n ? ['all writes since the member lost its leader'] : []),
   ];
   const lacks = reasons.length === 0 ? 'the most recent writes' : reasons.join('; ');

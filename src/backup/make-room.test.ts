@@ -9,10 +9,10 @@ import { memoryStore, type MemoryStore } from '../../test/support/memory-store.t
 import { readCatalog } from '../catalog/read.ts';
 import { StoreFull } from '../store/full.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { makeRoom } from './make-room.ts';
+import { freeUpSpace } from './make-room.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'make-room-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'make-room-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const MIB = 2 ** 20;
 const data = Buffer.alloc(5, 1);
@@ -32,18 +32,18 @@ async function fullDisk(keepLast: number) {
   };
   const cluster = clusterConfig({ retention: { ...clusterConfig().retention, keepLast } });
   const context = {
-    config: daemonConfig(folder, [cluster]),
+    config: daemonConfig(directory, [cluster]),
     signal: new AbortController().signal,
     logger: silentLogger,
     progress: () => {},
     now: () => new Date('2026-11-22T12:00:00.000Z'),
   };
-  const make = async (neededBytes: number): Promise<void> => {
+  const freeUp = async (neededBytes: number): Promise<void> => {
     const full = await store.check(neededBytes, context).catch((error: unknown) => error as StoreFull);
     const catalog = await readCatalog([store], 'prod', context);
-    await makeRoom(store, full!, { stores: [store], catalog, cluster, neededBytes, context });
+    await freeUpSpace(store, full!, { stores: [store], catalog, cluster, neededBytes, context });
   };
-  return { store, ids, make };
+  return { store, ids, make: freeUp };
 }
 
 function left(store: MemoryStore, ids: readonly string[]): number[] {
@@ -51,14 +51,14 @@ function left(store: MemoryStore, ids: readonly string[]): number[] {
 }
 
 test('the oldest backups that retention allows are removed from a full store until the next backup fits', async () => {
-  const { store, ids, make } = await fullDisk(1);
-  await make(2 * MIB);
+  const { store, ids, make: freeUp } = await fullDisk(1);
+  await freeUp(2 * MIB);
   expect(left(store, ids)).toEqual([2, 3]);
 });
 
 test('backups that retention keeps are never removed, and the error reports how much space is missing', async () => {
-  const { store, ids, make } = await fullDisk(3);
-  await expect(make(3 * MIB)).rejects.toMatchObject({
+  const { store, ids, make: freeUp } = await fullDisk(3);
+  await expect(freeUp(3 * MIB)).rejects.toMatchObject({
     code: 'disk-full',
     message: expect.stringContaining('another 2.00 MiB is needed, and the retention rules keep all remaining backups'),
     hint: expect.stringContaining('one more backup'),
@@ -71,9 +71,11 @@ test('backups that retention keeps are never removed, and the error reports how 
 });
 
 test('nothing is removed if the newest verified backup cannot be re-verified', async () => {
-  const { store, ids, make } = await fullDisk(1);
+  const { store, ids, make: freeUp } = await fullDisk(1);
   const newest = (await readCatalog([store], 'prod', { signal: new AbortController().signal })).backups.at(-1)!;
   store.objects.set(keyOfData(newest.manifest), { body: Buffer.alloc(5, 2), modified: store.now });
-  await expect(make(MIB)).rejects.toThrow(`nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`);
+  await expect(freeUp(MIB)).rejects.toThrow(
+    `nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`,
+  );
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

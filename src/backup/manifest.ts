@@ -1,14 +1,14 @@
 /** Builds the manifest of a new backup and the result of the job. */
-import type { SealedFigures } from '../archive/sealer.ts';
+import type { ArchiveSummary } from '../archive/sealer.ts';
 import type { Backup } from '../catalog/types.ts';
 import { hex } from '../etcd/ids.ts';
 import type { Candidate } from '../etcd/types.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../format/types.ts';
 import type { Head } from '../mvcc/head.ts';
 import { toolName } from '../version.ts';
-import type { AttemptResult, Sealed, StoreResult } from './attempt.ts';
+import type { AttemptResult, EncodedSnapshot, StoreResult } from './attempt.ts';
 import type { FilesResult } from './files/files.ts';
-import type { Belonging } from './generation.ts';
+import type { LineageAssignment } from './generation.ts';
 import type { Streamed } from './members.ts';
 import type { BackupVerdict } from './proof.ts';
 
@@ -37,9 +37,9 @@ export interface BackupResult extends BackupVerdict {
 type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
 
 /** A checked snapshot that is not yet visible in any store. */
-export interface Taken {
+export interface CheckedSnapshot {
   readonly streamed: Streamed;
-  readonly belonging: Belonging;
+  readonly assignment: LineageAssignment;
   readonly follows: readonly string[];
   readonly history: NonNullable<Manifest['history']>;
   readonly verdict: BackupVerdict;
@@ -54,15 +54,15 @@ export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' 
 }
 
 export function composeManifest(
-  { streamed, belonging, follows, history, verdict, files, kubernetes }: Taken,
+  { streamed, assignment, follows, history, verdict, files, kubernetes }: CheckedSnapshot,
   facts: BackupFacts,
 ): Manifest {
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
-  const { sealed, head, examined, storageVersion } = attempt;
+  const { encoded, head, scanResult, storageVersion } = attempt;
   const { id, cluster, startedAt, label, stores, warnings, totalMs } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
-  const suspect = verdict.isOfMost === true ? undefined : (suspicion(candidate, attempt) ?? verdict.suspect);
+  const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
     schema: MANIFEST_SCHEMA,
     tool: toolName,
@@ -72,16 +72,16 @@ export function composeManifest(
     ...(label === undefined ? {} : { label }),
     clusterId: hex(status.clusterId),
     clusterIdAtEnd: hex(clusterIdAtEnd),
-    lineage: belonging.lineage,
-    ...(belonging.parent === undefined ? {} : { parent: belonging.parent.id }),
+    lineage: assignment.lineage,
+    ...(assignment.parent === undefined ? {} : { parent: assignment.parent.id }),
     ...(follows.length === 0 ? {} : { follows }),
     member: { id: hex(status.memberId), name: status.name, endpoint: status.endpoint, role: status.role },
     etcdVersion: status.version,
     ...(storageVersion === undefined || storageVersion === '' ? {} : { storageVersion }),
     raftTerm: String(status.raftTerm),
     marks,
-    ...contentFields(head, sealed),
-    ...('failure' in examined ? {} : { keyCount: examined.keyCount }),
+    ...contentFields(head, encoded),
+    ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
     ...proofOf(verdict),
     history,
     timings: { streamMs: Math.round(attempt.streamMs), totalMs: Math.round(totalMs) },
@@ -95,7 +95,7 @@ export function composeManifest(
 
 export function contentFields(
   { revision, compactRevision }: Head,
-  sealed: Sealed,
+  sealed: EncodedSnapshot,
 ): Pick<Manifest, 'revision' | 'compactRevision' | 'plain' | 'stored'> {
   return {
     revision: String(revision),
@@ -105,21 +105,21 @@ export function contentFields(
   };
 }
 
-export function storedFields({ storedBytes, storedSha256, storedCrc32, encryption }: SealedFigures): Manifest['stored'] {
+export function storedFields({ storedBytes, storedSha256, storedCrc32, encryption }: ArchiveSummary): Manifest['stored'] {
   return { bytes: storedBytes, sha256: storedSha256, crc32: storedCrc32, compression: 'zstd-seekable', encryption };
 }
 
 export function resultOf(
   manifest: Manifest,
-  { belonging, verdict }: Taken,
+  { assignment, verdict }: CheckedSnapshot,
   stores: readonly StoreResult[],
   durationMs: number,
   files: FilesResult | undefined,
 ): BackupResult {
   const { lineage } = manifest;
-  const { opens: reason, announced, accepts } = belonging;
+  const { opens: reason, announced, accepts } = assignment;
   return {
-    ...described(manifest, stores, durationMs),
+    ...baseResultOf(manifest, stores, durationMs),
     ...(verdict.stall === undefined ? {} : { stall: verdict.stall }),
     ...(files === undefined ? {} : { files }),
     ...(reason === undefined ? {} : { newGeneration: { lineage, reason, accepted: announced || accepts !== undefined } }),
@@ -127,12 +127,17 @@ export function resultOf(
 }
 
 /** @param takenBy the process that took this backup */
-export function resultOfOther({ manifest, timeMs }: Backup, stores: readonly string[], takenBy: string, nowMs: number): BackupResult {
+export function resultOfConcurrentBackup(
+  { manifest, timeMs }: Backup,
+  stores: readonly string[],
+  takenBy: string,
+  nowMs: number,
+): BackupResult {
   const stored = stores.map((store) => ({ store, outcome: 'stored' }) as const);
-  return { ...described(manifest, stored, Math.max(0, nowMs - timeMs)), takenBy };
+  return { ...baseResultOf(manifest, stored, Math.max(0, nowMs - timeMs)), takenBy };
 }
 
-function described(manifest: Manifest, stores: readonly StoreResult[], durationMs: number): BackupResult {
+function baseResultOf(manifest: Manifest, stores: readonly StoreResult[], durationMs: number): BackupResult {
   const { id, cluster, revision, compactRevision, plain, stored, member, warnings, suspect, keyCount, kubernetes } = manifest;
   return {
     outcome: stores.every(({ outcome }) => outcome === 'stored') ? 'complete' : 'partial',
@@ -178,8 +183,8 @@ function proofOf({ proof, unproved, disagreement }: ProofFields): ProofFields {
 }
 
 /** The snapshot lists the alarms of all members. An alarm with member ID 0 may concern any of them. */
-function suspicion({ status, suspect }: Candidate, { head }: AttemptResult): string | undefined {
+function suspectReasonOf({ status, suspect }: Candidate, { head }: AttemptResult): string | undefined {
   if (suspect !== undefined) return suspect;
-  const isArmed = head.alarms.some(({ type, memberId }) => type === 'CORRUPT' && (memberId === 0n || memberId === status.memberId));
-  return isArmed ? 'the CORRUPT alarm is active in the snapshot itself' : undefined;
+  const isAlarmActive = head.alarms.some(({ type, memberId }) => type === 'CORRUPT' && (memberId === 0n || memberId === status.memberId));
+  return isAlarmActive ? 'the CORRUPT alarm is active in the snapshot itself' : undefined;
 }

@@ -6,22 +6,25 @@ import type { Candidate, ClusterAccess } from '../etcd/types.ts';
 import type { RevisionMark } from '../format/types.ts';
 import { temporaryName } from '../store/temporary.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
-import { receiveSnapshot, type AttemptResult, type Received, type ReceiveOptions } from './attempt.ts';
+import { receiveSnapshot, type AttemptResult, type SpooledSnapshot, type ReceiveOptions } from './attempt.ts';
 
 /** What the member reports after its stream has ended. */
-interface End {
+interface StreamEnd {
   /** The revision before and after the stream. */
   readonly marks: readonly [RevisionMark, RevisionMark];
   readonly clusterIdAtEnd: bigint;
 }
 
-export interface Streamed extends End {
+export interface Streamed extends StreamEnd {
   readonly candidate: Candidate;
   readonly attempt: AttemptResult;
 }
 
 /** Where the snapshots go. */
-export interface Target extends Pick<ReceiveOptions, 'key' | 'spoolFolder' | 'stores' | 'recipients' | 'maxRate' | 'requireRoom'> {
+export interface SnapshotTarget extends Pick<
+  ReceiveOptions,
+  'key' | 'spoolDirectory' | 'stores' | 'recipients' | 'maxRate' | 'requireSpace'
+> {
   readonly access: ClusterAccess;
   readonly warn: (code: string, message: string) => void;
 }
@@ -29,9 +32,9 @@ export interface Target extends Pick<ReceiveOptions, 'key' | 'spoolFolder' | 'st
 /** @returns the snapshot, and `end`, which never rejects. Await `end` before closing the cluster client */
 export async function receiveFrom(
   { status, secondRate }: Candidate,
-  target: Target,
+  target: SnapshotTarget,
   { signal, logger, now, progress }: JobContext,
-): Promise<{ readonly received: Received; readonly end: Promise<End> }> {
+): Promise<{ readonly received: SpooledSnapshot; readonly end: Promise<StreamEnd> }> {
   const { name, endpoint, role, clusterId, revision } = status;
   for (const reason of secondRate) target.warn('second-rate-member', reason);
   if (status.alarms.some((alarm) => alarm.type === 'NOSPACE'))
@@ -58,7 +61,7 @@ export async function receiveFrom(
         if (!signal.aborted) target.warn('member-gone', `${endpoint} did not respond after the stream: ${asError(error).message}`);
         return { clusterId, revision };
       })
-      .then((after): End => ({ marks: [before, markOf(after.revision)], clusterIdAtEnd: after.clusterId }))
+      .then((after): StreamEnd => ({ marks: [before, markOf(after.revision)], clusterIdAtEnd: after.clusterId }))
       .finally(() => client.close());
     return { received, end };
   } catch (error) {
@@ -68,13 +71,13 @@ export async function receiveFrom(
 }
 
 /** Builds the error for the case that every member has failed. */
-export function noSnapshot(cluster: string, failures: readonly { readonly endpoint: string; readonly error: Error }[]): WardenError {
+export function noSnapshotError(cluster: string, failures: readonly { readonly endpoint: string; readonly error: Error }[]): WardenError {
   const hint = 'run `etcd-warden status`; this run stored nothing';
   const last = failures.at(-1)?.error;
   if (last === undefined) return new WardenError('failed', `no member of ${cluster} is available for a snapshot`, { hint });
   const known = last instanceof WardenError ? last : undefined;
-  const sentences = failures.map(({ endpoint, error }) => `${endpoint}: ${error.message}`).join('; ');
-  return new WardenError(known?.code ?? 'failed', `no member delivered a complete snapshot: ${sentences}`, {
+  const details = failures.map(({ endpoint, error }) => `${endpoint}: ${error.message}`).join('; ');
+  return new WardenError(known?.code ?? 'failed', `no member delivered a complete snapshot: ${details}`, {
     hint: known?.hint ?? hint,
     cause: last,
   });

@@ -58,7 +58,7 @@ function processOn(stores: readonly MemoryStore[], random: Random, onRemoval: (i
   }));
 }
 
-class World {
+class Simulation {
   readonly random: Random;
   readonly stores = [memoryStore('disk'), memoryStore('bucket')];
   /** How far the clock of each of the two hosts is ahead. */
@@ -87,7 +87,7 @@ class World {
   }
 
   /** The clock of a host also sets the modification times on its disk. */
-  begin(): { readonly tool: string; readonly now: Date; readonly random: World['bytes']; readonly signal: AbortSignal } {
+  begin(): { readonly tool: string; readonly now: Date; readonly random: Simulation['bytes']; readonly signal: AbortSignal } {
     const now = this.clock();
     [this.stores[0]!.now, this.stores[1]!.now] = [now, new Date(this.nowMs)];
     return { tool: 'test', now, random: this.bytes, signal };
@@ -133,7 +133,7 @@ class World {
     const backup = id === undefined ? backups[this.random.below(backups.length)] : backups.find((each) => each.id === id);
     if (backup === undefined) return;
     try {
-      const outcomes = await holdBackup(stores, backup, 'needed', { ...context, patienceMs: 50 });
+      const outcomes = await holdBackup(stores, backup, 'needed', { ...context, timeoutMs: 50 });
       const on = outcomes.flatMap(({ store, error }) =>
         error === undefined && backup.copies.some((copy) => copy.store === store && copy.manifest === 'present') ? [store] : [],
       );
@@ -199,31 +199,35 @@ class World {
 test.each(Array.from({ length: 30 }, (_, seed) => seed))(
   'no held backup is removed, and the newest content of each history is kept (seed %i)',
   async (seed) => {
-    const world = new World(seed);
-    const { random, clocks, story } = world;
+    const simulation = new Simulation(seed);
+    const { random, clocks, story } = simulation;
     for (let step = 0; step < 30; step += 1) {
-      world.nowMs += (1 + random.below(40)) * HOUR_MS;
+      simulation.nowMs += (1 + random.below(40)) * HOUR_MS;
       const chance = random.below(20);
-      if (chance < 8) await world.backUp();
-      else if (chance < 12) await world.prune();
-      else if (chance === 12) await world.hold(await world.read(), undefined, processOn(world.stores, random));
-      else if (chance === 13) await world.release();
-      else if (chance === 14) world.import();
-      else if (chance === 15) world.listing = await world.read();
+      if (chance < 8) await simulation.backUp();
+      else if (chance < 12) await simulation.prune();
+      else if (chance === 12) await simulation.hold(await simulation.read(), undefined, processOn(simulation.stores, random));
+      else if (chance === 13) await simulation.release();
+      else if (chance === 14) simulation.import();
+      else if (chance === 15) simulation.listing = await simulation.read();
       else if (chance === 16)
-        await world.sweep(world.clock(), processOn(world.stores, random)).catch(() => story.push('a sweep was killed'));
+        await simulation.sweep(simulation.clock(), processOn(simulation.stores, random)).catch(() => story.push('a sweep was killed'));
       else if (chance === 17) {
         // The cluster is restored from an older backup, and starts a new history.
-        [world.lineage, world.revision, world.raftIndex] = [newLineage(world.bytes), 1 + random.below(world.revision), 4];
-        story.push(`restore: ${world.lineage}`);
+        [simulation.lineage, simulation.revision, simulation.raftIndex] = [
+          newLineage(simulation.bytes),
+          1 + random.below(simulation.revision),
+          4,
+        ];
+        story.push(`restore: ${simulation.lineage}`);
       } else {
         const jumpMs = (random.below(121) - 60) * DAY_MS;
         const which = random.below(3);
-        for (const machine of clocks.keys()) if (which === 2 || which === machine) clocks[machine] = random.below(3) === 0 ? 0 : jumpMs;
+        for (const host of clocks.keys()) if (which === 2 || which === host) clocks[host] = random.below(3) === 0 ? 0 : jumpMs;
         story.push(`clocks: ${clocks.map((ms) => ms / DAY_MS).join(', ')} days`);
       }
     }
-    await world.sweep(new Date(world.nowMs + 200 * DAY_MS));
-    expect(world.lost(), story.join('\n')).toEqual([]);
+    await simulation.sweep(new Date(simulation.nowMs + 200 * DAY_MS));
+    expect(simulation.lost(), story.join('\n')).toEqual([]);
   },
 );

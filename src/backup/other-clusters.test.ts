@@ -6,24 +6,24 @@ import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups
 import { clusterConfig, daemonConfig, recordingLogger } from '../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import type { OthersResult } from './found-clusters.ts';
-import { surveyIn, type OthersRequest } from './other-clusters.ts';
+import type { OtherClustersResult } from './found-clusters.ts';
+import { scanStores, type OtherClustersRequest } from './other-clusters.ts';
 
 const NOW = '2026-11-22T12:00:00.000Z';
 const LOCAL = { type: 'local', name: 'local', path: '/x' } as const;
 
 describe('clusters that are not configured', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'others-'))));
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'others-'))));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  const look = (stores: readonly MemoryStore[], part: Partial<OthersRequest & { watched: ClusterConfig }> = {}, at = NOW) => {
+  const scan = (stores: readonly MemoryStore[], part: Partial<OtherClustersRequest & { watched: ClusterConfig }> = {}, at = NOW) => {
     const { configured = [], known = {}, watched } = part;
-    return surveyIn(
+    return scanStores(
       stores,
       { configured, known },
       {
-        config: { ...daemonConfig(folder), watched, stores: Object.fromEntries(stores.map(({ name }) => [name, LOCAL])) },
+        config: { ...daemonConfig(directory), watched, stores: Object.fromEntries(stores.map(({ name }) => [name, LOCAL])) },
         logger: recordingLogger().logger,
         signal: new AbortController().signal,
         progress: () => undefined,
@@ -37,7 +37,7 @@ describe('clusters that are not configured', () => {
     seedBackup([disk], { cluster: 'prod' });
     // Another host took this backup, and also calls its own disk `disk`.
     seedBackup([bucket], { cluster: 'former', stores: ['disk', 'bucket'] });
-    const { clusters } = await look([disk, bucket], { configured: ['prod'] });
+    const { clusters } = await scan([disk, bucket], { configured: ['prod'] });
     expect(clusters.map(({ name }) => name)).toEqual(['former']);
     expect(clusters[0]!.survey).toMatchObject({
       backups: { complete: 1, partial: 0 },
@@ -50,37 +50,37 @@ describe('clusters that are not configured', () => {
     const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
     disk.fail('list', new Error('no such host'));
     seedBackup([bucket], { cluster: 'former' });
-    expect(await look([disk, bucket])).toMatchObject({ clusters: [{ name: 'former' }], failed: { disk: 'no such host' } });
+    expect(await scan([disk, bucket])).toMatchObject({ clusters: [{ name: 'former' }], failed: { disk: 'no such host' } });
   });
 
   test('cost one listing and no other request while nothing changes, however many there are', async () => {
     const bucket = memoryStore('bucket');
     for (let index = 0; index < 120; index += 1) seedBackup([bucket], { cluster: `team-${index}` });
-    const marksOf = ({ clusters }: OthersResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
-    const known = marksOf(await look([bucket]));
+    const marksOf = ({ clusters }: OtherClustersResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
+    const known = marksOf(await scan([bucket]));
     expect(Object.keys(known)).toHaveLength(120);
     bucket.calls.length = 0;
-    const again = await look([bucket], { known });
+    const again = await scan([bucket], { known });
     expect(bucket.calls).toEqual(['list ']);
     expect(again.clusters.filter(({ survey }) => survey !== undefined)).toEqual([]);
     seedBackup([bucket], { cluster: 'team-7', time: '2026-11-22T11:59:00.000Z' });
-    expect((await look([bucket], { known })).clusters.filter(({ survey }) => survey !== undefined)).toMatchObject([{ name: 'team-7' }]);
+    expect((await scan([bucket], { known })).clusters.filter(({ survey }) => survey !== undefined)).toMatchObject([{ name: 'team-7' }]);
     expect(bucket.calls.slice(1)).toEqual(['list ', expect.stringMatching(/^get team-7\/.*json$/)]);
   });
 
   test('that lost all backups are still reported, unless a store could not be listed', async () => {
     const bucket = memoryStore('bucket');
-    expect((await look([bucket], { known: { gone: 'x' } })).clusters).toMatchObject([
+    expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toMatchObject([
       { name: 'gone', survey: { backups: { complete: 0 } } },
     ]);
     bucket.fail('list', new Error('403'));
-    expect((await look([bucket], { known: { gone: 'x' } })).clusters).toEqual([]);
+    expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toEqual([]);
   });
 
   test('are not expected in a store with configured clusters, but a store without any backup is reported as empty', async () => {
     const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
     seedBackup([disk], { cluster: 'prod' });
-    expect(await look([disk, bucket], { configured: ['prod'] })).toMatchObject({ clusters: [], failed: {}, empty: ['bucket'] });
+    expect(await scan([disk, bucket], { configured: ['prod'] })).toMatchObject({ clusters: [], failed: {}, empty: ['bucket'] });
   });
 
   test('do not hide an empty store behind check results that exist only on this host', async () => {
@@ -88,19 +88,19 @@ describe('clusters that are not configured', () => {
     const { id } = seedBackup([disk], { cluster: 'prod' });
     seedCheck([disk], { id, kind: 'drill', store: 'disk', outcome: 'ok' });
     changes.objects.set('prod/changes/1', { body: Buffer.alloc(0), modified: new Date(NOW) });
-    const { clusters, empty } = await look([disk, changes]);
+    const { clusters, empty } = await scan([disk, changes]);
     expect(empty).toEqual([]);
     // The disk is not mounted now.
     for (const key of disk.objects.keys()) if (!key.includes('/checks/')) disk.objects.delete(key);
     const known = Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
-    expect(await look([disk, changes], { known })).toMatchObject({ clusters: [{ survey: { backups: { complete: 0 } } }], empty: ['disk'] });
+    expect(await scan([disk, changes], { known })).toMatchObject({ clusters: [{ survey: { backups: { complete: 0 } } }], empty: ['disk'] });
   });
 
   test('whose first backup is still in progress are omitted', async () => {
     const bucket = memoryStore('bucket');
     const manifest = seedBackup([bucket], { cluster: 'young' });
     bucket.objects.delete(keyOfManifest(manifest));
-    expect((await look([bucket])).clusters).toEqual([]);
+    expect((await scan([bucket])).clusters).toEqual([]);
   });
 
   test('get a maximum age from their backup interval when they are watched', async () => {
@@ -109,7 +109,7 @@ describe('clusters that are not configured', () => {
     for (const day of ['18', '19', '20', '21'])
       parent = seedBackup([bucket], { cluster: 'daily', time: `2026-11-${day}T02:00:00.000Z`, parent }).id;
     const watched = { ...clusterConfig(), backup: { ...clusterConfig().backup, isAgeKnown: false } };
-    const { clusters } = await look([bucket], { watched });
+    const { clusters } = await scan([bucket], { watched });
     // Two days, plus the time for the backup itself.
     expect(clusters[0]!.survey!.maxAgeMs).toBe(48.25 * 3_600_000);
   });

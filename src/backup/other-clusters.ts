@@ -5,9 +5,9 @@
  */
 import { createHash } from 'node:crypto';
 import { assembleCatalog } from '../catalog/assemble.ts';
-import { clustersOnAll, type HeldCluster } from '../catalog/clusters.ts';
+import { listClustersInLockstep, type StoredCluster } from '../catalog/clusters.ts';
 import { dismissalOf } from '../catalog/dismissal.ts';
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { maxAgeFor } from '../catalog/rhythm.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
@@ -16,10 +16,10 @@ import { asError, errorDetails } from '../errors.ts';
 import { parseKey } from '../format/keys.ts';
 import { openStores } from '../store/stores.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
-import { surveyOf, verificationPolicy } from './survey.ts';
-import { isProgress, type OtherCluster, type OthersResult } from './found-clusters.ts';
+import { inventoryOf, verificationPolicy } from './survey.ts';
+import { madeProgress, type OtherCluster, type OtherClustersResult } from './found-clusters.ts';
 
-export interface OthersRequest {
+export interface OtherClustersRequest {
   /** The configured clusters, which have their own inventories. */
   readonly configured: readonly string[];
   /** The `mark` of each cluster that an earlier scan found. */
@@ -27,12 +27,12 @@ export interface OthersRequest {
 }
 
 /** How long a store may be unresponsive during the listing. */
-const QUIET_MS = 30_000;
-const TOTAL_MS = 10 * 60_000;
+const LISTING_IDLE_TIMEOUT_MS = 30_000;
+const SCAN_TIMEOUT_MS = 10 * 60_000;
 /** The daemon receives a result as a single message, so its size is limited. */
-const MOST_SURVEYS = 500;
+const MAX_INVENTORIES_PER_RESULT = 500;
 /** Clusters are read concurrently to hide the latency of a bucket. */
-const AT_A_TIME = 4;
+const READ_CONCURRENCY = 4;
 const DAY_MS = 86_400_000;
 
 const KEEP_ALL: RetentionConfig = {
@@ -48,7 +48,7 @@ const KEEP_ALL: RetentionConfig = {
 };
 
 /** @throws only when the signal aborts */
-export async function surveyOthers(request: OthersRequest, context: JobContext): Promise<OthersResult> {
+export async function scanOtherClusters(request: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
   const { config, logger } = context;
   const failed: Record<string, string> = {};
   const opened = Object.keys(config.stores).map((name) =>
@@ -59,7 +59,7 @@ export async function surveyOthers(request: OthersRequest, context: JobContext):
   );
   const stores = (await Promise.all(opened)).flat();
   try {
-    const result = await surveyIn(stores, request, context);
+    const result = await scanStores(stores, request, context);
     return { ...result, failed: { ...failed, ...result.failed } };
   } finally {
     await Promise.allSettled(stores.map((store) => store.close()));
@@ -70,31 +70,39 @@ export async function surveyOthers(request: OthersRequest, context: JobContext):
  * Scans all clusters, for callers that need no limit on the result size. `isCut` then means that even the names could
  * not be listed in time.
  */
-export async function surveyAll({ configured, known }: OthersRequest, context: JobContext): Promise<OthersResult> {
+export async function scanAllOtherClusters({ configured, known }: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
   const all = new Map<string, OtherCluster>();
   for (;;) {
     const marks = Object.fromEntries(Array.from(all, ([name, { mark }]) => [name, mark]));
-    const { clusters, ...rest } = await surveyOthers({ configured, known: { ...known, ...marks } }, context);
+    const { clusters, ...rest } = await scanOtherClusters({ configured, known: { ...known, ...marks } }, context);
     // An unchanged cluster keeps its inventory from the previous scan.
     for (const cluster of clusters) all.set(cluster.name, { ...all.get(cluster.name), ...cluster });
-    if (!rest.isCut || !isProgress(clusters)) return { ...rest, clusters: [...all.values()] };
+    if (!rest.isCut || !madeProgress(clusters)) return { ...rest, clusters: [...all.values()] };
   }
 }
 
-export async function surveyIn(stores: readonly Store[], { configured, known }: OthersRequest, context: JobContext): Promise<OthersResult> {
+export async function scanStores(
+  stores: readonly Store[],
+  { configured, known }: OtherClustersRequest,
+  context: JobContext,
+): Promise<OtherClustersResult> {
   const { config, signal, progress, now } = context;
-  const late = AbortSignal.any([signal, AbortSignal.timeout(TOTAL_MS)]);
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(SCAN_TIMEOUT_MS)]);
   const own = new Set(configured);
   const clusters: OtherCluster[] = [];
   const failed: Record<string, string> = {};
   const seen = new Set<string>();
   const used = new Set<string>();
-  let surveys = 0;
+  let inventoryCount = 0;
   progress({ step: 'list', message: 'listing the clusters in the stores' });
-  const pass = clustersOnAll(stores, { signal: late, quietMs: QUIET_MS, failed: ({ name }, error) => (failed[name] = reasonOf(error)) });
+  const pass = listClustersInLockstep(stores, {
+    signal: deadline,
+    idleTimeoutMs: LISTING_IDLE_TIMEOUT_MS,
+    failed: ({ name }, error) => (failed[name] = reasonOf(error)),
+  });
 
   async function work(): Promise<void> {
-    while (surveys < MOST_SURVEYS) {
+    while (inventoryCount < MAX_INVENTORIES_PER_RESULT) {
       const { value: held, done } = await pass.next();
       if (done === true) return;
       const { name, listed } = held;
@@ -109,31 +117,32 @@ export async function surveyIn(stores: readonly Store[], { configured, known }: 
       progress({ step: 'read', message: `listing the backups of ${name}`, subject: name });
       const options = { cache: catalogCache(config), listed };
       // Another host may use the same names for its own stores, so only stores that contain the cluster count.
-      const its = [...listed.keys()];
-      const catalog = await ownCatalog(its, name, { config, signal: late }, options);
-      await forgetResults(its, catalog);
+      const clusterStores = [...listed.keys()];
+      const catalog = await readTrustedCatalog(clusterStores, name, { config, signal: deadline }, options);
+      await discardOrphanedResults(clusterStores, catalog);
       // The first backup of a cluster may still be in progress.
       if (catalog.backups.length === 0 && known[name] === undefined) continue;
-      surveys += 1;
-      clusters.push({ name, mark, ...surveyed(catalog, its, context) });
+      inventoryCount += 1;
+      clusters.push({ name, mark, ...otherClusterInventoryOf(catalog, clusterStores, context) });
     }
   }
 
   let isCut = false;
   try {
-    await Promise.all(Array.from({ length: AT_A_TIME }, work));
+    await Promise.all(Array.from({ length: READ_CONCURRENCY }, work));
   } catch (error) {
     signal.throwIfAborted();
-    if (!late.aborted) throw error;
+    if (!deadline.aborted) throw error;
     isCut = true;
   } finally {
     await pass.return(undefined).catch(() => {});
   }
-  isCut ||= surveys >= MOST_SURVEYS;
+  isCut ||= inventoryCount >= MAX_INVENTORIES_PER_RESULT;
   // All backups of a cluster may have been deleted by mistake. A store that was not listed may still have them.
-  const isSure = !isCut && stores.length === Object.keys(config.stores).length && Object.keys(failed).length === 0;
-  for (const name of isSure ? Object.keys(known) : [])
-    if (!seen.has(name) && !own.has(name)) clusters.push({ name, mark: '', ...surveyed(assembleCatalog(name, [], []), [], context) });
+  const isComplete = !isCut && stores.length === Object.keys(config.stores).length && Object.keys(failed).length === 0;
+  for (const name of isComplete ? Object.keys(known) : [])
+    if (!seen.has(name) && !own.has(name))
+      clusters.push({ name, mark: '', ...otherClusterInventoryOf(assembleCatalog(name, [], []), [], context) });
   const empty = stores.map(({ name }) => name).filter((name) => !isCut && !used.has(name) && !Object.hasOwn(failed, name));
   return { clusters, failed, empty, isCut };
 }
@@ -150,7 +159,7 @@ function reasonOf(error: Error): string {
 }
 
 /** The mark also changes daily, because parts of an inventory depend on the time, such as which backups are due for verification. */
-function markOf({ listed }: HeldCluster, now: Date): string {
+function markOf({ listed }: StoredCluster, now: Date): string {
   const hash = createHash('sha256').update(String(Math.floor(now.getTime() / DAY_MS)));
   for (const [store, objects] of listed) {
     hash.update(`\n${store.name}`);
@@ -160,32 +169,32 @@ function markOf({ listed }: HeldCluster, now: Date): string {
 }
 
 /** Discards check results that exist only on this host, for backups that their owner has removed. */
-async function forgetResults(stores: readonly Store[], { leftovers }: Catalog): Promise<void> {
+async function discardOrphanedResults(stores: readonly Store[], { leftovers }: Catalog): Promise<void> {
   for (const { store: name, key } of leftovers) await stores.find((store) => store.name === name)?.forget?.(key);
 }
 
-function surveyed(
+function otherClusterInventoryOf(
   catalog: Catalog,
   stores: readonly Store[],
   { config: { watched }, now }: JobContext,
 ): Omit<OtherCluster, 'name' | 'mark'> {
   const names = stores.map(({ name }) => name);
-  const survey = surveyOf(catalog, names, {
+  const inventory = inventoryOf(catalog, names, {
     policy: KEEP_ALL,
     now: now(),
-    ...(watched === undefined ? {} : dutiesFor(watched, catalog, now())),
+    ...(watched === undefined ? {} : watchPolicyFor(watched, catalog, now())),
   });
   return {
     survey: {
-      ...survey,
+      ...inventory,
       // Only the cluster's own daemon knows which copies its retention keeps, and can query its members.
-      stores: survey.stores.map((store) => ({ ...store, missing: 0 })),
-      proof: { ...survey.proof, wanting: [] },
+      stores: inventory.stores.map((store) => ({ ...store, missing: 0 })),
+      proof: { ...inventory.proof, wanting: [] },
     },
     ...(dismissalOf(catalog) === undefined ? {} : { dismissed: true }),
   };
 }
 
-function dutiesFor(watched: ClusterConfig, { backups }: Catalog, now: Date) {
+function watchPolicyFor(watched: ClusterConfig, { backups }: Catalog, now: Date) {
   return { maxAgeMs: maxAgeFor(watched.backup, backups), verification: verificationPolicy(watched, now) };
 }

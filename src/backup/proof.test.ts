@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../telemetry/logger.ts';
 import type { Head } from '../mvcc/head.ts';
-import type { Examined } from '../mvcc/examination/types.ts';
-import { BackupProof, type BackupVerdict, type ProofSetting } from './proof.ts';
+import type { IntegrityScanResult } from '../mvcc/examination/types.ts';
+import { BackupProof, type BackupVerdict, type ProofContext } from './proof.ts';
 
 const head: Head = {
   revision: 41n,
@@ -18,19 +18,23 @@ const head: Head = {
 /** There is no cluster, so any request to a member fails. */
 async function verdictOn(storageVersion: string, enabled = true): Promise<BackupVerdict> {
   const context = { signal: new AbortController().signal, logger: silentLogger, progress: () => {} };
-  const proof = new BackupProof({ cluster: { proof: { enabled } }, context } as unknown as ProofSetting);
+  const proof = new BackupProof({ cluster: { proof: { enabled } }, context } as unknown as ProofContext);
   const found = { ...head, storageVersion };
   try {
     proof.begin(found, { since: () => 1, bytes: 4096 }, { name: 'm1', memberId: 1n });
-    const examined: Examined = {
+    const examined: IntegrityScanResult = {
       head: found,
       keyCount: 1,
       recordCount: 1,
       kubernetes: false,
-      sealed: false,
+      encryptedAtRest: false,
       hashKv: () => Promise.reject(new Error('not expected')),
     };
-    return await proof.finish({ head: found, examined, file: { size: 0, read: () => Promise.reject(new Error('not expected')) } });
+    return await proof.finish({
+      head: found,
+      scanResult: examined,
+      file: { size: 0, read: () => Promise.reject(new Error('not expected')) },
+    });
   } finally {
     proof.close();
   }
@@ -50,18 +54,18 @@ test('a backup with an invalid storage version is published without a proof', as
 
 test('a backup waits for a member that is hashing for an earlier snapshot, and reports its failure later', async () => {
   const context = { signal: new AbortController().signal, logger: silentLogger, progress: () => {} };
-  const asked = Promise.withResolvers<void>();
+  const queried = Promise.withResolvers<void>();
   const view = {
     get members(): never {
-      asked.resolve();
+      queried.resolve();
       throw new Error('no view');
     },
   };
-  const proof = new BackupProof({ cluster: { proof: { enabled: true } }, context, view } as unknown as ProofSetting);
+  const proof = new BackupProof({ cluster: { proof: { enabled: true } }, context, view } as unknown as ProofContext);
   await proof.settled();
   proof.begin(head, { since: () => 1, bytes: 4096 }, { name: 'm1', memberId: 1n });
   await proof.settled();
-  await asked.promise;
+  await queried.promise;
   proof.close();
 });
 

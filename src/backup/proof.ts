@@ -11,23 +11,23 @@ import type { JobContext } from '../context.ts';
 import { asError, errorDetails, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../etcd/types.ts';
-import type { Examined } from '../mvcc/examination/types.ts';
+import type { IntegrityScanResult } from '../mvcc/examination/types.ts';
 import type { Head } from '../mvcc/head.ts';
-import { askByPlan, NOT_ASKED, type Asked } from '../verify/proof/ask.ts';
-import { proofHistory, unprovableSchema, type Keys } from '../verify/proof/history.ts';
+import { requestHashesByPlan, NO_HASH_RESULTS, type HashResults } from '../verify/proof/ask.ts';
+import { proofHistory, unprovableSchema, type KeyEstimate } from '../verify/proof/history.ts';
 import { subjectOf } from '../verify/proof/local.ts';
-import { planNow } from '../verify/proof/plan-now.ts';
+import { prepareProofPlan } from '../verify/proof/plan-now.ts';
 import { labelOf, type ProofPlan } from '../verify/proof/policy.ts';
-import { judge, type Subject, type Verdict } from '../verify/proof/verdict.ts';
+import { evaluateProof, type ProofSubject, type Verdict } from '../verify/proof/verdict.ts';
 import type { AttemptResult } from './attempt.ts';
 
-export interface ProofSetting {
+export interface ProofContext {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
   readonly view: ClusterView;
   readonly catalog: Catalog;
   readonly lineage: string;
-  readonly folder: string;
+  readonly directory: string;
   readonly context: JobContext;
 }
 
@@ -36,21 +36,21 @@ export interface BackupVerdict extends Verdict {
   readonly stall?: { readonly predictedMs: number; readonly longestMs?: number };
 }
 
-interface Asking {
+interface HashRequests {
   readonly plan: ProofPlan;
-  readonly asked: Asked;
+  readonly asked: HashResults;
 }
 
 export class BackupProof {
-  readonly #setting: ProofSetting;
+  readonly #proofContext: ProofContext;
   readonly #stop = new AbortController();
-  #asking: Promise<Asking> | undefined;
+  #requests: Promise<HashRequests> | undefined;
   /** The member that streams the snapshot. */
   #source: string | undefined;
 
-  constructor(setting: ProofSetting) {
-    const signal = AbortSignal.any([setting.context.signal, this.#stop.signal]);
-    this.#setting = { ...setting, context: { ...setting.context, signal } };
+  constructor(proofContext: ProofContext) {
+    const signal = AbortSignal.any([proofContext.context.signal, this.#stop.signal]);
+    this.#proofContext = { ...proofContext, context: { ...proofContext.context, signal } };
   }
 
   close(): void {
@@ -61,45 +61,45 @@ export class BackupProof {
    * Requests hashes from members in the background, after any requests for an earlier snapshot have finished.
    * @param source the member that streamed the snapshot
    */
-  begin(head: Head, keys: Keys, source: Pick<MemberStatus, 'name' | 'memberId' | 'balanced'>): void {
+  begin(head: Head, keys: KeyEstimate, source: Pick<MemberStatus, 'name' | 'memberId' | 'balanced'>): void {
     // Behind a load balancer, the next response may come from a different member.
     this.#source = source.balanced === true ? undefined : labelOf(source);
-    if (!this.#setting.cluster.proof.enabled || unprovableSchema(head) !== undefined) return;
-    this.#asking = this.#ask(keys, head, this.#asking);
-    this.#asking.catch(() => {}); // `finish` handles the rejection, unless the backup fails first
+    if (!this.#proofContext.cluster.proof.enabled || unprovableSchema(head) !== undefined) return;
+    this.#requests = this.#requestHashes(keys, head, this.#requests);
+    this.#requests.catch(() => {}); // `finish` handles the rejection, unless the backup fails first
   }
 
   async settled(): Promise<void> {
-    await this.#asking?.catch(() => {}); // `finish` handles the rejection
+    await this.#requests?.catch(() => {}); // `finish` handles the rejection
   }
 
   /** @throws only when the signal aborts */
-  async finish({ head, examined, file }: Pick<AttemptResult, 'head' | 'examined' | 'file'>): Promise<BackupVerdict> {
-    const { cluster, context, access } = this.#setting;
+  async finish({ head, scanResult, file }: Pick<AttemptResult, 'head' | 'scanResult' | 'file'>): Promise<BackupVerdict> {
+    const { cluster, context, access } = this.#proofContext;
     const unproved = unprovableSchema(head);
     const isProvable = cluster.proof.enabled && unproved === undefined;
-    const subject = 'failure' in examined || !isProvable ? undefined : this.#subject(examined, file);
+    const subject = 'failure' in scanResult || !isProvable ? undefined : this.#subject(scanResult, file);
     // Start the local hash now, while the members are still hashing. {@link judge} reuses the same promise.
     subject?.local.hash(head.compactRevision === 0n ? -1n : head.compactRevision, context.signal).catch(() => undefined);
-    const asking = await this.#asking;
-    if ('failure' in examined) {
-      const reason = examined.failure.message;
+    const requests = await this.#requests;
+    if ('failure' in scanResult) {
+      const reason = scanResult.failure.message;
       return { unproved: { code: 'damaged', reason }, suspect: `the snapshot is damaged: ${reason}`, warnings: [] };
     }
     if (!cluster.proof.enabled) return { unproved: { code: 'disabled', reason: 'proof.enabled is false' }, warnings: [] };
     if (unproved !== undefined) return withWarning({ unproved, warnings: [] });
-    if (asking === undefined || subject === undefined) throw new Error('`finish` was called before `begin`');
-    const { plan, asked } = asking;
+    if (requests === undefined || subject === undefined) throw new Error('`finish` was called before `begin`');
+    const { plan, asked } = requests;
     if (plan.kind === 'refused') {
       const { code, reason, predictedMs } = plan;
       return withWarning({ unproved: { code, reason }, warnings: [], stall: { predictedMs } });
     }
     const { timeoutMs } = cluster.proof;
-    const times = asked.answers.map(({ hash }) => hash.tookMs);
+    const times = asked.responses.map(({ hash }) => hash.tookMs);
     const stall = { predictedMs: plan.predictedMs, ...(times.length === 0 ? {} : { longestMs: Math.round(Math.max(...times)) }) };
     try {
-      const verdict = await judge(subject, plan, asked, { access, timeoutMs, context });
-      return withWarning({ ...verdict, ...this.#stillDoubted(verdict), stall });
+      const verdict = await evaluateProof(subject, plan, asked, { access, timeoutMs, context });
+      return withWarning({ ...verdict, ...this.#remainingDisagreement(verdict), stall });
     } catch (error) {
       context.signal.throwIfAborted();
       const { code, message } = errorDetails(error);
@@ -108,38 +108,39 @@ export class BackupProof {
     }
   }
 
-  #subject(examined: Examined, file: RandomAccess): Subject {
-    const { cluster, folder, view } = this.#setting;
-    return subjectOf(examined, file, createScratch(folder, { encrypted: cluster.encryption.recipients.length > 0 }), view, this.#source);
+  #subject(examined: IntegrityScanResult, file: RandomAccess): ProofSubject {
+    const { cluster, directory, view } = this.#proofContext;
+    return subjectOf(examined, file, createScratch(directory, { encrypted: cluster.encryption.recipients.length > 0 }), view, this.#source);
   }
 
   /** An earlier disagreement persists until its members agree or leave the cluster. */
-  #stillDoubted({ proof, disagreement }: Verdict): Pick<Verdict, 'disagreement'> {
-    const { catalog, lineage, view } = this.#setting;
+  #remainingDisagreement({ proof, disagreement }: Verdict): Pick<Verdict, 'disagreement'> {
+    const { catalog, lineage, view } = this.#proofContext;
     const before = proofHistory(catalog, lineage).disagreement;
     if (disagreement !== undefined || proof === undefined || before === undefined) return {};
     const present = view.members.map(({ id, name }) => ({ id: hex(id), name: name || hex(id) }));
     // A replaced member has a new ID, and got its data from the other members.
     const isReplaced = (name: string): boolean =>
-      before.wrong?.some((one) => one.name === name && one.id !== undefined && !present.some(({ id }) => id === one.id)) === true;
+      before.wrong?.some((member) => member.name === name && member.id !== undefined && !present.some(({ id }) => id === member.id)) ===
+      true;
     const members = before.members.filter(
-      (name) => present.some((one) => one.name === name) && !isReplaced(name) && !proof.members.includes(name),
+      (name) => present.some((member) => member.name === name) && !isReplaced(name) && !proof.members.includes(name),
     );
     const wrong = before.wrong?.filter(({ name }) => members.includes(name));
     if (members.length === 0) return {};
     return { disagreement: { members, reason: before.reason, ...(wrong === undefined || wrong.length === 0 ? {} : { wrong }) } };
   }
 
-  async #ask(keys: Keys, head: Head, before: Promise<Asking> | undefined): Promise<Asking> {
-    const { cluster, access, context } = this.#setting;
-    const earlier = (await before)?.asked ?? NOT_ASKED;
-    const plan = await planNow({ ...this.#setting, keys, source: this.#source });
+  async #requestHashes(keys: KeyEstimate, head: Head, before: Promise<HashRequests> | undefined): Promise<HashRequests> {
+    const { cluster, access, context } = this.#proofContext;
+    const earlier = (await before)?.asked ?? NO_HASH_RESULTS;
+    const plan = await prepareProofPlan({ ...this.#proofContext, keys, source: this.#source });
     // A member that did not respond in time may still be hashing.
-    if (earlier.ended) return { plan, asked: { ...earlier, answers: [] } };
-    if (plan.kind === 'refused') return { plan, asked: NOT_ASKED };
+    if (earlier.stopped) return { plan, asked: { ...earlier, responses: [] } };
+    if (plan.kind === 'refused') return { plan, asked: NO_HASH_RESULTS };
     const members = plan.order.map(({ label }) => label);
     context.logger.info({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'requesting hashes for a proof');
-    return { plan, asked: await askByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
+    return { plan, asked: await requestHashesByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
   }
 }
 

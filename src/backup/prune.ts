@@ -1,11 +1,11 @@
 /** Removes the backups that no retention rule keeps, store by store, and then the change log segments that are no longer needed. */
 import type { CatalogCache } from '../catalog/cache.ts';
 import { isPublished, type RemovalRequest } from '../catalog/guard.ts';
-import { ownCatalog } from '../catalog/load.ts';
+import { readTrustedCatalog } from '../catalog/load.ts';
 import { removeBackup } from '../catalog/remove.ts';
 import { retentionView } from '../catalog/retention-view.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { type ClusterChanges, changesOfCluster, unlistedChanges, withChangesStores } from '../changes/of-cluster.ts';
+import { type ClusterChanges, readClusterChanges, unlistedChanges, withChangesStores } from '../changes/of-cluster.ts';
 import { type KeptChanges, neededBackups, obsoleteSegments } from '../changes/prune.ts';
 import { type ChangesLine, removeSegments } from '../changes/remove.ts';
 import type { RetentionConfig } from '../config/types.ts';
@@ -14,9 +14,9 @@ import { crashPoint } from '../crash-points.ts';
 import { asError } from '../errors.ts';
 import { applyRetention } from '../retention/apply.ts';
 import type { RetentionVerdict } from '../retention/types.ts';
-import type { Remark, Store } from '../store/types.ts';
+import type { StoreNote, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
-import { pruneFilesApart } from './files/prune.ts';
+import { pruneFilesOnlyStores } from './files/prune.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -31,7 +31,7 @@ export interface PruneResult {
   readonly lines: readonly PruneLine[];
   /** Stores that could not be listed. Their holds are unknown, so no backup was removed. */
   readonly skipped: readonly { readonly store: string; readonly message: string }[];
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly StoreNote[];
   /** Change log segments that no point in the recovery window needs, one entry per store. Absent if there are none. */
   readonly changes?: readonly ChangesLine[];
 }
@@ -54,8 +54,8 @@ export async function pruneCluster(
   context: JobContext,
 ): Promise<PruneResult> {
   const { now } = context;
-  const catalog = earlier ?? (await ownCatalog(stores, cluster, context, { cache }));
-  const changes = await changesOfCluster(stores, catalog, context);
+  const catalog = earlier ?? (await readTrustedCatalog(stores, cluster, context, { cache }));
+  const changes = await readClusterChanges(stores, catalog, context);
   const skipped = [...catalog.unreachable, ...unlistedChanges(changes)].map(({ store, error }) => ({ store, message: error.message }));
   const at = now();
   const lines: PruneLine[] = [];
@@ -72,7 +72,7 @@ export async function pruneCluster(
   if (!dryRun && skipped.length === 0) {
     const isGone = (id: string): boolean => lines.every((line) => line.id !== id || line.outcome === 'removed');
     const gone = lines.filter(({ id }) => isGone(id)).map(({ id }) => id);
-    await pruneFilesApart(stores, catalog, new Set(gone), context);
+    await pruneFilesOnlyStores(stores, catalog, new Set(gone), context);
   }
   const removed = changes && (await pruneChanges(stores, catalog, changes, { dryRun: dryRun || skipped.length > 0, now: at }, context));
   return {
@@ -102,7 +102,7 @@ async function pruneChanges(
   const names = stores.map(({ name }) => name);
   const { signal, logger, progress } = context;
   const found = obsoleteSegments(catalog, names, changes, now.getTime());
-  const gone = await withoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
+  const gone = await findLineagesWithoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
   const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
   if (obsolete.length === 0) return [];
   progress({ step: 'prune', message: 'removing old change log segments' });
@@ -115,7 +115,7 @@ async function pruneChanges(
 }
 
 /** Finds the lineages whose newest verified backup was removed since the listing. Their change log may be all that is left of them. */
-async function withoutBackup(
+async function findLineagesWithoutBackup(
   lineages: ReadonlySet<string>,
   stores: readonly Store[],
   { cluster, backups }: Catalog,

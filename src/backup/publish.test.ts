@@ -8,28 +8,28 @@ import type { Store } from '../store/types.ts';
 import type { ProgressEvent } from '../context.ts';
 import type { UploadResult } from './attempt.ts';
 import { Destinations } from './destinations.ts';
-import { publishEach, type Publishing } from './publish.ts';
-import { uploadToReturned } from './returned-stores.ts';
+import { publishEach, type PublishOptions } from './publish.ts';
+import { uploadToRecovered } from './returned-stores.ts';
 
 const signal = new AbortController().signal;
 const manifest = sampleManifest({ stores: ['a', 'b'] });
-const sealed = { key: 'k', size: manifest.stored.bytes, crc32: manifest.stored.crc32, confirmed: 'checksum' as const };
+const storedObject = { key: 'k', size: manifest.stored.bytes, crc32: manifest.stored.crc32, confirmed: 'checksum' as const };
 
-function publishing(stores: readonly MemoryStore[]): Publishing {
+function publishOptions(stores: readonly MemoryStore[]): PublishOptions {
   return { manifest, signer: undefined, key: 'k', stores, logger: silentLogger, signal, progress: (event) => void events.push(event) };
 }
 
 const events: ProgressEvent[] = [];
 
-function stored(store: string, changes: Partial<typeof sealed> | { confirmed: 'size' } = {}): Promise<UploadResult> {
-  return Promise.resolve({ store, outcome: 'stored', object: { ...sealed, ...changes } });
+function stored(store: string, changes: Partial<typeof storedObject> | { confirmed: 'size' } = {}): Promise<UploadResult> {
+  return Promise.resolve({ store, outcome: 'stored', object: { ...storedObject, ...changes } });
 }
 
 describe('publishing', () => {
   test('writes the manifest only to stores that have the data', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const failed: UploadResult = { store: 'b', outcome: 'failed', error: { code: 'failed', message: 'down' } };
-    const results = await publishEach([stored('a'), Promise.resolve(failed)], publishing([a, b]));
+    const results = await publishEach([stored('a'), Promise.resolve(failed)], publishOptions([a, b]));
     expect([...a.objects.keys()]).toEqual([`prod/${manifest.id}.r41.json`]);
     expect(b.objects.size).toBe(0);
     expect(results).toEqual([{ store: 'a', outcome: 'stored' }, failed]);
@@ -38,7 +38,7 @@ describe('publishing', () => {
   test('publishes on one store while the upload to another is still running', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const slow = Promise.withResolvers<UploadResult>();
-    const all = publishEach([stored('a'), slow.promise], publishing([a, b]));
+    const all = publishEach([stored('a'), slow.promise], publishOptions([a, b]));
     while (a.objects.size === 0) await new Promise((resolve) => setImmediate(resolve));
     expect(b.objects.size).toBe(0);
     slow.resolve(await stored('b'));
@@ -51,8 +51,8 @@ describe('publishing', () => {
     const slow = Promise.withResolvers<UploadResult>();
     const hurry = new AbortController();
     const first = vi.fn<() => Promise<void>>().mockResolvedValue();
-    const limits = { hurry: hurry.signal, leaveByMs: Date.now() + 50 };
-    const results = await publishEach([slow.promise, stored('a')], { ...publishing([a, b]), first, ...limits });
+    const limits = { yieldSignal: hurry.signal, deadlineMs: Date.now() + 50 };
+    const results = await publishEach([slow.promise, stored('a')], { ...publishOptions([a, b]), first, ...limits });
     expect(results).toEqual([{ store: 'a', outcome: 'stored' }]);
     expect(first).toHaveBeenCalledTimes(1);
     slow.resolve(await stored('b'));
@@ -69,7 +69,7 @@ describe('publishing', () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     b.fail('put', new WardenError('disk-full', 'no room'), 'note');
     const before = (store: Store): Promise<void> => store.put('note', Buffer.from('x'), { signal }).then(() => undefined);
-    const results = await publishEach([stored('a'), stored('b')], { ...publishing([a, b]), before });
+    const results = await publishEach([stored('a'), stored('b')], { ...publishOptions([a, b]), before });
     expect([...a.objects.keys()]).toEqual(['note', `prod/${manifest.id}.r41.json`]);
     expect(results).toMatchObject([{ outcome: 'stored' }, { outcome: 'failed', error: { code: 'disk-full' } }]);
     expect(b.objects.size).toBe(0);
@@ -78,7 +78,7 @@ describe('publishing', () => {
   test('reports a store that rejects the manifest as failed, and continues with the others', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     b.fail('put', new WardenError('disk-full', 'no room', { hint: 'make some' }));
-    const results = await publishEach([stored('a'), stored('b')], publishing([a, b]));
+    const results = await publishEach([stored('a'), stored('b')], publishOptions([a, b]));
     expect(results[0]).toEqual({ store: 'a', outcome: 'stored' });
     expect(results[1]).toMatchObject({ outcome: 'failed', error: { code: 'disk-full', message: 'no room', hint: 'make some' } });
   });
@@ -88,7 +88,7 @@ describe('publishing', () => {
     ['checksum', { crc32: '00000000' }],
   ])('refuses stored data with a different %s', async (_what, changes) => {
     const a = memoryStore('a');
-    const [result] = await publishEach([stored('a', changes)], publishing([a]));
+    const [result] = await publishEach([stored('a', changes)], publishOptions([a]));
     expect(result).toMatchObject({ outcome: 'failed', error: { code: 'verification-failed' } });
     expect(a.objects.size).toBe(0);
   });
@@ -96,7 +96,7 @@ describe('publishing', () => {
   test('reads the data back from a store without checksums before it writes the manifest', async () => {
     const a = memoryStore('a');
     a.objects.set('k', { body: Buffer.from('other'), modified: new Date(0) });
-    const [result] = await publishEach([stored('a', { confirmed: 'size' })], publishing([a]));
+    const [result] = await publishEach([stored('a', { confirmed: 'size' })], publishOptions([a]));
     expect(result).toMatchObject({ outcome: 'failed', error: { message: expect.stringContaining('SHA-256') } });
     expect(a.calls).toEqual(['stream k']);
     // The daemon treats a job without progress as stalled.
@@ -111,7 +111,7 @@ describe('a store that could not accept the backup at first', () => {
     const a = memoryStore('a');
     a.fail('check', gone);
     const over = new AbortController();
-    const [result] = uploadToReturned([{ store: a, error: gone }], ({ name }) => stored(name), {
+    const [result] = uploadToRecovered([{ store: a, error: gone }], ({ name }) => stored(name), {
       neededBytes: 7,
       over: over.signal,
       pauseMs: 10,
@@ -125,7 +125,7 @@ describe('a store that could not accept the backup at first', () => {
     const a = memoryStore('a');
     const over = new AbortController();
     const upload = vi.fn<() => Promise<UploadResult>>();
-    const [result] = uploadToReturned([{ store: a, error: gone }], upload, { neededBytes: 7, over: over.signal, pauseMs: 60_000 });
+    const [result] = uploadToRecovered([{ store: a, error: gone }], upload, { neededBytes: 7, over: over.signal, pauseMs: 60_000 });
     over.abort();
     expect(await result).toMatchObject({ store: 'a', outcome: 'failed', error: { message: 'gone' } });
     expect([a.calls, upload.mock.calls]).toEqual([[], []]);
@@ -136,7 +136,7 @@ describe('a store that could not accept the backup at first', () => {
     a.fail('check', gone);
     const destinations = new Destinations([a, b], silentLogger);
     await destinations.check(1, signal);
-    expect(destinations.absent).toEqual([{ store: a, error: gone }]);
+    expect(destinations.unavailable).toEqual([{ store: a, error: gone }]);
     const results = destinations.results([
       { store: 'b', outcome: 'failed' },
       { store: 'a', outcome: 'stored' },
@@ -174,8 +174,8 @@ describe('the stores of a backup', () => {
     await destinations.check(1, signal);
     expect([a.calls, b.calls, c.calls]).toEqual([[], [], ['check 1']]);
     const names = (stores: readonly Store[]): string[] => stores.map(({ name }) => name);
-    expect([names(destinations.ready), names(destinations.quick)]).toEqual([['a', 'c'], ['c']]);
-    destinations.leaveSlow();
+    expect([names(destinations.ready), names(destinations.responsive)]).toEqual([['a', 'c'], ['c']]);
+    destinations.dropSlow();
     expect(names(destinations.ready)).toEqual(['c']);
     expect(destinations.results([{ store: 'c', outcome: 'stored' }])[0]).toMatchObject({ store: 'a', error: { code: 'store-slow' } });
   });
@@ -187,7 +187,7 @@ describe('the stores of a backup', () => {
     destinations.dropUnreachable({ unreachable } as unknown as Catalog);
     b.fail('check', new WardenError('disk-full', 'no room'));
     await destinations.check(1, signal);
-    destinations.leaveSlow();
+    destinations.dropSlow();
     expect(destinations.ready).toEqual([a]);
   });
 

@@ -15,7 +15,7 @@ import type { ProgressEvent } from '../context.ts';
 import type { StoreResult, UploadResult } from './attempt.ts';
 import { confirmStored } from './confirm.ts';
 
-export interface Publishing {
+export interface PublishOptions {
   readonly manifest: Manifest;
   /** Undefined if the backup is not signed. */
   readonly signer: Signer | undefined;
@@ -29,41 +29,41 @@ export interface Publishing {
   /** Called once, after the first store has the backup. */
   readonly first?: (() => Promise<void>) | undefined;
   /** The deadline for the other stores, in ms since the epoch. If the first store finishes after it, they still get a grace period. */
-  readonly leaveByMs?: number | undefined;
+  readonly deadlineMs?: number | undefined;
   /** Aborted when other jobs are waiting. The other stores then get as much time as the first store took. */
-  readonly hurry?: AbortSignal | undefined;
+  readonly yieldSignal?: AbortSignal | undefined;
   /** Start of the backup, as `performance.now()`. */
-  readonly beganMs?: number;
+  readonly startedMs?: number;
 }
 
 /** The minimum grace period for the other stores. A healthy store accepts its manifest much faster. */
-const MOMENT_MS = 5_000;
+const MIN_GRACE_PERIOD_MS = 5_000;
 
 /**
  * Never throws for a store failure. Data without a manifest is completed by a later copy or removed by a sweep.
  * @returns the results of the stores that finished in time
  */
-export async function publishEach(uploads: readonly Promise<UploadResult>[], publishing: Publishing): Promise<StoreResult[]> {
-  const { first, hurry, beganMs = performance.now() } = publishing;
-  const body = encodeManifest(publishing.manifest, publishing.signer);
-  const late = new AbortController();
-  const signal = AbortSignal.any([publishing.signal, late.signal]);
+export async function publishEach(uploads: readonly Promise<UploadResult>[], options: PublishOptions): Promise<StoreResult[]> {
+  const { first, yieldSignal, startedMs = performance.now() } = options;
+  const body = encodeManifest(options.manifest, options.signer);
+  const timedOut = new AbortController();
+  const signal = AbortSignal.any([options.signal, timedOut.signal]);
   const results = new Map<number, StoreResult>();
   let firstDone: Promise<void> | undefined;
   const published = uploads.map(async (upload, index) => {
-    const result = await publishOne(await upload, body, { ...publishing, signal });
-    if (!late.signal.aborted) results.set(index, result);
+    const result = await publishOne(await upload, body, { ...options, signal });
+    if (!timedOut.signal.aborted) results.set(index, result);
     if (result.outcome === 'stored') firstDone ??= first?.();
     return result.outcome === 'stored';
   });
-  const leaveByMs = performance.now() + (publishing.leaveByMs ?? Infinity) - Date.now();
+  const deadlineMs = performance.now() + (options.deadlineMs ?? Infinity) - Date.now();
   const untilMs = (sinceMs: number): number => {
-    if (sinceMs < leaveByMs && hurry?.aborted !== true) return leaveByMs;
-    const soonMs = sinceMs + Math.max(MOMENT_MS, sinceMs - beganMs);
-    return sinceMs < leaveByMs ? Math.min(leaveByMs, soonMs) : soonMs;
+    if (sinceMs < deadlineMs && yieldSignal?.aborted !== true) return deadlineMs;
+    const graceEndMs = sinceMs + Math.max(MIN_GRACE_PERIOD_MS, sinceMs - startedMs);
+    return sinceMs < deadlineMs ? Math.min(deadlineMs, graceEndMs) : graceEndMs;
   };
-  await waitForStores(published, { untilMs, changed: hurry });
-  late.abort();
+  await waitForStores(published, { untilMs, changed: yieldSignal });
+  timedOut.abort();
   await firstDone;
   crashPoint('after-manifest');
   return uploads.flatMap((_, index) => results.get(index) ?? []);
@@ -72,7 +72,7 @@ export async function publishEach(uploads: readonly Promise<UploadResult>[], pub
 async function publishOne(
   { object, ...result }: UploadResult,
   body: Buffer,
-  { manifest, key, stores, logger, signal, progress, before }: Publishing,
+  { manifest, key, stores, logger, signal, progress, before }: PublishOptions,
 ): Promise<StoreResult> {
   const store = stores.find((candidate) => candidate.name === result.store);
   if (object === undefined || store === undefined) return result;

@@ -1,13 +1,13 @@
 /** Checks whether the running cluster continues the stored backups, without taking a new backup. */
 import { announcedRestore, currentGeneration } from '../catalog/generations.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { liveDifference } from '../changes/live-records.ts';
+import { findLiveDifference } from '../changes/live-records.ts';
 import { chooseMembers } from '../etcd/choose.ts';
 import { hex } from '../etcd/ids.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/look.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { foreignHistory } from './generation.ts';
+import { foreignHistoryReason } from './generation.ts';
 
 export interface NewHistory {
   /** The cluster ID in hex. */
@@ -20,20 +20,20 @@ export interface NewHistory {
  *   already accepted
  * @throws WardenError if no member responds
  */
-export async function newHistoryOf(
+export async function detectNewHistory(
   catalog: Catalog,
   access: ClusterAccess,
   { signal, logger, now }: { readonly signal: AbortSignal; readonly logger: Logger; readonly now: Date },
 ): Promise<NewHistory | undefined> {
-  const view = await lookAtCluster(access, { signal, logger });
+  const view = await probeCluster(access, { signal, logger });
   const clusterId = hex(view.clusterId);
-  const reason = foreignHistory(catalog, view, now.getTime());
+  const reason = foreignHistoryReason(catalog, view, now.getTime());
   if (reason !== undefined) return { clusterId, reason };
   const current = currentGeneration(catalog.generations);
   const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === current?.lineage && suspect === undefined);
   const [member] = chooseMembers(view, 'follower');
   if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;
-  const revision = await liveDifference(access, member.status.endpoint, newest.manifest, signal);
+  const revision = await findLiveDifference(access, member.status.endpoint, newest.manifest, signal);
   if (revision === undefined || announcedRestore(catalog, clusterId) !== undefined) return undefined;
   return { clusterId, reason: `revision ${revision} is not the same as in backup ${newest.id}` };
 }

@@ -2,9 +2,9 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
-import { makeOwnedFolder } from '../owner.ts';
-import { roomIn } from '../store/local/room.ts';
-import { fromDisk } from '../store/local/wait.ts';
+import { makeOwnedDirectory } from '../owner.ts';
+import { readFreeBytes } from '../store/local/room.ts';
+import { withDiskTimeout } from '../store/local/wait.ts';
 import type { Store } from '../store/types.ts';
 
 /**
@@ -12,36 +12,38 @@ import type { Store } from '../store/types.ts';
  * instead of a copy.
  * @throws WardenError `refused` when the directory cannot be created
  */
-export async function spoolFolder(stores: readonly Store[], stateDir: string): Promise<string> {
-  const local = stores.find((store) => store.spoolFolder !== undefined)?.spoolFolder;
-  const folder = local ?? join(stateDir, 'spool');
+export async function spoolDirectory(stores: readonly Store[], stateDir: string): Promise<string> {
+  const local = stores.find((store) => store.spoolDirectory !== undefined)?.spoolDirectory;
+  const directory = local ?? join(stateDir, 'spool');
   try {
     // Only the store may create its root directory, because a missing root can mean that its disk is not mounted.
-    await fromDisk(folder, () => (local === undefined ? makeOwnedFolder(folder) : mkdir(folder, { mode: 0o700 }).catch(unlessPresent)));
+    await withDiskTimeout(directory, () =>
+      local === undefined ? makeOwnedDirectory(directory) : mkdir(directory, { mode: 0o700 }).catch(ignoreExisting),
+    );
   } catch (error) {
     if (error instanceof WardenError) throw error;
-    throw new WardenError('refused', `cannot create the spool directory ${folder}: ${asError(error).message}`, {
+    throw new WardenError('refused', `cannot create the spool directory ${directory}: ${asError(error).message}`, {
       hint: 'choose a writable directory with stateDir, --state-dir or ETCD_WARDEN_STATE_DIR',
       cause: error,
     });
   }
-  return folder;
+  return directory;
 }
 
-function unlessPresent(error: unknown): void {
+function ignoreExisting(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
 }
 
 /** @throws WardenError `disk-full`, or `disk-failed` when the directory is gone */
-export async function checkSpool(folder: string, bytes: number): Promise<void> {
-  const free = await fromDisk(folder, () => roomIn(folder)).catch((error: unknown) => {
-    throw new WardenError('disk-failed', `cannot use the spool directory ${folder}: ${asError(error).message}`, {
+export async function checkSpool(directory: string, bytes: number): Promise<void> {
+  const free = await withDiskTimeout(directory, () => readFreeBytes(directory)).catch((error: unknown) => {
+    throw new WardenError('disk-failed', `cannot use the spool directory ${directory}: ${asError(error).message}`, {
       hint: 'check whether the directory was removed or its disk unmounted',
       cause: error,
     });
   });
   if (free === undefined || free >= bytes) return;
-  throw new WardenError('disk-full', `the spool directory ${folder} has ${free} bytes free, but the backup needs about ${bytes}`, {
+  throw new WardenError('disk-full', `the spool directory ${directory} has ${free} bytes free, but the backup needs about ${bytes}`, {
     hint: 'free up space, or put the spool on a larger disk with stateDir or a local store',
   });
 }

@@ -2,11 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups.ts';
 import { LINEAGE_TWO } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { owedTo } from '../backup/copy.ts';
+import { pendingCopiesFor } from '../backup/copy.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { RetentionConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { surveyOf } from './survey.ts';
+import { inventoryOf } from './survey.ts';
 
 const signal = new AbortController().signal;
 const now = new Date('2026-11-22T12:00:00.000Z');
@@ -22,8 +22,8 @@ const keepAll: RetentionConfig = {
   maxRemovals: 10,
 };
 
-async function survey(stores: readonly MemoryStore[], policy = keepAll): Promise<ReturnType<typeof surveyOf>> {
-  return surveyOf(
+async function readInventory(stores: readonly MemoryStore[], policy = keepAll): Promise<ReturnType<typeof inventoryOf>> {
+  return inventoryOf(
     await readCatalog(stores, 'prod', { signal }),
     stores.map(({ name }) => name),
     { policy, now },
@@ -35,7 +35,7 @@ describe('the inventory', () => {
     const { id } = seedBackup([memoryStore('local')], { stores: ['local'] });
     const disk = memoryStore('disk');
     expect(seedBackup([disk], { stores: ['local'] }).id).toBe(id);
-    expect(await survey([disk])).toMatchObject({ newestComplete: { id } });
+    expect(await readInventory([disk])).toMatchObject({ newestComplete: { id } });
   });
 
   test('lists proved and unproved backups, and members with different data', async () => {
@@ -44,29 +44,29 @@ describe('the inventory', () => {
     seedBackup([local], { time: '2026-11-22T08:00:00.000Z', proof, disagreement: { members: ['m3'], reason: 'm3 differs' } });
     seedBackup([local], { time: '2026-11-22T09:00:00.000Z', unproved: { code: 'disabled', reason: 'why' } });
     const wanting = seedBackup([local], { time: '2026-11-22T10:00:00.000Z', unproved: { code: 'timeout', reason: 'why' } });
-    const before = await survey([local]);
+    const before = await readInventory([local]);
     expect(before.proof).toEqual({
       newestProvedMs: Date.parse('2026-11-22T08:00:00.000Z'),
       wanting: [{ id: wanting.id, code: 'timeout' }],
       disagreement: { members: ['m3'], reason: 'm3 differs' },
     });
     seedCheck([local], { id: wanting.id, kind: 'verify', level: 'proved', outcome: 'ok', proof });
-    expect((await survey([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T10:00:00.000Z'), wanting: [] });
+    expect((await readInventory([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T10:00:00.000Z'), wanting: [] });
     // A proof no longer counts once the stored bytes are damaged.
     seedCheck([local], { id: wanting.id, kind: 'verify', level: 'stored', outcome: 'failed', time: '2026-11-23T10:00:00.000Z' });
-    expect((await survey([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T08:00:00.000Z') });
+    expect((await readInventory([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T08:00:00.000Z') });
   });
 
   test('names backups that no trusted key has signed', async () => {
     const local = memoryStore('local');
     const { id } = seedBackup([local]);
     const catalog = await readCatalog([local], 'prod', { signal, trust: { keys: new Set(['a key']), except: [] } });
-    expect(surveyOf(catalog, ['local'], { policy: keepAll, now })).toMatchObject({ newest: undefined, unsigned: [id] });
-    expect(await survey([local])).not.toHaveProperty('unsigned');
+    expect(inventoryOf(catalog, ['local'], { policy: keepAll, now })).toMatchObject({ newest: undefined, unsigned: [id] });
+    expect(await readInventory([local])).not.toHaveProperty('unsigned');
   });
 
   test('finds nothing in an empty store', async () => {
-    expect(await survey([memoryStore('local')])).toMatchObject({
+    expect(await readInventory([memoryStore('local')])).toMatchObject({
       backups: { complete: 0, partial: 0, damaged: 0 },
       newest: undefined,
       newestComplete: undefined,
@@ -77,10 +77,10 @@ describe('the inventory', () => {
   test('distinguishes the newest backup from the newest complete one', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const old = seedBackup([a, b], { time: '2026-11-22T09:00:00.000Z' });
-    const young = seedBackup([a], { time: '2026-11-22T10:00:00.000Z', stores: ['a', 'b'] });
-    expect(await survey([a, b])).toMatchObject({
+    const newer = seedBackup([a], { time: '2026-11-22T10:00:00.000Z', stores: ['a', 'b'] });
+    expect(await readInventory([a, b])).toMatchObject({
       backups: { complete: 1, partial: 1 },
-      newest: { id: young.id },
+      newest: { id: newer.id },
       newestComplete: { id: old.id },
       stores: [
         { store: 'a', missing: 0 },
@@ -93,7 +93,7 @@ describe('the inventory', () => {
     const a = memoryStore('a');
     const { id } = seedBackup([a]);
     seedCheck([a], { id, kind: 'verify', store: 'a', outcome: 'failed' });
-    expect(await survey([a])).toMatchObject({ newestComplete: undefined, stores: [{ newestVerifiedMs: undefined }] });
+    expect(await readInventory([a])).toMatchObject({ newestComplete: undefined, stores: [{ newestVerifiedMs: undefined }] });
   });
 
   test('counts backups and bytes in each store, and reports the oldest backup and the start of unbroken coverage', async () => {
@@ -102,7 +102,7 @@ describe('the inventory', () => {
     for (const time of times) seedBackup([a, b], { time });
     seedBackup([a], { time: '2026-11-22T11:00:00.000Z', stores: ['a', 'b'] });
     const catalog = await readCatalog([a, b], 'prod', { signal });
-    expect(surveyOf(catalog, ['a', 'b'], { policy: keepAll, now, maxAgeMs: 2 * 3_600_000 })).toMatchObject({
+    expect(inventoryOf(catalog, ['a', 'b'], { policy: keepAll, now, maxAgeMs: 2 * 3_600_000 })).toMatchObject({
       oldestMs: Date.parse(times[0]!),
       unbrokenMs: Date.parse(times[1]!),
       stores: [
@@ -117,23 +117,23 @@ describe('the inventory', () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     seedBackup([a, b]);
     b.fail('list', new WardenError('timeout', 'no response'));
-    expect((await survey([a, b])).stores[1]).toMatchObject({ missing: 0, error: { code: 'timeout', message: 'no response' } });
+    expect((await readInventory([a, b])).stores[1]).toMatchObject({ missing: 0, error: { code: 'timeout', message: 'no response' } });
   });
 
   test('reports a generation that an operator must accept', async () => {
     const a = memoryStore('a');
     seedBackup([a], { time: '2026-11-22T09:00:00.000Z' });
     seedBackup([a], { time: '2026-11-22T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });
-    expect(await survey([a])).toMatchObject({ unaccepted: { lineage: LINEAGE_TWO, clusterId: 'abc' } });
+    expect(await readInventory([a])).toMatchObject({ unaccepted: { lineage: LINEAGE_TWO, clusterId: 'abc' } });
   });
 });
 
 test('a store is not missing a backup that retention would remove again', async () => {
   const [a, b] = [memoryStore('a'), memoryStore('b')];
   seedBackup([a], { time: '2026-11-22T09:00:00.000Z', stores: ['a', 'b'] });
-  const young = seedBackup([a, b], { time: '2026-11-22T10:00:00.000Z' });
+  const newer = seedBackup([a, b], { time: '2026-11-22T10:00:00.000Z' });
   const catalog = await readCatalog([a, b], 'prod', { signal });
-  expect(owedTo(catalog, 'b', keepAll, now)).toHaveLength(1);
-  expect(owedTo(catalog, 'b', { ...keepAll, keepLast: 1 }, now)).toEqual([]);
-  expect(young.id).toBe(catalog.backups.at(-1)?.id);
+  expect(pendingCopiesFor(catalog, 'b', keepAll, now)).toHaveLength(1);
+  expect(pendingCopiesFor(catalog, 'b', { ...keepAll, keepLast: 1 }, now)).toEqual([]);
+  expect(newer.id).toBe(catalog.backups.at(-1)?.id);
 });

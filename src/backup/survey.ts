@@ -1,11 +1,11 @@
 /** Takes the inventory of a cluster's backups for the daemon. Runs as a job, because the daemon itself opens no store. */
-import { owedTo } from './copy.ts';
+import { pendingCopiesFor } from './copy.ts';
 import { currentGeneration } from '../catalog/generations.ts';
 import { unsignedBackups } from '../catalog/find.ts';
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { maxAgeFor } from '../catalog/rhythm.ts';
 import { isImported, isProved, type Backup, type Catalog } from '../catalog/types.ts';
-import { type ClusterChanges, changesOfCluster } from '../changes/of-cluster.ts';
+import { type ClusterChanges, readClusterChanges } from '../changes/of-cluster.ts';
 import { recoveryWindow, type RecoveryWindowJson, windowJson } from '../changes/window.ts';
 import { runGaps } from '../config/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
@@ -13,20 +13,20 @@ import type { JobContext } from '../context.ts';
 import { errorDetails } from '../errors.ts';
 import type { KubernetesNeeds, Manifest } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
-import { drillsOn, type DrillSurvey } from '../verify/drill-survey.ts';
-import { proofHistory, provable } from '../verify/proof/history.ts';
-import { surveyVerification, type VerificationPolicy, type VerificationSurvey } from '../verify/verification-plan.ts';
-import { timelineOf, type SurveyedDay } from './timeline.ts';
+import { drillsOn, type DrillSummary } from '../verify/drill-survey.ts';
+import { proofHistory, provableBackups } from '../verify/proof/history.ts';
+import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../verify/verification-plan.ts';
+import { timelineOf, type TimelineDay } from './timeline.ts';
 
 /** Times are in ms since the epoch. */
-export interface SurveyResult {
+export interface BackupInventory {
   /** The age at which the newest backup becomes too old. Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;
   readonly backups: { readonly complete: number; readonly partial: number; readonly damaged: number };
   /** The newest backup that is not damaged. It covers the schedule slots before it. */
-  readonly newest: SurveyedBackup | undefined;
+  readonly newest: InventoryBackup | undefined;
   /** The newest backup that is verified on all of its stores. */
-  readonly newestComplete: SurveyedBackup | undefined;
+  readonly newestComplete: InventoryBackup | undefined;
   /** The ID of the newest backup that stored an encryption configuration with all keys that its data needed. */
   readonly readable?: string | undefined;
   /** The IDs of backups whose time contradicts the content of other backups. */
@@ -36,11 +36,11 @@ export interface SurveyResult {
   /** The start of the period in which no gap between backups exceeded `maxAge`. Retention may have removed older backups. */
   readonly unbrokenMs: number | undefined;
   /** The last 90 days, oldest first. */
-  readonly days: readonly SurveyedDay[];
-  readonly stores: readonly SurveyedStore[];
-  readonly verification: VerificationSurvey;
+  readonly days: readonly TimelineDay[];
+  readonly stores: readonly StoreInventory[];
+  readonly verification: VerificationSummary;
   /** One entry for each store. */
-  readonly drills: readonly DrillSurvey[];
+  readonly drills: readonly DrillSummary[];
   /** The point-in-time recovery window. Absent without a change log. */
   readonly window?: RecoveryWindowJson;
   /** The newest generation, if an operator must still accept it. */
@@ -56,7 +56,7 @@ export interface SurveyResult {
   };
 }
 
-export interface SurveyedStore {
+export interface StoreInventory {
   readonly store: string;
   readonly newestVerifiedMs: number | undefined;
   /** The number of backups whose data is present, and their stored size. */
@@ -68,7 +68,7 @@ export interface SurveyedStore {
   readonly error?: { readonly code: string; readonly message: string; readonly hint?: string } | undefined;
 }
 
-export interface SurveyedBackup {
+export interface InventoryBackup {
   readonly id: string;
   readonly timeMs: number;
   readonly revision: string;
@@ -78,24 +78,24 @@ export interface SurveyedBackup {
   readonly kubernetes?: KubernetesNeeds | undefined;
 }
 
-/** @param patienceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores */
-export async function surveyStores(
+/** @param graceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores */
+export async function takeInventory(
   stores: readonly Store[],
   cluster: ClusterConfig,
   context: Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>,
-  patienceMs?: number,
-): Promise<SurveyResult> {
+  graceMs?: number,
+): Promise<BackupInventory> {
   const { config, now } = context;
-  const catalog = await ownCatalog(stores, cluster.name, context, {
+  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(config),
-    patienceMs: patienceMs === undefined ? undefined : () => patienceMs,
+    timeoutMs: graceMs === undefined ? undefined : () => graceMs,
   });
-  const changes = cluster.changes.keepMs === undefined ? undefined : await changesOfCluster(stores, catalog, context);
+  const changes = cluster.changes.keepMs === undefined ? undefined : await readClusterChanges(stores, catalog, context);
   const names = stores.map(({ name }) => name);
   const { retention: policy, backup } = cluster;
   const verification = verificationPolicy(cluster, now());
   const maxAgeMs = maxAgeFor(backup, catalog.backups);
-  return surveyOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes });
+  return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes });
 }
 
 export function verificationPolicy({ verify }: ClusterConfig, now: Date): VerificationPolicy | undefined {
@@ -103,7 +103,7 @@ export function verificationPolicy({ verify }: ClusterConfig, now: Date): Verifi
   return cron === undefined ? undefined : { everyMs: verify.everyMs, intervalMs: runGaps(cron, now).longestMs };
 }
 
-interface SurveyOptions {
+interface InventoryOptions {
   readonly policy: RetentionConfig;
   /** Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;
@@ -114,11 +114,11 @@ interface SurveyOptions {
   readonly changes?: Pick<ClusterChanges, 'segments'> | undefined;
 }
 
-export function surveyOf(
+export function inventoryOf(
   catalog: Catalog,
   stores: readonly string[],
-  { policy, maxAgeMs, verification, now, changes }: SurveyOptions,
-): SurveyResult {
+  { policy, maxAgeMs, verification, now, changes }: InventoryOptions,
+): BackupInventory {
   const { backups, generations, unreachable } = catalog;
   // An imported backup does not replace a scheduled one.
   const own = backups.filter((backup) => !isImported(backup));
@@ -138,8 +138,8 @@ export function surveyOf(
   return {
     ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
     backups: { complete: count('complete'), partial: count('partial'), damaged: count('damaged') },
-    newest: newest && surveyed(newest),
-    newestComplete: newestComplete && surveyed(newestComplete),
+    newest: newest && inventoryBackupOf(newest),
+    newestComplete: newestComplete && inventoryBackupOf(newestComplete),
     readable: newestReadable(own),
     doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
     // Imported backups count here, as in `status`, because they can be restored too.
@@ -156,15 +156,15 @@ export function surveyOf(
         backups: held.length,
         bytes: held.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0),
         newestVerifiedMs: own.findLast((backup) => isVerified(backup, store))?.timeMs,
-        missing: error === undefined ? owedTo(catalog, store, policy, now).length : 0,
+        missing: error === undefined ? pendingCopiesFor(catalog, store, policy, now).length : 0,
         ...(error === undefined ? {} : { error: errorDetails(error) }),
       };
     }),
-    verification: surveyVerification(catalog, stores, verification, now.getTime()),
+    verification: summarizeVerification(catalog, stores, verification, now.getTime()),
     drills: stores.map((store) => drillsOn(catalog, store)),
     proof: {
       newestProvedMs: own.findLast(isProved)?.timeMs,
-      wanting: provable(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
+      wanting: provableBackups(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
       disagreement,
     },
     ...(window === undefined ? {} : { window: windowJson(window) }),
@@ -191,7 +191,7 @@ export function newestReadable(backups: readonly Backup[]): string | undefined {
   })?.id;
 }
 
-function surveyed({ id, timeMs, manifest: { revision, plain, stored, kubernetes }, suspect }: Backup): SurveyedBackup {
+function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, kubernetes }, suspect }: Backup): InventoryBackup {
   const needs = kubernetes === undefined ? {} : { kubernetes };
   return { id, timeMs, revision, plainBytes: plain.bytes, storedBytes: stored.bytes, suspect, ...needs };
 }

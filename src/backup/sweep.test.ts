@@ -9,9 +9,9 @@ import type { RetentionConfig } from '../config/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { sweepStores } from './sweep.ts';
 
-let folder: string;
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'sweep-'))));
-afterEach(() => rmSync(folder, { recursive: true }));
+let directory: string;
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'sweep-'))));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 /**
  * Sweeps three daily backups, two of which have lost their manifests. Only the first was ever verified.
@@ -24,7 +24,7 @@ async function left(rules: Partial<RetentionConfig>): Promise<boolean[]> {
   seedCheck([store], { id: verified!.id, kind: 'verify', time: '2026-11-20T11:00:00.000Z' });
   const { retention, ...cluster } = clusterConfig();
   await sweepStores([store], 'prod', {
-    config: daemonConfig(folder, [{ ...cluster, retention: { ...retention, keepLast: 0, ...rules } }]),
+    config: daemonConfig(directory, [{ ...cluster, retention: { ...retention, keepLast: 0, ...rules } }]),
     signal: new AbortController().signal,
     logger: silentLogger,
     progress: () => {},

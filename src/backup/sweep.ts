@@ -1,16 +1,16 @@
 /** Removes the leftovers of crashed runs once they are so old that their process cannot still be running. */
 import { join } from 'node:path';
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { settingsOf } from '../catalog/signing.ts';
 import { sweepCluster } from '../catalog/sweep.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { drillFolder } from '../config/scratch-folder.ts';
+import { drillDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { sweepDrills } from '../restore/drill/folder.ts';
 import { sweepTemporaryFiles } from '../store/temporary.ts';
 import type { Store } from '../store/types.ts';
-import { wantedByRules } from './without-manifest.ts';
+import { keptByRetention } from './without-manifest.ts';
 
 export interface SweepResult {
   readonly removed: readonly {
@@ -24,7 +24,7 @@ export interface SweepResult {
 export async function sweepStores(stores: readonly Store[], cluster: string, context: JobContext): Promise<SweepResult> {
   const { config, progress } = context;
   progress({ step: 'list', message: 'looking for leftovers of earlier runs' });
-  return sweepListed(stores, await ownCatalog(stores, cluster, context, { cache: catalogCache(config) }), context);
+  return sweepListed(stores, await readTrustedCatalog(stores, cluster, context, { cache: catalogCache(config) }), context);
 }
 
 /** Sweeps the stores, the spool directory in the state directory, and the drill directory. */
@@ -44,7 +44,7 @@ export async function sweepListed(
     if (unreachable !== undefined) failed.push({ store: store.name, message: unreachable.error.message });
     else {
       try {
-        const isWanted = rules && wantedByRules(catalog, [store.name], rules, now.getTime());
+        const isWanted = rules && keptByRetention(catalog, [store.name], rules, now.getTime());
         const swept = await sweepCluster(store, { catalog, stores, graceMs, now, signal, isWanted });
         for (const id of swept.restored) logger.info({ store: store.name, id }, 'republished a held backup whose removal was interrupted');
         removed.push(...swept.removed.map((name) => ({ store: store.name, what: 'object' as const, name })));
@@ -61,7 +61,7 @@ export async function sweepListed(
   const spools = await sweepTemporaryFiles(join(config.stateDir, 'spool'), options);
   for (const swept of spools.removed) removed.push({ store: 'state', ...swept });
   // This also stops an etcd that a killed drill left running.
-  for (const name of await sweepDrills(drillFolder(config, catalog.cluster), options))
+  for (const name of await sweepDrills(drillDirectory(config, catalog.cluster), options))
     removed.push({ store: 'state', what: 'drill', name });
   for (const swept of removed) logger.info({ ...swept }, 'removed a leftover of an earlier run');
   return { removed, failed };

@@ -2,7 +2,7 @@
 import { isImported, isProved, type Backup } from '../catalog/types.ts';
 
 /** One day in UTC. Days without a backup or drill are omitted. */
-export interface SurveyedDay {
+export interface TimelineDay {
   /** In ms since the epoch. */
   readonly startMs: number;
   readonly backups: number;
@@ -21,7 +21,7 @@ export function startOfDay(ms: number): number {
 }
 
 /** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
-export function timelineOf(backups: readonly Backup[], nowMs: number): SurveyedDay[] {
+export function timelineOf(backups: readonly Backup[], nowMs: number): TimelineDay[] {
   const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
   // Imported backups were taken by other tools.

@@ -1,5 +1,5 @@
 /** Backs up, removes leftovers and prunes with one listing of each store. */
-import { maxAgeFor, slowerRhythm } from '../catalog/rhythm.ts';
+import { maxAgeFor, detectLongerInterval } from '../catalog/rhythm.ts';
 import type { Backup } from '../catalog/types.ts';
 import { formatDurationShort } from '../config/units.ts';
 import type { JobContext } from '../context.ts';
@@ -35,7 +35,7 @@ export async function backUpTo(
 ): Promise<BackupAndPruning> {
   const { config, logger, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
-  const { result: taken, catalog } = await takeBackup({ ...request, makeRoom: prune }, stores, context, async (listed) => {
+  const { result: taken, catalog } = await takeBackup({ ...request, freeUpSpace: prune }, stores, context, async (listed) => {
     // The backup may need the space that the leftovers occupy.
     await sweepListed(stores, listed, context).catch((error: unknown) => {
       signal.throwIfAborted();
@@ -44,7 +44,7 @@ export async function backUpTo(
   });
   const own = catalog?.backups ?? [];
   const maxAgeMs = maxAgeFor(backup, own);
-  const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...rhythmWarnings(own, maxAgeMs)] };
+  const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(own, maxAgeMs)] };
   // After a partial backup, an older complete one is still needed.
   if (!prune || result.outcome !== 'complete') return { result, maxAgeMs };
   try {
@@ -56,8 +56,8 @@ export async function backUpTo(
 }
 
 /** Only one backup gets this warning, because afterwards the new interval counts as the usual one. */
-function rhythmWarnings(backups: readonly Backup[], maxAgeMs: number): BackupResult['warnings'] {
-  const slower = slowerRhythm(backups);
+function intervalWarnings(backups: readonly Backup[], maxAgeMs: number): BackupResult['warnings'] {
+  const slower = detectLongerInterval(backups);
   if (slower === undefined) return [];
   const [before, now, limit] = [slower.beforeMs, slower.nowMs, maxAgeMs].map(formatDurationShort);
   return [

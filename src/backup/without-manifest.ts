@@ -10,7 +10,7 @@ import { wouldKeep } from '../retention/apply.ts';
  * backup's manifest may have been deleted by mistake, or be on a disk that was replaced. Its remaining objects must
  * then not be removed earlier than the backup itself would be.
  */
-export function wantedByRules(
+export function keptByRetention(
   catalog: Catalog,
   stores: readonly string[],
   policy: RetentionConfig,

@@ -7,7 +7,7 @@ import { damaged } from './errors.ts';
 import { type Meta, type Metas, readMetas } from './meta.ts';
 import type { Entry } from './page.ts';
 import type { RandomAccess } from './random-access.ts';
-import { batchesOf, find, lastOf, type Tree } from './tree.ts';
+import { readBatches, find, readLastEntry, type Tree } from './tree.ts';
 
 export interface Bolt extends BucketParent {
   readonly file: RandomAccess;
@@ -47,7 +47,7 @@ export async function openBolt(file: RandomAccess, signal?: AbortSignal): Promis
   return { file, meta, metas, length, ...parentOf(rootTree(file, meta)) };
 }
 
-export type BucketPlace =
+export type BucketLocation =
   | { readonly kind: 'pages'; readonly root: number }
   /** A small bucket is stored inline in the root bucket's tree. These are the offset and length of its leaf in the file. */
   | { readonly kind: 'inline'; readonly offset: number; readonly length: number };
@@ -57,7 +57,7 @@ export async function locateBucket(
   { file, meta }: Pick<Bolt, 'file' | 'meta'>,
   name: string,
   signal?: AbortSignal,
-): Promise<BucketPlace | undefined> {
+): Promise<BucketLocation | undefined> {
   const found = await find(rootTree(file, meta), Buffer.from(name), signal);
   if (found === undefined) return undefined;
   const { entry, page } = found;
@@ -85,18 +85,18 @@ function parentOf(tree: Tree): BucketParent {
 
 async function bucketKeys(tree: Tree, signal?: AbortSignal): Promise<Buffer[]> {
   const keys: Buffer[] = [];
-  for await (const batch of batchesOf(tree, { signal })) for (const { key, isBucket } of batch) if (isBucket) keys.push(Buffer.from(key));
+  for await (const batch of readBatches(tree, { signal })) for (const { key, isBucket } of batch) if (isBucket) keys.push(Buffer.from(key));
   return keys;
 }
 
 function openBucket(tree: Tree): Bucket {
   return {
     ...parentOf(tree),
-    batches: (options) => batchesOf(tree, options),
+    batches: (options) => readBatches(tree, options),
     async *entries(signal) {
-      for await (const batch of batchesOf(tree, { signal })) yield* batch;
+      for await (const batch of readBatches(tree, { signal })) yield* batch;
     },
-    last: (signal) => lastOf(tree, signal),
+    last: (signal) => readLastEntry(tree, signal),
     get: async (key, signal) => (await find(tree, key, signal))?.entry.value,
   };
 }

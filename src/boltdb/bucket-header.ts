@@ -40,11 +40,11 @@ export function bucketTree(parent: Tree, leaf: Page, name: string, value: Buffer
     throw damaged({ id, path }, `it contains a bucket header of ${value.length} bytes instead of ${BUCKET_HEADER_LENGTH}`);
   if (root !== 0) return { file, meta, path, root };
   const image = value.subarray(BUCKET_HEADER_LENGTH);
-  const place = { id, inline: true, path };
-  if (image.length < HEADER_LENGTH) throw damaged(place, `it has ${image.length} bytes`);
-  const page = parsePage(image, place, meta.order);
-  if (page.kind !== 'leaf') throw damaged(place, 'it is a branch, but only a leaf can be stored inline');
+  const location = { id, inline: true, path };
+  if (image.length < HEADER_LENGTH) throw damaged(location, `it has ${image.length} bytes`);
+  const page = parsePage(image, location, meta.order);
+  if (page.kind !== 'leaf') throw damaged(location, 'it is a branch, but only a leaf can be stored inline');
   if (meta.order.id(image, 0) !== 0 || meta.order.u32(image, 12) !== 0)
-    throw damaged(place, 'its header has a page ID or an overflow count, which an inline page cannot have');
+    throw damaged(location, 'its header has a page ID or an overflow count, which an inline page cannot have');
   return { file, meta, path, root: page };
 }

@@ -7,7 +7,7 @@ import { rootTree } from './bucket-header.ts';
 import { Damage, damaged } from './errors.ts';
 import { readFreelist } from './freelist.ts';
 import type { RandomAccess } from './random-access.ts';
-import { type Claims, createClaims, damageBelow, type TreeVisitor } from './walk.ts';
+import { type Claims, createClaims, findTreeDamage, type TreeVisitor } from './walk.ts';
 
 const META = 0x04;
 
@@ -43,7 +43,7 @@ export async function* findDamage(database: RandomAccess | Bolt, options: CheckO
   const free = createClaims(pages);
   const listed = yield* freelistDamage(bolt, claims, free, signal);
   let complete = true;
-  for await (const damage of damageBelow(rootTree(bolt.file, bolt.meta), visitor?.(claims) ?? {}, { claims, signal })) {
+  for await (const damage of findTreeDamage(rootTree(bolt.file, bolt.meta), visitor?.(claims) ?? {}, { claims, signal })) {
     complete = false;
     yield damage;
   }

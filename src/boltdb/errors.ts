@@ -1,12 +1,12 @@
 import { WardenError } from '../errors.ts';
 
-export function notBolt(sentence: string): WardenError {
-  return new WardenError('not-bolt', sentence, {
+export function notBolt(message: string): WardenError {
+  return new WardenError('not-bolt', message, {
     hint: 'check that the file is an etcd snapshot, and that it is decompressed and decrypted',
   });
 }
 
-export interface Place {
+export interface PageLocation {
   /** Absent for locations that are not pages, such as the end of the database. */
   readonly id?: number;
   /** This is the page of a small bucket, which is stored inside page `id`. */
@@ -25,23 +25,23 @@ export interface Finding {
 export class Damage extends WardenError {
   readonly finding: Finding;
 
-  constructor(place: Place | string, reason: string) {
-    const where = typeof place === 'string' ? place : nameOf(place);
+  constructor(location: PageLocation | string, reason: string) {
+    const where = typeof location === 'string' ? location : describeLocation(location);
     super('bolt-damaged', `${where} of the database is damaged: ${reason}`, {
       hint: 'use another backup; `bbolt check FILE` lists all problems in this one',
     });
-    const { id, path = [] }: Place = typeof place === 'string' ? {} : place;
+    const { id, path = [] }: PageLocation = typeof location === 'string' ? {} : location;
     this.finding = { page: id, bucket: path, reason };
   }
 }
 
-/** @param place a string for locations that are not pages, e.g. `the end` */
-export function damaged(place: Place | string, reason: string): Damage {
-  return new Damage(place, reason);
+/** @param location a string for locations that are not pages, e.g. `the end` */
+export function damaged(location: PageLocation | string, reason: string): Damage {
+  return new Damage(location, reason);
 }
 
 /** @returns e.g. `page 12 (bucket key)` */
-function nameOf({ id, inline = false, path }: Place): string {
+function describeLocation({ id, inline = false, path }: PageLocation): string {
   const owner = path === undefined ? undefined : path.length === 0 ? 'the root bucket' : `bucket ${path.join('/')}`;
   const page = `page ${id}`;
   if (inline) return `the inline page of ${owner} in ${page}`;

@@ -9,7 +9,7 @@ import { HEADER_LENGTH } from './page.ts';
 import type { RandomAccess } from './random-access.ts';
 
 const FREELIST = 0x10;
-const COUNT_ELSEWHERE = 0xffff;
+const COUNT_OVERFLOW = 0xffff;
 const ID_LENGTH = 8;
 
 /** Page IDs are read in chunks, because an 8 GiB database can have 2 million free pages. */
@@ -34,9 +34,9 @@ export async function readFreelist(file: RandomAccess, meta: Meta, signal?: Abor
   if (flags !== FREELIST) throw damaged({ id }, `its flags are 0x${flags.toString(16)}, the list of free pages has 0x10`);
   const pages = order.u32(header, 12) + 1;
   if (id + pages > highWater) throw damaged({ id }, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
-  const elsewhere = order.u16(header, 10) === COUNT_ELSEWHERE;
-  const count = elsewhere ? order.id(header, HEADER_LENGTH) : order.u16(header, 10);
-  const start = HEADER_LENGTH + (elsewhere ? ID_LENGTH : 0);
+  const countOverflows = order.u16(header, 10) === COUNT_OVERFLOW;
+  const count = countOverflows ? order.id(header, HEADER_LENGTH) : order.u16(header, 10);
+  const start = HEADER_LENGTH + (countOverflows ? ID_LENGTH : 0);
   if (start + count * ID_LENGTH > pages * pageSize) throw damaged({ id }, `${count} free pages do not fit into ${pages * pageSize} bytes`);
   return {
     id,

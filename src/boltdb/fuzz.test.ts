@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { fileToDamage } from '../../test/support/bolt-damage.ts';
 import { boltFile } from '../../test/support/bolt-file.ts';
-import { examine, spoil } from '../../test/support/bolt-fuzz.ts';
+import { checkAndRead, corruptFile } from '../../test/support/bolt-fuzz.ts';
 import { seeded } from '../../test/support/random.ts';
 
 // test/integration/boltdb/fuzz.test.ts runs longer, on files written by bbolt and etcd.
@@ -18,13 +18,13 @@ test.each([
   'modified, truncated and mixed files (%s) are reported as damaged, or contain as many entries as before',
   async (_, { bytes, pageSize }) => {
     const random = seeded(9);
-    const sound = await examine(bytes);
-    expect(sound.code).toBeUndefined();
+    const intact = await checkAndRead(bytes);
+    expect(intact.code).toBeUndefined();
     const outcomes: Record<string, number> = {};
     for (let round = 0; round < 50; round += 1) {
-      const outcome = await examine(spoil(bytes, pageSize, random));
+      const outcome = await checkAndRead(corruptFile(bytes, pageSize, random));
       // Bytes of values, of keys that stay in order and of free pages carry no checksum.
-      if (outcome.code === undefined) expect(outcome, `round ${round}`).toEqual(sound);
+      if (outcome.code === undefined) expect(outcome, `round ${round}`).toEqual(intact);
       outcomes[outcome.code ?? 'intact'] = (outcomes[outcome.code ?? 'intact'] ?? 0) + 1;
     }
     expect(outcomes['bolt-damaged']).toBeGreaterThan(20);

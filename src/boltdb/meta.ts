@@ -23,7 +23,7 @@ const FNV_PRIME = 0x100000001b3n;
 const MASK_64 = 0xffffffffffffffffn;
 
 /** The page sizes that bbolt tries to find the second meta page when the first is damaged (db.go, getPageSizeFromSecondMeta). */
-const SECOND_META_PLACES = Array.from({ length: 15 }, (_, i) => 1024 << i);
+const PAGE_SIZES = Array.from({ length: 15 }, (_, i) => 1024 << i);
 
 export interface Meta {
   readonly order: ByteOrder;
@@ -48,12 +48,12 @@ export interface Metas {
 
 /** @throws WardenError `not-bolt` when neither page is valid */
 export async function readMetas(file: RandomAccess, signal?: AbortSignal): Promise<Metas> {
-  const first = await metaAt(file, 0, signal);
-  const places = first === undefined ? SECOND_META_PLACES : [first.pageSize];
+  const first = await readMetaAt(file, 0, signal);
+  const offsets = first === undefined ? PAGE_SIZES : [first.pageSize];
   let second: Meta | undefined;
-  for (const place of places) {
-    const found = await metaAt(file, place, signal);
-    if (found?.pageSize === place) second = found;
+  for (const offset of offsets) {
+    const found = await readMetaAt(file, offset, signal);
+    if (found?.pageSize === offset) second = found;
     if (second !== undefined) break;
   }
   const current = first !== undefined && second !== undefined && second.txid > first.txid ? second : (first ?? second);
@@ -61,7 +61,7 @@ export async function readMetas(file: RandomAccess, signal?: AbortSignal): Promi
   return { current, pages: [first, second] };
 }
 
-async function metaAt(file: RandomAccess, offset: number, signal?: AbortSignal): Promise<Meta | undefined> {
+async function readMetaAt(file: RandomAccess, offset: number, signal?: AbortSignal): Promise<Meta | undefined> {
   if (offset + META_AT + META_LENGTH > file.size) return undefined;
   return parseMeta(await file.read(offset + META_AT, META_LENGTH, signal));
 }
@@ -75,7 +75,7 @@ export function parseMeta(bytes: Buffer): Meta | undefined {
   if (order === undefined || order.u32(bytes, 4) !== VERSION) return undefined;
   if (order.u64(bytes, CHECKSUM_AT) !== fnv1a64(bytes.subarray(0, CHECKSUM_AT))) return undefined;
   const pageSize = order.u32(bytes, 8);
-  if (!SECOND_META_PLACES.includes(pageSize)) return undefined;
+  if (!PAGE_SIZES.includes(pageSize)) return undefined;
   const freelist = order.u64(bytes, 32);
   return {
     order,

@@ -43,11 +43,11 @@ export interface KeyRange {
 }
 
 /** @param bytes the first page of a run, or more. */
-export function parsePage(bytes: Buffer, place: Pick<Page, 'id' | 'inline' | 'path'>, order: ByteOrder): Page {
+export function parsePage(bytes: Buffer, location: Pick<Page, 'id' | 'inline' | 'path'>, order: ByteOrder): Page {
   const flags = order.u16(bytes, 8);
   if (flags !== BRANCH && flags !== LEAF)
-    throw damaged(place, `its flags are 0x${flags.toString(16)}, but a branch or leaf page has 0x1 or 0x2`);
-  const { id, inline, path } = place;
+    throw damaged(location, `its flags are 0x${flags.toString(16)}, but a branch or leaf page has 0x1 or 0x2`);
+  const { id, inline, path } = location;
   return { id, inline, path, kind: flags === LEAF ? 'leaf' : 'branch', order, count: order.u16(bytes, 10), bytes };
 }
 

@@ -5,7 +5,7 @@
  * length or count is therefore detected even if the result still points into the page.
  */
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, OFFSETS_PER_ELEMENT, type Page, tableLength } from './page.ts';
-import type { PlacedPage } from './tree.ts';
+import type { PageRun } from './tree.ts';
 
 /** bucket.go, `MaxKeySize`. The limits in tree.ts cover values. */
 const MAX_KEY_LENGTH = 32_768;
@@ -61,8 +61,8 @@ export function branchFault(page: Page): string | undefined {
  * Checks that a run is not longer than its elements need.
  * @param content the length of the elements
  */
-export function runFault(page: PlacedPage, pageSize: number, content: number): string | undefined {
+export function runFault(page: PageRun, pageSize: number, content: number): string | undefined {
   // bbolt 1.3.0 to 1.3.3 use one page more than needed for an exact fit (node.go, `spill`).
-  const most = Math.floor(content / pageSize) + 1;
-  return page.pages > most ? `it takes up ${page.pages} pages, but its ${content} bytes need ${most} at most` : undefined;
+  const maxPages = Math.floor(content / pageSize) + 1;
+  return page.pages > maxPages ? `it takes up ${page.pages} pages, but its ${content} bytes need ${maxPages} at most` : undefined;
 }

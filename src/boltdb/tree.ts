@@ -40,7 +40,7 @@ export interface Tree {
   readonly root: number | Page;
 }
 
-export interface PlacedPage extends Page {
+export interface PageRun extends Page {
   /** The number of pages in its run. */
   readonly pages: number;
 }
@@ -49,29 +49,29 @@ export interface PlacedPage extends Page {
  * Reads a page, and only as much of its run as the elements need: a damaged run length must not
  * cost memory. The bytes are valid until the next read of the file.
  */
-export async function readPage(tree: Tree, id: number, signal?: AbortSignal): Promise<PlacedPage> {
+export async function readPage(tree: Tree, id: number, signal?: AbortSignal): Promise<PageRun> {
   // Files in memory ignore the signal, but a pass over 8 GiB must still be abortable.
   signal?.throwIfAborted();
   const { file, meta, path } = tree;
   const { order, pageSize } = meta;
   const highWater = Number(meta.highWater);
-  const place = { id, inline: false, path };
-  if (id < 2 || id >= highWater) throw damaged(place, `a tree points to it, but only pages 2 to ${highWater - 1} can belong to one`);
+  const location = { id, inline: false, path };
+  if (id < 2 || id >= highWater) throw damaged(location, `a tree points to it, but only pages 2 to ${highWater - 1} can belong to one`);
   const offset = id * pageSize;
   const first = await file.read(offset, pageSize, signal);
   const ownId = order.id(first, 0);
-  if (ownId !== id) throw damaged(place, `its header says that it is page ${order.u64(first, 0)}`);
+  if (ownId !== id) throw damaged(location, `its header says that it is page ${order.u64(first, 0)}`);
   const pages = order.u32(first, 12) + 1;
-  if (id + pages > highWater) throw damaged(place, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
-  const page = parsePage(first, place, order);
+  if (id + pages > highWater) throw damaged(location, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
+  const page = parsePage(first, location, order);
   if (pages === 1) return { ...page, pages };
   const table = tableLength(page.count);
   const runLength = pages * pageSize;
-  if (table > runLength) throw damaged(place, `${page.count} elements do not fit into ${runLength} bytes`);
+  if (table > runLength) throw damaged(location, `${page.count} elements do not fit into ${runLength} bytes`);
   const content = contentLength(table <= pageSize ? page : { ...page, bytes: await file.read(offset, table, signal) });
-  if (content > runLength) throw damaged(place, `an element ends after its ${runLength} bytes`);
+  if (content > runLength) throw damaged(location, `an element ends after its ${runLength} bytes`);
   if (content > (page.kind === 'leaf' ? MAX_CONTENT_LENGTH : MAX_BRANCH_LENGTH))
-    throw damaged(place, `it declares ${content} bytes, more than bbolt writes`);
+    throw damaged(location, `it declares ${content} bytes, more than bbolt writes`);
   return { ...page, pages, bytes: await file.read(offset, Math.max(content, pageSize), signal) };
 }
 
@@ -87,14 +87,14 @@ interface Level {
  * Yields entries one leaf at a time, starting with the first key that is not less than `from`. The views are valid
  * until the next batch.
  */
-export async function* batchesOf(
+export async function* readBatches(
   tree: Tree,
   options: { readonly from?: Buffer | undefined; readonly signal?: AbortSignal | undefined } = {},
 ): AsyncGenerator<readonly Entry[]> {
   const { from, signal } = options;
   const levels: Level[] = [];
   let seeking = from;
-  let page = await rootOf(tree, signal);
+  let page = await readRoot(tree, signal);
   let range: KeyRange = {};
   for (;;) {
     if (page.kind === 'branch') levels.push(levelOf(page, range, seeking));
@@ -113,11 +113,11 @@ export async function* batchesOf(
     range = childRange(level.children, level.next, level.range);
     const id = level.children.ids[level.next]!;
     level.next += 1;
-    page = await below(tree, id, levels, signal);
+    page = await readChild(tree, id, levels, signal);
   }
 }
 
-export async function lastOf(tree: Tree, signal?: AbortSignal): Promise<Entry | undefined> {
+export async function readLastEntry(tree: Tree, signal?: AbortSignal): Promise<Entry | undefined> {
   const { entries } = await descend(tree, ({ count }) => count - 1, signal);
   return entries.at(-1);
 }
@@ -138,7 +138,7 @@ async function descend(
   choose: (children: Children) => number,
   signal?: AbortSignal,
 ): Promise<{ readonly page: Page; readonly entries: readonly Entry[] }> {
-  let page = await rootOf(tree, signal);
+  let page = await readRoot(tree, signal);
   let range: KeyRange = {};
   const levels: Level[] = [];
   while (page.kind === 'branch') {
@@ -146,16 +146,16 @@ async function descend(
     levels.push(level);
     const index = choose(level.children);
     range = childRange(level.children, index, range);
-    page = await below(tree, level.children.ids[index]!, levels, signal);
+    page = await readChild(tree, level.children.ids[index]!, levels, signal);
   }
   return { page, entries: entriesOf(page, range, levels.length) };
 }
 
-async function rootOf(tree: Tree, signal?: AbortSignal): Promise<Page> {
+async function readRoot(tree: Tree, signal?: AbortSignal): Promise<Page> {
   return typeof tree.root === 'number' ? await readPage(tree, tree.root, signal) : tree.root;
 }
 
-async function below(tree: Tree, id: number, levels: readonly Level[], signal?: AbortSignal): Promise<Page> {
+async function readChild(tree: Tree, id: number, levels: readonly Level[], signal?: AbortSignal): Promise<Page> {
   if (levels.length > MAX_DEPTH || levels.some((level) => level.id === id))
     throw damaged({ id, path: tree.path }, `it is its own ancestor, or is more than ${MAX_DEPTH} levels deep`);
   return await readPage(tree, id, signal);

@@ -18,7 +18,7 @@ import {
   type Page,
 } from './page.ts';
 import { branchFault, leafFault, runFault } from './strict.ts';
-import { MAX_DEPTH, type PlacedPage, readPage, type Tree } from './tree.ts';
+import { MAX_DEPTH, type PageRun, readPage, type Tree } from './tree.ts';
 
 export interface TreeVisitor {
   /**
@@ -28,7 +28,7 @@ export interface TreeVisitor {
    * @param path the names of the enclosing buckets, outermost first; empty in the root bucket
    * @returns true to skip a leaf without buckets. The visitor must then check its keys and claim its pages.
    */
-  knows?(branch: Children, index: number, upper: Buffer | undefined, path: readonly string[]): boolean;
+  skipLeaf?(branch: Children, index: number, upper: Buffer | undefined, path: readonly string[]): boolean;
   /**
    * Receives each intact leaf that was read, and the offsets of its elements. Both are valid until this
    * returns.
@@ -47,15 +47,16 @@ export interface WalkOptions {
  * below it. Memory holds one leaf and the branches above it.
  * @returns each problem, including the `Damage` errors that the visitor throws
  */
-export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: WalkOptions): AsyncGenerator<Damage> {
+export async function* findTreeDamage(tree: Tree, visitor: TreeVisitor, options: WalkOptions): AsyncGenerator<Damage> {
   const { claims, signal } = options;
   let scratch: Uint32Array = new Uint32Array(512);
 
-  function checkPage(page: PlacedPage, range: KeyRange, depth: number): { children?: Children; buckets: readonly StoredBucket[] } {
+  function checkPage(page: PageRun, range: KeyRange, depth: number): { children?: Children; buckets: readonly StoredBucket[] } {
     const content = contentLength(page);
     if (!page.inline) {
-      const taken = claims.claim(page.id, page.pages);
-      if (taken !== undefined) throw damaged(page, taken === page.id ? 'it is used twice' : `page ${taken} of its run is used twice`);
+      const conflict = claims.claim(page.id, page.pages);
+      if (conflict !== undefined)
+        throw damaged(page, conflict === page.id ? 'it is used twice' : `page ${conflict} of its run is used twice`);
       const tooLong = runFault(page, tree.meta.pageSize, content);
       if (tooLong !== undefined) throw damaged(page, tooLong);
     }
@@ -76,7 +77,7 @@ export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: Wa
   }
 
   async function* visit(id: number | Page, range: KeyRange, depth: number): AsyncGenerator<Damage> {
-    let page: PlacedPage;
+    let page: PageRun;
     let below: ReturnType<typeof checkPage>;
     try {
       if (depth > MAX_DEPTH || tree.path.length > MAX_DEPTH)
@@ -90,7 +91,7 @@ export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: Wa
     }
     const { children, buckets } = below;
     for (let i = 0; i < (children?.count ?? 0); i += 1) {
-      if (visitor.knows?.(children!, i, range.upper, tree.path) !== true)
+      if (visitor.skipLeaf?.(children!, i, range.upper, tree.path) !== true)
         yield* visit(children!.ids[i]!, childRange(children!, i, range), depth + 1);
     }
     for (const { name, value } of buckets) {
@@ -102,7 +103,7 @@ export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: Wa
         yield error;
         continue;
       }
-      yield* damageBelow(inner, visitor, options);
+      yield* findTreeDamage(inner, visitor, options);
     }
   }
 

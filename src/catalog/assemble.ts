@@ -1,15 +1,15 @@
 /** Combines the scans of several stores into one catalog. */
 import { dataKey, filesKey, parseKey } from '../format/keys.ts';
 import { timeOfId } from '../format/ids.ts';
-import { comparableWith, countLater } from '../format/later-fields.ts';
+import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 import { generationsOf } from './generations.ts';
 import { withImportTimes } from './imported.ts';
-import { judgeDifference, namedMembers } from './most-voters.ts';
-import { inOrder } from './order.ts';
+import { evaluateDifference, namedMembers } from './most-voters.ts';
+import { sortByDataAge } from './order.ts';
 import { sameLineages, seamsOf } from './seams.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
-import type { Backup, Catalog, Copy, Leftover, Oddity } from './types.ts';
+import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<Check['level']>[];
 
@@ -18,7 +18,7 @@ function depthOf(check: Check): number {
 }
 
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
-  const oddities = scans.flatMap((scan) => [...scan.oddities, ...dataWithoutManifest(scan)]);
+  const anomalies = scans.flatMap((scan) => [...scan.oddities, ...dataWithoutManifest(scan)]);
   const facts = Map.groupBy(
     scans.flatMap(({ checks }) => checks),
     ({ id }) => id,
@@ -27,23 +27,23 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
   const named = namedMembers(scans.flatMap((scan) => [...scan.manifests.values()].flatMap(({ manifest }) => manifest ?? [])));
   const found = ids.flatMap((id) => {
     const manifests = scans.flatMap((scan) => scan.manifests.get(id)?.manifest ?? []);
-    const most = Math.max(...manifests.map(countLater));
-    const manifest = manifests.find((each) => countLater(each) === most);
+    const maxLaterFields = Math.max(...manifests.map(countLaterFields));
+    const manifest = manifests.find((each) => countLaterFields(each) === maxLaterFields);
     if (manifest === undefined) return [];
     const differing = scans.flatMap((scan) => differenceOf(scan, manifest));
-    oddities.push(...differing);
-    const own = { facts: (facts.get(id) ?? []).sort(newestFirst), members: named.get(manifest.lineage)?.size ?? 0 };
-    return [assembleBackup(manifest, scans, { ...own, differs: differing.length > 0 }, unreachable)];
+    anomalies.push(...differing);
+    const backupFacts = { facts: (facts.get(id) ?? []).sort(newestFirst), members: named.get(manifest.lineage)?.size ?? 0 };
+    return [assembleBackup(manifest, scans, { ...backupFacts, differs: differing.length > 0 }, unreachable)];
   });
   const acceptances = scans.flatMap((scan) => scan.acceptances);
-  return { cluster, ...combined(found, acceptances), oddities, leftovers: scans.flatMap(leftoversOf), unreachable };
+  return { cluster, ...combineBackups(found, acceptances), oddities: anomalies, leftovers: scans.flatMap(leftoversOf), unreachable };
 }
 
-function combined(
+function combineBackups(
   found: readonly Omit<Backup, 'asOfMs'>[],
   acceptances: readonly Acceptance[],
 ): Pick<Catalog, 'backups' | 'generations' | 'seams' | 'acceptances'> {
-  const backups = inOrder(withImportTimes(withSameLineages(found)));
+  const backups = sortByDataAge(withImportTimes(withSameLineages(found)));
   const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
   const generations = generationsOf(backups, sorted);
   return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
@@ -55,15 +55,15 @@ function combined(
  */
 export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances: readonly Acceptance[]): Catalog {
   const { id, cluster, stores, proof, keyCount } = manifest;
-  const judged = judgeDifference(manifest, { suspect: manifest.suspect, proof }, 0);
-  const { suspect } = judged;
+  const assessment = evaluateDifference(manifest, { suspect: manifest.suspect, proof }, 0);
+  const { suspect } = assessment;
   const verified = suspect === undefined && (proof !== undefined || keyCount !== undefined);
   const copies = stores.map((store): Copy => {
-    return { store, manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified };
+    return { store, manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified };
   });
-  const facts = { unasked: [], held: undefined, ...judged, proof, drills: [] };
+  const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [] };
   const backup = { id, cluster, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...facts } as const;
-  return { ...catalog, ...combined([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]) };
+  return { ...catalog, ...combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]) };
 }
 
 function withSameLineages<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
@@ -74,7 +74,7 @@ function withSameLineages<T extends Pick<Backup, 'manifest'>>(backups: readonly 
   });
 }
 
-interface Known {
+interface BackupFacts {
   /** The checks of the backup, newest first. */
   readonly facts: readonly FoundCheck[];
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
@@ -86,14 +86,14 @@ interface Known {
 function assembleBackup(
   manifest: Manifest,
   scans: readonly StoreScan[],
-  { facts, differs, members }: Known,
+  { facts, differs, members }: BackupFacts,
   unreachable: Catalog['unreachable'],
 ): Omit<Backup, 'asOfMs'> {
   const { id, cluster, stores } = manifest;
   const proof = manifest.proof ?? proofIn(facts);
-  const judged = judgeDifference(manifest, { suspect: manifest.suspect ?? suspicionIn(facts), proof }, members);
-  const { suspect } = judged;
-  const whole = new Set<string>();
+  const assessment = evaluateDifference(manifest, { suspect: manifest.suspect ?? suspicionIn(facts), proof }, members);
+  const { suspect } = assessment;
+  const intactStores = new Set<string>();
   const copies = scans.flatMap((scan): Copy[] => {
     const { store } = scan;
     const found = scan.manifests.get(id);
@@ -103,35 +103,45 @@ function assembleBackup(
       ({ kind, check }) => kind === 'verify' && (check === undefined || (check.store === store && check.objects === undefined)),
     );
     const { failed, check } = verdictOf(verifies);
-    const isWhole = found?.status === 'present' && data === 'present' && !failed;
-    if (isWhole) whole.add(store);
-    const soundMs = soundTimes(verifies);
+    const isIntact = found?.status === 'present' && data === 'present' && !failed;
+    if (isIntact) intactStores.add(store);
+    const lastSuccessMs = lastSuccessTimes(verifies);
     // `keyCount` shows that the entire backup was read. A proof is not required, because members may reject the request for one.
-    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || soundMs.content !== undefined;
-    const verified = isWhole && suspect === undefined && !differs && wasRead;
+    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || lastSuccessMs.content !== undefined;
+    const verified = isIntact && suspect === undefined && !differs && wasRead;
     const files = filesOf(scan, manifest);
-    return [{ store, manifest: found?.status ?? 'missing', data, ...(files === undefined ? {} : { files }), check, soundMs, verified }];
+    return [
+      {
+        store,
+        manifest: found?.status ?? 'missing',
+        data,
+        ...(files === undefined ? {} : { files }),
+        check,
+        intactMs: lastSuccessMs,
+        verified,
+      },
+    ];
   });
-  const asked = new Set([...scans, ...unreachable].map(({ store }) => store));
-  const isComplete = !differs && stores.every((store) => whole.has(store) || !asked.has(store));
+  const queried = new Set([...scans, ...unreachable].map(({ store }) => store));
+  const isComplete = !differs && stores.every((store) => intactStores.has(store) || !queried.has(store));
   return {
     id,
     cluster,
     timeMs: timeOfId(id)!,
     manifest,
     copies,
-    state: whole.size === 0 ? 'damaged' : isComplete ? 'complete' : 'partial',
+    state: intactStores.size === 0 ? 'damaged' : isComplete ? 'complete' : 'partial',
     ...(differs ? { manifestsDiffer: true } : {}),
-    unasked: stores.filter((store) => !asked.has(store)),
+    unasked: stores.filter((store) => !queried.has(store)),
     held: holdIn(facts),
-    ...judged,
+    ...assessment,
     proof,
     drills: drillsIn(facts),
   };
 }
 
 /** Returns, for each level, the time of the last successful check at that level or higher. */
-function soundTimes(verifies: readonly FoundCheck[]): Copy['soundMs'] {
+function lastSuccessTimes(verifies: readonly FoundCheck[]): Copy['intactMs'] {
   const times: Partial<Record<NonNullable<Check['level']>, number>> = {};
   for (const [depth, level] of LEVELS.entries()) {
     const last = verifies.find(({ check }) => check?.outcome === 'ok' && depthOf(check) >= depth);
@@ -195,19 +205,19 @@ function filesOf(scan: StoreScan, { cluster, id, files }: Manifest): Copy['files
   return object?.size === files.bytes ? 'present' : 'missing';
 }
 
-function differenceOf(scan: StoreScan, manifest: Manifest): Oddity[] {
+function differenceOf(scan: StoreScan, manifest: Manifest): Anomaly[] {
   const found = scan.manifests.get(manifest.id);
-  if (found?.manifest === undefined || isSame(found.manifest, manifest)) return [];
+  if (found?.manifest === undefined || isSameManifest(found.manifest, manifest)) return [];
   const { key, modified } = found.info;
   return [{ store: scan.store, key, kind: 'manifests-differ', detail: 'another store has a different manifest for this backup', modified }];
 }
 
 /** Decoded manifests have their fields in the same order, so equal manifests have equal JSON. */
-function isSame(one: Manifest, other: Manifest): boolean {
+function isSameManifest(one: Manifest, other: Manifest): boolean {
   return JSON.stringify(comparableWith(one, other)) === JSON.stringify(comparableWith(other, one));
 }
 
-function dataWithoutManifest(scan: StoreScan): Oddity[] {
+function dataWithoutManifest(scan: StoreScan): Anomaly[] {
   return Array.from(scan.data.values())
     .filter(({ key }) => !scan.manifests.has(key.slice(key.indexOf('/') + 1, key.indexOf('.'))))
     .map(({ key, modified, size }) => ({

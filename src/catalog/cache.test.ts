@@ -13,10 +13,10 @@ const { signal } = new AbortController();
 const root = mkdtempSync(join(tmpdir(), 'catalog-cache-'));
 afterAll(() => rmSync(root, { recursive: true }));
 
-let folders = 0;
-function newFolder(): string {
-  folders += 1;
-  return join(root, String(folders), 'state');
+let directories = 0;
+function newDirectory(): string {
+  directories += 1;
+  return join(root, String(directories), 'state');
 }
 
 function gets(calls: readonly string[]): number {
@@ -25,20 +25,20 @@ function gets(calls: readonly string[]): number {
 
 describe('the catalog cache', () => {
   test('each object is read only once, even across processes', async () => {
-    const folder = newFolder();
+    const directory = newDirectory();
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
     seedCheck([store], { id, kind: 'hold' });
-    const first = await readCatalog([store], 'prod', { signal, cache: fileCache(folder) });
+    const first = await readCatalog([store], 'prod', { signal, cache: fileCache(directory) });
     expect(gets(store.calls)).toBe(2);
-    expect(await readCatalog([store], 'prod', { signal, cache: fileCache(folder) })).toEqual(first);
+    expect(await readCatalog([store], 'prod', { signal, cache: fileCache(directory) })).toEqual(first);
     expect(gets(store.calls)).toBe(2);
-    expect(statSync(join(folder, 'catalog.local.prod')).mode & 0o777).toBe(0o600);
-    expect(readdirSync(folder)).toEqual(['catalog.local.prod']);
+    expect(statSync(join(directory, 'catalog.local.prod')).mode & 0o777).toBe(0o600);
+    expect(readdirSync(directory)).toEqual(['catalog.local.prod']);
   });
 
   test('a replaced object is read again', async () => {
-    const cache = fileCache(newFolder());
+    const cache = fileCache(newDirectory());
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     await readCatalog([store], 'prod', { signal, cache });
@@ -47,14 +47,14 @@ describe('the catalog cache', () => {
   });
 
   test('deleted objects are dropped from the cache', async () => {
-    const folder = newFolder();
-    const cache = fileCache(folder);
+    const directory = newDirectory();
+    const cache = fileCache(directory);
     const store = memoryStore('local');
     seedBackup([store]);
     await readCatalog([store], 'prod', { signal, cache });
     store.objects.clear();
     await readCatalog([store], 'prod', { signal, cache });
-    expect(readFileSync(join(folder, 'catalog.local.prod'), 'utf8').split('\n')[2]).toBe('[]');
+    expect(readFileSync(join(directory, 'catalog.local.prod'), 'utf8').split('\n')[2]).toBe('[]');
   });
 
   test('a read-only state directory is tolerated', async () => {
@@ -79,29 +79,29 @@ describe('the catalog cache', () => {
     ['a list of malformed entries', () => Buffer.from(digested('[[1,2,3,4],null]'))],
     ['from a newer version', (good: Buffer) => Buffer.from(good.toString().replace('cache 1', 'cache 2'))],
     ['only a header', () => Buffer.from('etcd-warden catalog cache 1')],
-  ])('a cache file that is %s is ignored and replaced', async (_, spoil) => {
-    const folder = newFolder();
+  ])('a cache file that is %s is ignored and replaced', async (_, corrupt) => {
+    const directory = newDirectory();
     const store = memoryStore('local');
     seedBackup([store]);
-    const good = await readCatalog([store], 'prod', { signal, cache: fileCache(folder) });
-    const file = join(folder, 'catalog.local.prod');
+    const good = await readCatalog([store], 'prod', { signal, cache: fileCache(directory) });
+    const file = join(directory, 'catalog.local.prod');
     const bytes = readFileSync(file);
-    writeFileSync(file, spoil(bytes));
-    expect(await readCatalog([store], 'prod', { signal, cache: fileCache(folder) })).toEqual(good);
+    writeFileSync(file, corrupt(bytes));
+    expect(await readCatalog([store], 'prod', { signal, cache: fileCache(directory) })).toEqual(good);
     expect(gets(store.calls)).toBe(2);
     expect(readFileSync(file)).toEqual(bytes);
   });
 
   test('an invalid entry with a valid checksum is read from the store', async () => {
-    const folder = newFolder();
+    const directory = newDirectory();
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     const { size, modified } = { size: store.objects.get(keyOfManifest(manifest))!.body.length, modified: new Date(manifest.time) };
-    await fileCache(folder).save(
+    await fileCache(directory).save(
       'local',
       'prod',
       new Map([[keyOfManifest(manifest), { size, modifiedMs: modified.getTime(), body: Buffer.from('{}') }]]),
     );
-    expect((await readCatalog([store], 'prod', { signal, cache: fileCache(folder) })).backups[0]!.manifest).toEqual(manifest);
+    expect((await readCatalog([store], 'prod', { signal, cache: fileCache(directory) })).backups[0]!.manifest).toEqual(manifest);
   });
 });

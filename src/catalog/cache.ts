@@ -25,9 +25,9 @@ export interface CatalogCache {
 /** Increment the number when the layout changes. Files of other versions are ignored. */
 const MAGIC = 'etcd-warden catalog cache 1';
 
-export function fileCache(folder: string): CatalogCache {
+export function fileCache(directory: string): CatalogCache {
   const savedDigests = new Map<string, string>();
-  const pathOf = (store: string, cluster: string): string => join(folder, `catalog.${store}.${cluster}`);
+  const pathOf = (store: string, cluster: string): string => join(directory, `catalog.${store}.${cluster}`);
   return {
     async load(store, cluster) {
       try {

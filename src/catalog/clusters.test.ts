@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seedBackup } from '../../test/support/backups.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { clustersOnAll, listClusters } from './clusters.ts';
+import { listClustersInLockstep, listClusters } from './clusters.ts';
 import { readCatalog } from './read.ts';
 
 const { signal } = new AbortController();
@@ -11,14 +11,14 @@ function setBody(store: MemoryStore, key: string, body: string): void {
 }
 
 /** Lists the clusters, each formatted as `name: store count, ...`. */
-async function together(stores: readonly MemoryStore[], failed: string[] = []): Promise<string[]> {
+async function listTogether(stores: readonly MemoryStore[], failed: string[] = []): Promise<string[]> {
   const found: string[] = [];
   const options = {
     signal,
-    quietMs: 50,
+    idleTimeoutMs: 50,
     failed: ({ name }: { name: string }, { message }: Error) => void failed.push(`${name}: ${message}`),
   };
-  for await (const { name, listed } of clustersOnAll(stores, options))
+  for await (const { name, listed } of listClustersInLockstep(stores, options))
     found.push(`${name}: ${Array.from(listed, ([store, objects]) => `${store.name} ${objects.length}`).join(', ')}`);
   return found;
 }
@@ -57,7 +57,7 @@ describe('listing several stores', () => {
     for (const cluster of ['prod', 'prod-2']) seedBackup([local, s3], { cluster });
     seedBackup([s3], { cluster: 'prod0' });
     seedBackup([local], { cluster: 'a' });
-    expect(await together([local, s3])).toEqual(['a: local 2', 'prod-2: local 2, s3 2', 'prod: local 2, s3 2', 'prod0: s3 2']);
+    expect(await listTogether([local, s3])).toEqual(['a: local 2', 'prod-2: local 2, s3 2', 'prod: local 2, s3 2', 'prod0: s3 2']);
     expect([...local.calls, ...s3.calls]).toEqual(['list ', 'list ']);
   });
 
@@ -70,7 +70,7 @@ describe('listing several stores', () => {
       setBody(store, `prod/changes/${index}`, '');
     }
     setBody(store, 'prod/checks/generations/20261122T100000000Z-accept-aaaaaa.json', '');
-    expect(await together([store])).toEqual(['prod: s3 3', 'zoo: s3 2']);
+    expect(await listTogether([store])).toEqual(['prod: s3 3', 'zoo: s3 2']);
     expect(store.calls).toHaveLength(3);
   });
 
@@ -87,7 +87,7 @@ describe('listing several stores', () => {
     };
     const failed: string[] = [];
     // Only the first object of `b` shows that the listing of `a` is complete.
-    expect(await together([good, silent, broken], failed)).toEqual(['a: good 2', 'b: good 2']);
+    expect(await listTogether([good, silent, broken], failed)).toEqual(['a: good 2', 'b: good 2']);
     expect(failed.sort()).toEqual(['broken: 403', expect.stringMatching(/^silent: silent did not respond for /)]);
   });
 });

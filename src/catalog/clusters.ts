@@ -10,7 +10,7 @@ import type { ObjectInfo, Store } from '../store/types.ts';
 import type { Catalog } from './types.ts';
 
 /** Buckets list this many objects per response, so a new request to skip irrelevant objects only pays off after this many. */
-const JUMP_AFTER = 1_000;
+const SKIP_AFTER_OBJECTS = 1_000;
 
 interface ListedCluster {
   readonly name: string;
@@ -18,47 +18,50 @@ interface ListedCluster {
   readonly objects: readonly ObjectInfo[];
 }
 
-interface PassOptions {
+interface ListingOptions {
   readonly signal: AbortSignal;
   readonly namesOnly?: boolean;
   /** Called for each object. */
-  readonly onAnswer?: () => void;
+  readonly onResponse?: () => void;
 }
 
 /** Yields the clusters in listing order. Keeps the objects of one cluster in memory. */
-async function* clustersOn(store: Store, { signal, namesOnly = false, onAnswer = () => {} }: PassOptions): AsyncGenerator<ListedCluster> {
-  let folder = '';
+async function* listStoreClusters(
+  store: Store,
+  { signal, namesOnly = false, onResponse = () => {} }: ListingOptions,
+): AsyncGenerator<ListedCluster> {
+  let directory = '';
   let isOurs = false;
   let objects: ObjectInfo[] = [];
-  let useless = 0;
+  let irrelevant = 0;
   for (let startAfter: string | undefined = ''; startAfter !== undefined;) {
     const pages: AsyncIterable<ObjectInfo> = store.list('', startAfter === '' ? { signal } : { signal, startAfter });
     startAfter = undefined;
     for await (const info of pages) {
-      onAnswer();
+      onResponse();
       const { key } = info;
       const slash = key.indexOf('/');
       if (slash <= 0) continue;
-      if (slash !== folder.length || !key.startsWith(folder)) {
-        if (isOurs) yield { name: folder, objects };
-        [folder, isOurs, objects, useless] = [key.slice(0, slash), false, [], 0];
+      if (slash !== directory.length || !key.startsWith(directory)) {
+        if (isOurs) yield { name: directory, objects };
+        [directory, isOurs, objects, irrelevant] = [key.slice(0, slash), false, [], 0];
       }
-      const parsed = NAME.test(folder) ? parseKey(key) : undefined;
+      const parsed = NAME.test(directory) ? parseKey(key) : undefined;
       isOurs ||= parsed !== undefined;
       if (!namesOnly && parsed !== undefined && parsed.type !== 'changes') objects.push(info);
-      else useless += 1;
-      if (useless < JUMP_AFTER) continue;
-      startAfter = endOf(namesOnly || !isOurs ? folder : parsed?.type === 'changes' ? `${folder}/changes` : undefined);
-      useless = 0;
+      else irrelevant += 1;
+      if (irrelevant < SKIP_AFTER_OBJECTS) continue;
+      startAfter = endOf(namesOnly || !isOurs ? directory : parsed?.type === 'changes' ? `${directory}/changes` : undefined);
+      irrelevant = 0;
       if (startAfter !== undefined) break;
     }
   }
-  if (isOurs) yield { name: folder, objects };
+  if (isOurs) yield { name: directory, objects };
 }
 
 /** Returns a key that sorts after all keys in the directory, because `0` is the character after `/`. */
-function endOf(folder: string | undefined): string | undefined {
-  return folder === undefined ? undefined : `${folder}0`;
+function endOf(directory: string | undefined): string | undefined {
+  return directory === undefined ? undefined : `${directory}0`;
 }
 
 /** Returns the sorted names of all clusters that have an etcd-warden object in these stores. */
@@ -70,7 +73,7 @@ export async function listClusters(
   const unreachable: { readonly store: string; readonly error: Error }[] = [];
   for (const store of stores) {
     try {
-      for await (const { name } of clustersOn(store, { signal, namesOnly: true })) clusters.add(name);
+      for await (const { name } of listStoreClusters(store, { signal, namesOnly: true })) clusters.add(name);
     } catch (thrown) {
       signal.throwIfAborted();
       unreachable.push({ store: store.name, error: asError(thrown) });
@@ -79,16 +82,16 @@ export async function listClusters(
   return { clusters: [...clusters].sort(), unreachable };
 }
 
-export interface HeldCluster {
+export interface StoredCluster {
   readonly name: string;
   /** The objects of the cluster, for each store that has any. */
   readonly listed: ReadonlyMap<Store, readonly ObjectInfo[]>;
 }
 
-interface JointOptions {
+interface LockstepOptions {
   readonly signal: AbortSignal;
   /** How long to wait for a store to respond. */
-  readonly quietMs: number;
+  readonly idleTimeoutMs: number;
   /** Called when a store fails. The remaining clusters are not listed on that store. */
   readonly failed: (store: Store, error: Error) => void;
 }
@@ -97,51 +100,54 @@ interface JointOptions {
  * Lists all stores in lockstep, so that each cluster is yielded once.
  * @throws only when the signal aborts
  */
-export async function* clustersOnAll(stores: readonly Store[], { signal, quietMs, failed }: JointOptions): AsyncGenerator<HeldCluster> {
-  const passes = stores.map((store) => new Pass(store, signal, quietMs, failed));
-  await Promise.all(passes.map((pass) => pass.advance()));
+export async function* listClustersInLockstep(
+  stores: readonly Store[],
+  { signal, idleTimeoutMs, failed }: LockstepOptions,
+): AsyncGenerator<StoredCluster> {
+  const cursors = stores.map((store) => new ClusterCursor(store, signal, idleTimeoutMs, failed));
+  await Promise.all(cursors.map((cursor) => cursor.advance()));
   for (;;) {
-    const keys = passes.flatMap(({ head }) => (head === undefined ? [] : [`${head.name}/`])).sort(compareKeys);
+    const keys = cursors.flatMap(({ head }) => (head === undefined ? [] : [`${head.name}/`])).sort(compareKeys);
     const [first] = keys;
     if (first === undefined) return;
-    const holders = passes.filter(({ head }) => head !== undefined && `${head.name}/` === first);
+    const holders = cursors.filter(({ head }) => head !== undefined && `${head.name}/` === first);
     yield { name: first.slice(0, -1), listed: new Map(holders.map(({ store, head }) => [store, head!.objects])) };
-    await Promise.all(holders.map((pass) => pass.advance()));
+    await Promise.all(holders.map((cursor) => cursor.advance()));
   }
 }
 
-class Pass {
+class ClusterCursor {
   readonly store: Store;
   readonly #signal: AbortSignal;
-  readonly #quietMs: number;
-  readonly #failed: JointOptions['failed'];
-  readonly #late = new AbortController();
+  readonly #idleTimeoutMs: number;
+  readonly #failed: LockstepOptions['failed'];
+  readonly #timeout = new AbortController();
   readonly #clusters: AsyncGenerator<ListedCluster>;
-  readonly #silence: Promise<never>;
+  readonly #timedOut: Promise<never>;
   #timer: NodeJS.Timeout | undefined;
   head: ListedCluster | undefined;
 
-  constructor(store: Store, signal: AbortSignal, quietMs: number, failed: JointOptions['failed']) {
+  constructor(store: Store, signal: AbortSignal, idleTimeoutMs: number, failed: LockstepOptions['failed']) {
     this.store = store;
     this.#signal = signal;
-    this.#quietMs = quietMs;
+    this.#idleTimeoutMs = idleTimeoutMs;
     this.#failed = failed;
-    this.#clusters = clustersOn(store, {
-      signal: AbortSignal.any([signal, this.#late.signal]),
-      onAnswer: () => void this.#timer?.refresh(),
+    this.#clusters = listStoreClusters(store, {
+      signal: AbortSignal.any([signal, this.#timeout.signal]),
+      onResponse: () => void this.#timer?.refresh(),
     });
     // A hung disk ignores the signal.
-    this.#silence = new Promise((_, reject) => {
-      this.#late.signal.addEventListener('abort', () => reject(asError(this.#late.signal.reason)), { once: true });
+    this.#timedOut = new Promise((_, reject) => {
+      this.#timeout.signal.addEventListener('abort', () => reject(asError(this.#timeout.signal.reason)), { once: true });
     });
-    this.#silence.catch(() => {});
+    this.#timedOut.catch(() => {});
   }
 
   async advance(): Promise<void> {
     // The timer runs only during a request, because the caller may take a long time between two clusters.
-    this.#timer = setTimeout(() => this.#late.abort(this.#tooSlow()), this.#quietMs);
+    this.#timer = setTimeout(() => this.#timeout.abort(this.#timeoutError()), this.#idleTimeoutMs);
     try {
-      const { value, done } = await Promise.race([this.#clusters.next(), this.#silence]);
+      const { value, done } = await Promise.race([this.#clusters.next(), this.#timedOut]);
       this.head = done === true ? undefined : value;
     } catch (thrown) {
       this.#signal.throwIfAborted();
@@ -152,8 +158,8 @@ class Pass {
     }
   }
 
-  #tooSlow(): WardenError {
-    return new WardenError('store-slow', `${this.store.name} did not respond for ${formatDurationShort(this.#quietMs)}`, {
+  #timeoutError(): WardenError {
+    return new WardenError('store-slow', `${this.store.name} did not respond for ${formatDurationShort(this.#idleTimeoutMs)}`, {
       // The store may have rejected every attempt while the client was still retrying.
       hint: '`etcd-warden config check --connect` shows the reason',
     });

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { bounded } from './doubts.ts';
+import { withTimeBounds } from './doubts.ts';
 
 const DAY_MS = 86_400_000;
 
 /** Returns the indexes of the uncertain timestamps, given days in the order of the data. */
-function doubted(...days: readonly number[]): number[] {
-  return bounded(days, (day) => day * DAY_MS).flatMap(({ doubt }, index) => (doubt === undefined ? [] : [index]));
+function uncertainIndexes(...days: readonly number[]): number[] {
+  return withTimeBounds(days, (day) => day * DAY_MS).flatMap(({ doubt }, index) => (doubt === undefined ? [] : [index]));
 }
 
 describe('the smallest set of wrong timestamps that explains a contradiction', () => {
@@ -15,20 +15,20 @@ describe('the smallest set of wrong timestamps that explains a contradiction', (
     ['two wrong clocks at different times', [1, 9, 2, 3, 0, 4], [1, 4]],
     ['a clock that stayed wrong for some time', [1, 2, 3, 4, 62, 63, 7, 8, 9], [4, 5]],
     ['nothing', [1, 2, 2, 3], []],
-  ])('%s', (_, days, expected) => expect(doubted(...days)).toEqual(expected));
+  ])('%s', (_, days, expected) => expect(uncertainIndexes(...days)).toEqual(expected));
 
   test('if several sets are equally small, all of them are uncertain', () => {
-    expect(doubted(2, 1)).toEqual([0, 1]);
-    expect(doubted(1, 5, 3, 7)).toEqual([1, 2]);
+    expect(uncertainIndexes(2, 1)).toEqual([0, 1]);
+    expect(uncertainIndexes(1, 5, 3, 7)).toEqual([1, 2]);
   });
 });
 
 test('timestamps that differ by less than a minute are not a contradiction', () => {
-  expect(bounded([100_000, 70_000, 200_000], (time) => time).every(({ doubt }) => doubt === undefined)).toBe(true);
+  expect(withTimeBounds([100_000, 70_000, 200_000], (time) => time).every(({ doubt }) => doubt === undefined)).toBe(true);
 });
 
 test('an uncertain timestamp is bounded by its neighbors, and corrected timestamps increase', () => {
-  const times = bounded(
+  const times = withTimeBounds(
     [1, 2, 9, 0, 4, 5].map((day) => day * DAY_MS),
     (time) => time,
   );

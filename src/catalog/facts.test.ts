@@ -68,7 +68,7 @@ describe('facts', () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup([local, s3]);
     s3.put = () => new Promise(() => {});
-    expect(await holdBackup([s3, local], manifest, '', { ...at('11:00'), patienceMs: 20 })).toMatchObject([
+    expect(await holdBackup([s3, local], manifest, '', { ...at('11:00'), timeoutMs: 20 })).toMatchObject([
       { store: 's3', error: { code: 'store-slow' } },
       { store: 'local', error: undefined },
     ]);

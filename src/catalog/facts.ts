@@ -6,7 +6,7 @@ import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/keys.
 import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, Check } from '../format/types.ts';
-import { askStores } from '../store/patience.ts';
+import { queryStores } from '../store/patience.ts';
 import type { Store } from '../store/types.ts';
 import type { Backup, Catalog } from './types.ts';
 
@@ -19,7 +19,7 @@ export interface FactContext {
   /** Undefined if no signing key is configured. */
   readonly signer?: Signer | undefined;
   /** How long to wait for the other stores after the first store has written the fact. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 export interface FactOutcome {
@@ -31,7 +31,7 @@ export interface FactOutcome {
 }
 
 /** The timeout is short because an operator or a restore is waiting. */
-const PATIENCE_MS = 15_000;
+const SLOW_STORE_TIMEOUT_MS = 15_000;
 
 /**
  * For a `verify`, pass only the store that was read. For other kinds, pass all stores of the cluster.
@@ -59,8 +59,8 @@ export async function datedAfter(
   { cluster, id }: Pick<Backup, 'cluster' | 'id'>,
   context: FactContext,
 ): Promise<FactContext> {
-  const { signal, now, patienceMs = PATIENCE_MS } = context;
-  const results = await askStores(
+  const { signal, now, timeoutMs = SLOW_STORE_TIMEOUT_MS } = context;
+  const results = await queryStores(
     stores,
     signal,
     async (store, reading) => {
@@ -71,7 +71,7 @@ export async function datedAfter(
       }
       return newestMs;
     },
-    (sinceMs) => sinceMs + patienceMs,
+    (sinceMs) => sinceMs + timeoutMs,
   );
   const times = [...results.values()].filter((result) => typeof result === 'number');
   return { ...context, now: new Date(Math.max(now.getTime(), ...times)) };
@@ -132,16 +132,16 @@ async function putEverywhere(
   stores: readonly Store[],
   key: string,
   body: Buffer,
-  { signal, patienceMs = PATIENCE_MS }: FactContext,
+  { signal, timeoutMs = SLOW_STORE_TIMEOUT_MS }: FactContext,
 ): Promise<readonly FactOutcome[]> {
-  const results = await askStores(
+  const results = await queryStores(
     stores,
     signal,
     (store, writing) => store.put(key, body, { signal: writing }),
-    (sinceMs) => sinceMs + patienceMs,
+    (sinceMs) => sinceMs + timeoutMs,
   );
   const outcomes = stores.map((store): FactOutcome => {
-    const result = results.get(store) ?? tooSlow(store, patienceMs);
+    const result = results.get(store) ?? slowStoreError(store, timeoutMs);
     if (result instanceof Error) return { store: store.name, error: result };
     return { store: store.name, error: undefined, ...(result.onlyHere === true ? { onlyHere: true } : {}) };
   });
@@ -149,6 +149,6 @@ async function putEverywhere(
   return outcomes;
 }
 
-function tooSlow({ name }: Store, patienceMs: number): WardenError {
-  return new WardenError('store-slow', `${name} did not store the object within ${patienceMs / 1000} s after another store did`);
+function slowStoreError({ name }: Store, timeoutMs: number): WardenError {
+  return new WardenError('store-slow', `${name} did not store the object within ${timeoutMs / 1000} s after another store did`);
 }

@@ -1,6 +1,6 @@
 import { closest } from '../config/suggest.ts';
 import { WardenError } from '../errors.ts';
-import { beginsLikeId } from '../format/ids.ts';
+import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/keys.ts';
 import { command } from '../quote.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
@@ -12,7 +12,7 @@ const TIME =
 const DAY_MS = 86_400_000;
 
 /** The maximum number of candidates listed in an error. */
-const SHOWN = 5;
+const MAX_LISTED_CANDIDATES = 5;
 
 /**
  * Resolves a reference to a backup. `reference` can be:
@@ -42,11 +42,11 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   if (exact !== undefined) return exact;
   if (matches.length === 0) {
     requireSigned(catalog, reference);
-    const meant = closest(reference, ['latest']) === undefined ? '' : '; did you mean latest?';
-    throw nothingFound(catalog, `no backup ID of ${cluster} starts with ${JSON.stringify(reference)}${meant}`);
+    const suggestion = closest(reference, ['latest']) === undefined ? '' : '; did you mean latest?';
+    throw nothingFound(catalog, `no backup ID of ${cluster} starts with ${JSON.stringify(reference)}${suggestion}`);
   }
-  const ids = matches.slice(0, SHOWN).map(({ id }) => id);
-  const more = matches.length > SHOWN ? ` and ${matches.length - SHOWN} more` : '';
+  const ids = matches.slice(0, MAX_LISTED_CANDIDATES).map(({ id }) => id);
+  const more = matches.length > MAX_LISTED_CANDIDATES ? ` and ${matches.length - MAX_LISTED_CANDIDATES} more` : '';
   throw new WardenError('ambiguous', `${matches.length} backup IDs of ${cluster} start with ${JSON.stringify(reference)}`, {
     hint: `specify one of ${ids.join(', ')}${more}`,
   });
@@ -64,7 +64,7 @@ export function latestMs({ timeMs, doubt, undated }: Pick<Backup, 'timeMs' | 'do
 
 /** @throws WardenError `not-signed` if the only matching backup is not signed by a trusted key */
 function requireSigned(catalog: Catalog, reference: string): void {
-  const id = beginsLikeId(reference) ? unsignedBackups(catalog).find((each) => each.startsWith(reference)) : undefined;
+  const id = isIdPrefix(reference) ? unsignedBackups(catalog).find((each) => each.startsWith(reference)) : undefined;
   if (id === undefined) return;
   throw new WardenError('not-signed', `${id} is not signed by a key in signing.trusted`, {
     hint: `if you know that this backup is yours, accept it for one command with --accept-unsigned, or permanently with \`${command('etcd-warden', 'sign', id)}\``,
@@ -114,12 +114,12 @@ export function periodOf(reference: string): Period | undefined {
   return { fromMs, untilMs: fromMs + lengthMs, hasZone: utc !== undefined || hours !== undefined };
 }
 
-function nothingFound(catalog: Catalog, sentence: string): WardenError {
-  return new WardenError('nothing-found', sentence, { hint: whereToLook(catalog) });
+function nothingFound(catalog: Catalog, message: string): WardenError {
+  return new WardenError('nothing-found', message, { hint: notFoundHint(catalog) });
 }
 
 /** Returns the hint for a backup that is not in the catalog. */
-export function whereToLook(catalog: Catalog): string {
+export function notFoundHint(catalog: Catalog): string {
   const { unreachable } = catalog;
   const unsigned = unsignedBackups(catalog).length;
   const missing = unreachable.map(({ store, error }) => `${store} (${error.message})`).join(', ');

@@ -30,19 +30,19 @@ describe('record fingerprints', () => {
   test('a later snapshot of the same etcd continues the history, compacted or not', async () => {
     const history = historyOf(1, 300);
     const until = (revision: bigint) => history.filter(({ main }) => main <= revision);
-    const taken = await takeFingerprints(await bucketOf(until(201n)), head(201), { salt, signal });
+    const fingerprints = await takeFingerprints(await bucketOf(until(201n)), head(201), { salt, signal });
     const compare = async (changes: readonly Change[], compactRevision = 0) =>
-      (await compareFingerprints(taken, await bucketOf(changes), head(301, compactRevision), { salt, signal })).kind;
+      (await compareFingerprints(fingerprints, await bucketOf(changes), head(301, compactRevision), { salt, signal })).kind;
     expect(await compare(history)).toBe('same');
     expect(await compare(compacted(history, 150n), 150)).toBe('same');
   });
 
   test('a different etcd differs, even if both histories start the same', async () => {
     const history = historyOf(1, 300);
-    const taken = await takeFingerprints(await bucketOf(history), head(301), { salt, signal });
-    expect((await compareFingerprints(taken, await bucketOf(historyOf(2, 400)), head(401), { salt, signal })).kind).toBe('other');
-    const parted = [...history.filter(({ main }) => main <= 290n), ...historyOf(3, 400).filter(({ main }) => main > 290n)];
-    expect(await compareFingerprints(taken, await bucketOf(parted), head(401), { salt, signal })).toEqual({
+    const fingerprints = await takeFingerprints(await bucketOf(history), head(301), { salt, signal });
+    expect((await compareFingerprints(fingerprints, await bucketOf(historyOf(2, 400)), head(401), { salt, signal })).kind).toBe('other');
+    const diverged = [...history.filter(({ main }) => main <= 290n), ...historyOf(3, 400).filter(({ main }) => main > 290n)];
+    expect(await compareFingerprints(fingerprints, await bucketOf(diverged), head(401), { salt, signal })).toEqual({
       kind: 'other',
       reason: expect.stringMatching(/^the records of revision 29[1-9]|30[01] are not the same$/),
     });
@@ -50,31 +50,31 @@ describe('record fingerprints', () => {
 
   test('the result is unknown when no old record is left', async () => {
     const history = historyOf(1, 50);
-    const taken = await takeFingerprints(await bucketOf(history), head(51), { salt, signal });
+    const fingerprints = await takeFingerprints(await bucketOf(history), head(51), { salt, signal });
     const later = historyOf(1, 400).filter(({ main }) => main > 300n);
-    expect((await compareFingerprints(taken, await bucketOf(later), head(401, 300), { salt, signal })).kind).toBe('unknown');
+    expect((await compareFingerprints(fingerprints, await bucketOf(later), head(401, 300), { salt, signal })).kind).toBe('unknown');
   });
 
   test('a missing record that was never compacted is a difference', async () => {
     const history = historyOf(1, 50);
-    const taken = await takeFingerprints(await bucketOf(history), head(51), { salt, signal });
+    const fingerprints = await takeFingerprints(await bucketOf(history), head(51), { salt, signal });
     const gap = history.filter(({ main }) => main !== 51n);
-    expect((await compareFingerprints(taken, await bucketOf(gap), head(51), { salt, signal })).kind).toBe('other');
+    expect((await compareFingerprints(fingerprints, await bucketOf(gap), head(51), { salt, signal })).kind).toBe('other');
   });
 
   test('the snapshot of a lagging member has the same history', async () => {
     const history = historyOf(1, 100);
-    const taken = await takeFingerprints(await bucketOf(history), head(101), { salt, signal });
+    const fingerprints = await takeFingerprints(await bucketOf(history), head(101), { salt, signal });
     const behind = await bucketOf(history.filter(({ main }) => main <= 90n));
-    expect((await compareFingerprints(taken, behind, head(90), { salt, signal })).kind).toBe('same');
+    expect((await compareFingerprints(fingerprints, behind, head(90), { salt, signal })).kind).toBe('same');
   });
 
   test('fit into a manifest even with the largest revisions, and include the requested record', async () => {
     const changes = historyOf(1, 3).map((change) => ({ ...change, main: change.main + 2n ** 62n + 2n ** 40n - 9n }));
     const revision = 2n ** 62n + 2n ** 40n - 5n;
-    const taken = await takeFingerprints(await bucketOf(changes), { revision }, { salt, also: [changes[0]!.main], signal });
-    expect(taken.length).toBeLessThanOrEqual(MAX_FINGERPRINTS);
-    expect(taken[0]).toMatch(new RegExp(`^${changes[0]!.main}\\.0:[0-9a-f]{4}$`));
+    const fingerprints = await takeFingerprints(await bucketOf(changes), { revision }, { salt, also: [changes[0]!.main], signal });
+    expect(fingerprints.length).toBeLessThanOrEqual(MAX_FINGERPRINTS);
+    expect(fingerprints[0]).toMatch(new RegExp(`^${changes[0]!.main}\\.0:[0-9a-f]{4}$`));
   });
 
   test('two manifests with the same cluster ID can be compared without their databases', async () => {

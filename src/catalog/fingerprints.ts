@@ -35,14 +35,14 @@ export async function takeFingerprints(
   { revision }: Pick<Head, 'revision'>,
   { salt, also = [], signal }: { readonly salt: string; readonly also?: readonly bigint[]; readonly signal: AbortSignal },
 ): Promise<string[]> {
-  const taken = new Map<string, string>();
+  const fingerprints = new Map<string, string>();
   for (const wanted of [...also, ...sampledRevisions(revision)]) {
-    const record = await firstFrom(records, { main: wanted, sub: 0n }, signal);
+    const record = await readFirstRecord(records, { main: wanted, sub: 0n }, signal);
     if (record === undefined) continue;
     const [main, sub] = [mainOf(record.key), subOf(record.key)];
-    taken.set(`${main}.${sub}`, fingerprintOf(record, salt));
+    fingerprints.set(`${main}.${sub}`, fingerprintOf(record, salt));
   }
-  return [...taken.values()].slice(0, MAX_FINGERPRINTS);
+  return [...fingerprints.values()].slice(0, MAX_FINGERPRINTS);
 }
 
 /** Checks whether a database continues the history from which the fingerprints were taken. */
@@ -53,15 +53,15 @@ export async function compareFingerprints(
   { salt, signal }: { readonly salt: string; readonly signal: AbortSignal },
 ): Promise<Comparison> {
   let same = false;
-  for (const { main, sub, digest } of parsed(fingerprints)) {
+  for (const { main, sub, digest } of parseSorted(fingerprints)) {
     // The snapshot of a lagging member lacks later revisions.
     if (main > revision) continue;
-    const found = await firstFrom(records, { main, sub }, signal);
-    const isThere = found !== undefined && mainOf(found.key) === main && subOf(found.key) === sub;
+    const found = await readFirstRecord(records, { main, sub }, signal);
+    const exists = found !== undefined && mainOf(found.key) === main && subOf(found.key) === sub;
     // Compaction never removes a record above the compact revision.
-    if (isThere ? digestOf(found, salt) !== digest : main > compactRevision)
+    if (exists ? digestOf(found, salt) !== digest : main > compactRevision)
       return { kind: 'other', reason: `the records of revision ${main} are not the same` };
-    same ||= isThere;
+    same ||= exists;
   }
   return { kind: same ? 'same' : 'unknown' };
 }
@@ -74,14 +74,14 @@ export function fingerprintOf(record: Pick<Entry, 'key' | 'value'>, salt: string
 /** Compares two manifests, without a database. */
 export function compareManifests(a: Manifest, b: Manifest): Comparison['kind'] {
   if (saltOf(a) !== saltOf(b)) return 'unknown';
-  const digests = new Map(parsed(a.history?.records ?? []).map(({ main, sub, digest }) => [`${main}.${sub}`, digest]));
-  const common = parsed(b.history?.records ?? []).filter(({ main, sub }) => digests.has(`${main}.${sub}`));
+  const digests = new Map(parseSorted(a.history?.records ?? []).map(({ main, sub, digest }) => [`${main}.${sub}`, digest]));
+  const common = parseSorted(b.history?.records ?? []).filter(({ main, sub }) => digests.has(`${main}.${sub}`));
   if (common.length === 0) return 'unknown';
   return common.every(({ main, sub, digest }) => digests.get(`${main}.${sub}`) === digest) ? 'same' : 'other';
 }
 
 /** Sorts oldest first, so that an error reports the first revision that differs. */
-function parsed(fingerprints: readonly string[]): Fingerprint[] {
+function parseSorted(fingerprints: readonly string[]): Fingerprint[] {
   return fingerprints
     .flatMap((text) => parseFingerprint(text) ?? [])
     .sort((a, b) => (a.main < b.main ? -1 : a.main > b.main ? 1 : a.sub < b.sub ? -1 : 1));
@@ -99,7 +99,7 @@ function sampledRevisions(newest: bigint): bigint[] {
   return wanted;
 }
 
-async function firstFrom(
+async function readFirstRecord(
   records: Bucket,
   { main, sub }: Pick<Fingerprint, 'main' | 'sub'>,
   signal: AbortSignal,

@@ -47,8 +47,8 @@ describe('generations', () => {
     const backups = [first, second];
     const generations = generationsOf(backups, []);
     expect(earlierLineages({ backups, generations }, LINEAGE_THREE)).toEqual([LINEAGE_TWO, LINEAGE_ONE]);
-    const begun = backup(3, { lineage: LINEAGE_THREE, follows: [LINEAGE_TWO, LINEAGE_ONE] });
-    expect(earlierLineages({ backups: [begun], generations: generationsOf([begun], []) }, LINEAGE_THREE)).toEqual([
+    const started = backup(3, { lineage: LINEAGE_THREE, follows: [LINEAGE_TWO, LINEAGE_ONE] });
+    expect(earlierLineages({ backups: [started], generations: generationsOf([started], []) }, LINEAGE_THREE)).toEqual([
       LINEAGE_TWO,
       LINEAGE_ONE,
     ]);
@@ -68,8 +68,8 @@ describe('generations', () => {
     ).toBe(true);
     const only = generationsOf([imported], []);
     expect(currentGeneration(only)).toBeUndefined();
-    const seen = { clusterId: 'c', revision: 1n, raftTerm: 1n, raftIndex: 1n };
-    expect(detectGeneration({ backups: [imported], generations: only }, seen)).toEqual({ kind: 'first' });
+    const observed = { clusterId: 'c', revision: 1n, raftTerm: 1n, raftIndex: 1n };
+    expect(detectGeneration({ backups: [imported], generations: only }, observed)).toEqual({ kind: 'first' });
   });
 
   test('only later generations need an acceptance', () => {
@@ -102,9 +102,9 @@ describe('generations', () => {
 
   test('a restore announces a cluster until a history has started with its ID', () => {
     const record = sampleAcceptance({ kind: 'restore', clusterId: 'b', time: '2026-11-22T01:30:00.000Z' });
-    const seen = (backups: readonly Backup[]): unknown => announcedRestore({ backups, acceptances: [record] }, 'b');
-    expect(seen([first])).toBe(record);
-    expect(seen([first, second])).toBeUndefined();
+    const observed = (backups: readonly Backup[]): unknown => announcedRestore({ backups, acceptances: [record] }, 'b');
+    expect(observed([first])).toBe(record);
+    expect(observed([first, second])).toBeUndefined();
     expect(announcedRestore({ backups: [first], acceptances: [record] }, 'c')).toBeUndefined();
     expect(announcedRestore({ backups: [first], acceptances: [{ ...record, kind: 'accept' }] }, 'b')).toBeUndefined();
     // A second restore uses the same token.
@@ -161,19 +161,19 @@ describe('whether a cluster continues its history', () => {
 
   test('revisions beyond 2^53 are compared exactly', () => {
     const huge = [backup(1, { revision: '9007199254740993' })];
-    const seen = { clusterId, raftTerm: 9n, raftIndex: 9n };
+    const observed = { clusterId, raftTerm: 9n, raftIndex: 9n };
     expect(
-      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...seen, revision: 9_007_199_254_740_992n }).kind,
+      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...observed, revision: 9_007_199_254_740_992n }).kind,
     ).toBe('new');
     expect(
-      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...seen, revision: 9_007_199_254_740_993n }).kind,
+      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...observed, revision: 9_007_199_254_740_993n }).kind,
     ).toBe('same');
   });
 
   test('a cluster that went back in revision continues its new generation', () => {
     const restored = [...backups, backup(3, { revision: '5', raftTerm: '1', lineage: LINEAGE_TWO })];
-    const seen = { clusterId, revision: 6n, raftTerm: 1n, raftIndex: 1n };
-    expect(detectGeneration({ backups: restored, generations: generationsOf(restored, []) }, seen)).toMatchObject({
+    const observed = { clusterId, revision: 6n, raftTerm: 1n, raftIndex: 1n };
+    expect(detectGeneration({ backups: restored, generations: generationsOf(restored, []) }, observed)).toMatchObject({
       kind: 'same',
       lineage: LINEAGE_TWO,
     });

@@ -3,7 +3,7 @@
  * generation. src/catalog/order.ts sorts them.
  */
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
-import { MAX_FOLLOWED } from '../format/manifest.ts';
+import { MAX_EARLIER_LINEAGES } from '../format/manifest.ts';
 import type { Acceptance } from '../format/types.ts';
 import { isCertainlyBefore } from './order.ts';
 import { isImported, type Backup, type Catalog, type Generation } from './types.ts';
@@ -21,7 +21,7 @@ export function generationsOf(
   backups: readonly Pick<Backup, 'id' | 'timeMs' | 'manifest' | 'doubt'>[],
   acceptances: readonly Acceptance[],
 ): Generation[] {
-  const firsts = firstsOf(backups);
+  const firsts = firstBackupsOf(backups);
   const own = firsts.filter((backup) => !isImported(backup));
   const accepted = new Set(acceptances.flatMap((each) => acceptedLineage(each, own) ?? []));
   const lastAccepted = own.findLastIndex(({ manifest }) => accepted.has(manifest.lineage));
@@ -57,7 +57,7 @@ export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups
   // All existing generations precede a history that starts now. Afterwards, only its manifests record which those were.
   const before = own.length > 0 ? [] : generations.map((each) => each.lineage).reverse();
   const named = (own.length > 0 ? own : backups).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
-  return [...new Set([...before, ...named])].filter((each) => each !== lineage && each !== IMPORTED_LINEAGE).slice(0, MAX_FOLLOWED);
+  return [...new Set([...before, ...named])].filter((each) => each !== lineage && each !== IMPORTED_LINEAGE).slice(0, MAX_EARLIER_LINEAGES);
 }
 
 export type DetectedGeneration =
@@ -69,7 +69,7 @@ export type DetectedGeneration =
   | { readonly kind: 'new'; readonly reason: string; readonly previous: string };
 
 /** The highest values across all members before the backup, because some members may lag. */
-export interface SeenCluster {
+export interface ObservedCluster {
   readonly clusterId: string;
   readonly revision: bigint;
   readonly raftTerm: bigint;
@@ -80,28 +80,28 @@ export interface SeenCluster {
  * Compares only the cluster ID, revision, raft term and raft index. src/catalog/fingerprints.ts later compares the
  * records in the snapshot.
  */
-export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations'>, seen: SeenCluster): DetectedGeneration {
+export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations'>, observed: ObservedCluster): DetectedGeneration {
   const current = currentGeneration(catalog.generations);
   if (current === undefined) return { kind: 'first' };
   const { lineage } = current;
   const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
-  const reason = whyNew(seen, current, backups);
+  const reason = newGenerationReason(observed, current, backups);
   return reason === undefined ? { kind: 'same', lineage, parent: backups.at(-1)!.id } : { kind: 'new', previous: lineage, reason };
 }
 
-function whyNew(seen: SeenCluster, current: Generation, backups: readonly Backup[]): string | undefined {
-  if (seen.clusterId !== current.clusterId)
-    return `the cluster ID is ${seen.clusterId}, but the last backups are from cluster ${current.clusterId}`;
+function newGenerationReason(observed: ObservedCluster, current: Generation, backups: readonly Backup[]): string | undefined {
+  if (observed.clusterId !== current.clusterId)
+    return `the cluster ID is ${observed.clusterId}, but the last backups are from cluster ${current.clusterId}`;
   // The revision and raft state of a suspect backup may be as damaged as its data.
   for (const { id, manifest } of backups.filter(({ suspect }) => suspect === undefined)) {
-    if (seen.revision < BigInt(manifest.revision))
-      return `history moved back: the cluster is at revision ${seen.revision}, but backup ${id} is at ${manifest.revision}`;
+    if (observed.revision < BigInt(manifest.revision))
+      return `history moved back: the cluster is at revision ${observed.revision}, but backup ${id} is at ${manifest.revision}`;
     // After a restore with the same token and bumped revisions, only the raft term is lower.
-    if (seen.raftTerm < BigInt(manifest.raftTerm))
-      return `history moved back: the raft term is ${seen.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
+    if (observed.raftTerm < BigInt(manifest.raftTerm))
+      return `history moved back: the raft term is ${observed.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
     // The raft term of a young cluster is always low, but a restore also resets the raft index.
-    if (manifest.history !== undefined && seen.raftIndex < BigInt(manifest.history.raftIndex))
-      return `history moved back: the raft index is ${seen.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
+    if (manifest.history !== undefined && observed.raftIndex < BigInt(manifest.history.raftIndex))
+      return `history moved back: the raft index is ${observed.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
   }
   return undefined;
 }
@@ -116,8 +116,10 @@ export function announcedRestore(
 ): Acceptance | undefined {
   const announced = acceptances.findLast((each) => each.kind === 'restore' && each.clusterId === clusterId);
   if (announced === undefined) return undefined;
-  const begun = firstsOf(backups).some(({ timeMs, manifest }) => timeMs >= Date.parse(announced.time) && manifest.clusterId === clusterId);
-  return begun ? undefined : announced;
+  const started = firstBackupsOf(backups).some(
+    ({ timeMs, manifest }) => timeMs >= Date.parse(announced.time) && manifest.clusterId === clusterId,
+  );
+  return started ? undefined : announced;
 }
 
 /**
@@ -131,11 +133,11 @@ function acceptedLineage(
   if (kind !== 'restore') return kind === 'accept' ? lineage : undefined;
   const sameId = generations.filter(({ manifest }) => manifest.clusterId === clusterId);
   const ms = Date.parse(time);
-  const begun = sameId.find(({ timeMs }) => timeMs >= ms) ?? sameId.findLast(({ timeMs }) => timeMs >= ms - CLOCK_TOLERANCE_MS);
-  return begun?.manifest.lineage;
+  const started = sameId.find(({ timeMs }) => timeMs >= ms) ?? sameId.findLast(({ timeMs }) => timeMs >= ms - CLOCK_TOLERANCE_MS);
+  return started?.manifest.lineage;
 }
 
 /** Returns the first backup of each lineage, oldest first. */
-function firstsOf<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
+function firstBackupsOf<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
   return [...Map.groupBy(backups, ({ manifest }) => manifest.lineage).values()].map(([first]) => first!);
 }

@@ -21,24 +21,24 @@ export interface RemovalRequest extends CallOptions {
  * @returns why the backup must stay on this store
  * @throws the error of a store that cannot be queried
  */
-export async function objectionTo(store: Store, { cluster, id, stores, newer, signal }: RemovalRequest): Promise<string | undefined> {
-  const [held, isThere] = await Promise.all([
+export async function checkRemoval(store: Store, { cluster, id, stores, newer, signal }: RemovalRequest): Promise<string | undefined> {
+  const [held, newerExists] = await Promise.all([
     isHeld(stores, cluster, id, signal),
     newer === undefined || isPublished(store, cluster, newer, signal),
   ]);
   if (held) return 'held since this command started';
-  return isThere ? undefined : `${newer}, which is newer and verified, is no longer on ${store.name}`;
+  return newerExists ? undefined : `${newer}, which is newer and verified, is no longer on ${store.name}`;
 }
 
 /**
  * A damaged copy may be replaced with an intact copy, even if the backup is held. But reading the intact copy took
  * time, and it may have been removed in the meantime.
  */
-export async function objectionToReplacing(
-  sound: Store,
+export async function checkReplacement(
+  intactStore: Store,
   { cluster, id, signal }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'>,
 ): Promise<string | undefined> {
-  return (await isPublished(sound, cluster, id, signal)) ? undefined : `${id} was removed from ${sound.name} in the meantime`;
+  return (await isPublished(intactStore, cluster, id, signal)) ? undefined : `${id} was removed from ${intactStore.name} in the meantime`;
 }
 
 export interface HoldFact {
@@ -50,7 +50,7 @@ export interface HoldFact {
 }
 
 /** Lists the holds and releases of a backup on all stores, oldest first. If the times are equal, the hold wins. */
-export async function holdFacts(stores: readonly Store[], cluster: string, id: string, signal: AbortSignal): Promise<HoldFact[]> {
+export async function listHoldFacts(stores: readonly Store[], cluster: string, id: string, signal: AbortSignal): Promise<HoldFact[]> {
   const listed = stores.map(async (store) => {
     const facts: HoldFact[] = [];
     for await (const { key, modified } of store.list(checksPrefix(cluster, id), { signal })) {
@@ -65,7 +65,7 @@ export async function holdFacts(stores: readonly Store[], cluster: string, id: s
 }
 
 export async function isHeld(stores: readonly Store[], cluster: string, id: string, signal: AbortSignal): Promise<boolean> {
-  return (await holdFacts(stores, cluster, id, signal)).at(-1)?.kind === 'hold';
+  return (await listHoldFacts(stores, cluster, id, signal)).at(-1)?.kind === 'hold';
 }
 
 /** Whether the store has a manifest for this backup. */

@@ -4,16 +4,16 @@ import { asError, WardenError } from '../errors.ts';
 import { backupPrefix, parseKey } from '../format/keys.ts';
 import { encodeManifest, MANIFEST_READ_BYTES } from '../format/manifest.ts';
 import { packManifest } from '../format/packed-manifest.ts';
-import { askStores } from '../store/patience.ts';
+import { queryStores } from '../store/patience.ts';
 import type { Store } from '../store/types.ts';
 import { datedAfter, type FactContext, type FactOutcome, writeCheck } from './facts.ts';
 import { isPublished } from './guard.ts';
 import type { Backup } from './types.ts';
 
 /** A removal that finds the new hold puts the manifest back. On a slow store this takes several seconds. */
-const PUT_BACK_MS = 15_000;
-const FIRST_LOOK_MS = 10;
-const LOOK_AGAIN_MS = 500;
+const MANIFEST_WAIT_TIMEOUT_MS = 15_000;
+const INITIAL_POLL_INTERVAL_MS = 10;
+const MAX_POLL_INTERVAL_MS = 500;
 
 type Subject = Pick<Backup, 'cluster' | 'id'> & Partial<Pick<Backup, 'copies' | 'manifest'>>;
 
@@ -30,18 +30,18 @@ export async function holdBackup(
 ): Promise<readonly FactOutcome[]> {
   const { cluster, id } = subject;
   const later = await datedAfter(['hold', 'release'], stores, subject, context);
-  const manifest = await packedFrom(stores, subject, context.signal);
+  const manifest = await readPackedManifest(stores, subject, context.signal);
   const fields = { ...(reason === '' ? {} : { reason }), ...(manifest === undefined ? {} : { manifest }) };
   const outcomes = await writeCheck(stores, cluster, { kind: 'hold', id, ...fields }, later);
   const written = stores.filter(({ name }) => outcomes.some(({ store, error }) => store === name && error === undefined));
-  const found = await firstOf(written, context.signal, (store, signal) => findManifest(store, subject, { ...context, signal }));
+  const found = await firstSuccess(written, context.signal, (store, signal) => waitForManifest(store, subject, { ...context, signal }));
   if (found instanceof Error) throw found;
   const had = new Set(subject.copies?.flatMap(({ store, manifest: state }) => (state === 'present' ? [store] : [])));
   const checked = await Promise.all(
     written
       .filter(({ name }) => had.has(name))
       .map(async (store): Promise<FactOutcome> => {
-        const error = await findManifest(store, subject, context).then(
+        const error = await waitForManifest(store, subject, context).then(
           () => undefined,
           (thrown: unknown) => asError(thrown),
         );
@@ -52,8 +52,12 @@ export async function holdBackup(
 }
 
 /** Reads the manifest from any store, because all stores have the same bytes. A hold is also valid without the manifest. */
-async function packedFrom(stores: readonly Store[], { cluster, id, manifest }: Subject, signal: AbortSignal): Promise<string | undefined> {
-  const body = await firstOf(stores, signal, async (store, reading) => {
+async function readPackedManifest(
+  stores: readonly Store[],
+  { cluster, id, manifest }: Subject,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const body = await firstSuccess(stores, signal, async (store, reading) => {
     const objects = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal: reading }));
     const found = objects.find(({ key }) => parseKey(key)?.type === 'manifest');
     if (found === undefined) throw new WardenError('object-missing', `${store.name} has no manifest for ${id}`);
@@ -65,36 +69,36 @@ async function packedFrom(stores: readonly Store[], { cluster, id, manifest }: S
 }
 
 /** Returns the first successful result, or an error if every store fails. */
-async function firstOf<T>(
+async function firstSuccess<T>(
   stores: readonly Store[],
   signal: AbortSignal,
   work: (store: Store, signal: AbortSignal) => Promise<T>,
 ): Promise<T | Error> {
-  const results = await askStores(stores, signal, work, (sinceMs) => sinceMs);
+  const results = await queryStores(stores, signal, work, (sinceMs) => sinceMs);
   const all = [...results.values()];
   return all.find((result) => !(result instanceof Error)) ?? all[0]!;
 }
 
 /** Waits for a removal to put the manifest back, as long as the data still exists. */
-async function findManifest(
+async function waitForManifest(
   store: Store,
   { cluster, id }: Subject,
-  { signal, patienceMs = PUT_BACK_MS }: Pick<FactContext, 'signal' | 'patienceMs'>,
+  { signal, timeoutMs = MANIFEST_WAIT_TIMEOUT_MS }: Pick<FactContext, 'signal' | 'timeoutMs'>,
 ): Promise<true> {
-  const endMs = performance.now() + patienceMs;
-  let pauseMs = FIRST_LOOK_MS;
+  const deadlineMs = performance.now() + timeoutMs;
+  let pauseMs = INITIAL_POLL_INTERVAL_MS;
   while (!(await isPublished(store, cluster, id, signal))) {
     const [left] = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal }));
     if (left === undefined)
       throw new WardenError('nothing-found', `${id} was removed from ${store.name} while the hold was being written`, {
         hint: 'hold a different backup: `etcd-warden list` shows all backups',
       });
-    if (performance.now() >= endMs)
+    if (performance.now() >= deadlineMs)
       throw new WardenError('nothing-found', `the removal of ${id} from ${store.name} was interrupted`, {
         hint: 'the data is kept, because the hold was written. The next sweep by the daemon, or the next `etcd-warden backup`, makes the backup visible again',
       });
     await setTimeout(pauseMs, undefined, { signal });
-    pauseMs = Math.min(2 * pauseMs, LOOK_AGAIN_MS);
+    pauseMs = Math.min(2 * pauseMs, MAX_POLL_INTERVAL_MS);
   }
   return true;
 }

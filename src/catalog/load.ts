@@ -15,7 +15,7 @@ import type { Store } from '../store/types.ts';
  * @param named the value of `--cluster`
  * @throws WardenError `usage` if there are several clusters, `nothing-found` if there is none
  */
-export async function clusterToRead(
+export async function resolveClusterToRead(
   config: Config,
   named: string | undefined,
   stores: readonly Store[],
@@ -23,7 +23,7 @@ export async function clusterToRead(
 ): Promise<string> {
   if (named !== undefined) return named;
   const configured = config.file === undefined ? [] : Object.keys(config.clusters);
-  const found = configured.length > 0 ? configured : await clustersIn(stores, signal);
+  const found = configured.length > 0 ? configured : await listClusterNames(stores, signal);
   const [only, ...others] = found;
   if (only === undefined) throw noBackups(stores);
   if (others.length > 0)
@@ -33,55 +33,57 @@ export async function clusterToRead(
 
 /** A missing directory is not a store error, because the first backup creates it. */
 function noBackups(stores: readonly Store[]): WardenError {
-  const places = stores.map(({ location }) => location).join(', ');
+  const locations = stores.map(({ location }) => location).join(', ');
   const missing = stores.flatMap(({ kind, location }) => (kind === 'local' && !existsSync(location) ? [location] : []));
   if (missing.length > 0)
-    return new WardenError('nothing-found', `there are no backups in ${places}: ${missing.join(' and ')} cannot be found`, {
+    return new WardenError('nothing-found', `there are no backups in ${locations}: ${missing.join(' and ')} cannot be found`, {
       hint: 'check --from, and whether the disk is mounted',
     });
-  return new WardenError('nothing-found', `there are no backups in ${places}`, { hint: 'check --from, including the prefix in the URL' });
+  return new WardenError('nothing-found', `there are no backups in ${locations}`, {
+    hint: 'check --from, including the prefix in the URL',
+  });
 }
 
-async function clustersIn(stores: readonly Store[], signal: AbortSignal): Promise<readonly string[]> {
+async function listClusterNames(stores: readonly Store[], signal: AbortSignal): Promise<readonly string[]> {
   const found = await listClusters(stores, { signal });
-  requireOne(stores, found);
+  requireReachableStore(stores, found);
   return found.clusters;
 }
 
 /** The value of `patienceMs` for when an operator or a backup is waiting for the catalog. */
-export const PATIENCE_MS = 15_000;
+export const SLOW_STORE_TIMEOUT_MS = 15_000;
 
-export interface OwnOptions extends Omit<ReadOptions, 'signal' | 'trust'> {
+export interface TrustedCatalogOptions extends Omit<ReadOptions, 'signal' | 'trust'> {
   /** IDs or ID prefixes of backups that need no signature. */
   readonly except?: readonly string[] | undefined;
 }
 
 /** All commands and jobs list backups with this function, which omits backups that no trusted key has signed. */
-export async function ownCatalog(
+export async function readTrustedCatalog(
   stores: readonly Store[],
   cluster: string,
   { config, signal }: Pick<JobContext, 'config' | 'signal'>,
-  { except, ...options }: OwnOptions = {},
+  { except, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
   return readCatalog(stores, cluster, { ...options, signal, trust: trustOf(settingsOf(config, cluster), except) });
 }
 
 /**
- * Like {@link ownCatalog}, but requires at least one store.
+ * Like {@link readTrustedCatalog}, but requires at least one store.
  * @throws the error of the first store if no store could be listed
  */
 export async function loadCatalog(
   stores: readonly Store[],
   cluster: string,
   context: Pick<JobContext, 'config' | 'signal'>,
-  options?: OwnOptions,
+  options?: TrustedCatalogOptions,
 ): Promise<Catalog> {
-  const catalog = await ownCatalog(stores, cluster, context, options);
-  requireOne(stores, catalog);
+  const catalog = await readTrustedCatalog(stores, cluster, context, options);
+  requireReachableStore(stores, catalog);
   return catalog;
 }
 
-function requireOne(stores: readonly Store[], { unreachable }: Pick<Catalog, 'unreachable'>): void {
+function requireReachableStore(stores: readonly Store[], { unreachable }: Pick<Catalog, 'unreachable'>): void {
   if (unreachable.length > 0 && unreachable.length === stores.length) throw unreachable[0]!.error;
 }
 

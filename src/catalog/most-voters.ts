@@ -13,7 +13,7 @@ export interface Difference {
   readonly wrong: NonNullable<NonNullable<Manifest['disagreement']>['wrong']>;
 }
 
-export function differenceRemark(others: readonly string[], holders: readonly string[]): string {
+export function differenceNote(others: readonly string[], holders: readonly string[]): string {
   return `${others.join(', ')} had other data; this backup has the data of most members (${holders.join(', ')})`;
 }
 
@@ -32,7 +32,7 @@ export function namedMembers(manifests: readonly Manifest[]): ReadonlyMap<string
  * @param proof the proof of the same backup, which may also come from a later check
  * @param voters the number of members that the backups name
  */
-export function judgeDifference(
+export function evaluateDifference(
   manifest: Manifest,
   { suspect, proof }: { readonly suspect: string | undefined; readonly proof: Proof | undefined },
   voters: number,
@@ -43,7 +43,7 @@ export function judgeDifference(
   const others = othersOf(manifest, suspect);
   if (suspect !== undefined && holders.length * 2 <= Math.max(voters, holders.length + others.length)) return { suspect };
   const wrong = disagreement?.wrong ?? others.map((name) => ({ name }));
-  return { suspect: undefined, difference: { remark: differenceRemark(others, holders), wrong } };
+  return { suspect: undefined, difference: { remark: differenceNote(others, holders), wrong } };
 }
 
 /** Returns the members that have the snapshot's data. These include the source member, unless a load balancer chose the source. */

@@ -117,9 +117,9 @@ test('a time selects only backups that were definitely taken by then', async () 
 
 test('a future-dated backup can be deleted after two backups with a correct clock', async () => {
   const dates = ['2026-11-22T09:00', '2026-11-22T10:00', '2036-01-01T00:00', '2026-11-22T11:00', '2026-11-22T12:00'];
-  const taken = dates.map((date, index) => ({ time: `${date}:00.000Z`, revision: String(10 + index) }));
+  const manifests = dates.map((date, index) => ({ time: `${date}:00.000Z`, revision: String(10 + index) }));
   const guardsAt = async (count: number): Promise<readonly string[]> => {
-    const catalog = await catalogOf(...taken.slice(0, count));
+    const catalog = await catalogOf(...manifests.slice(0, count));
     const { id } = catalog.backups.find(({ manifest }) => manifest.time.startsWith('2036'))!;
     return guardsAgainst({ ...retentionView(catalog, 'local'), nowMs: Date.parse('2026-11-22T12:30:00Z') }, id).guards;
   };

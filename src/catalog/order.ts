@@ -3,7 +3,7 @@
  * a lower revision means older data. Where timestamps contradict that order, src/catalog/doubts.ts determines which of
  * them are uncertain.
  */
-import { bounded } from './doubts.ts';
+import { withTimeBounds } from './doubts.ts';
 import { isImported, type Backup } from './types.ts';
 
 type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
@@ -12,10 +12,10 @@ type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
  * Adds `asOfMs` and `doubt`, and sorts by `asOfMs`. Undated backups come first, sorted by revision.
  * @param backups sorted by ID
  */
-export function inOrder<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
+export function sortByDataAge<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
   const known = new Map(
     sequencesOf(backups)
-      .flatMap((sequence) => bounded(sequence, ({ timeMs }) => timeMs))
+      .flatMap((sequence) => withTimeBounds(sequence, ({ timeMs }) => timeMs))
       .map(({ item, asOfMs, doubt }) => [item.id, { asOfMs, doubt }]),
   );
   return backups
@@ -42,15 +42,15 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
       ([lineage, own]) => [lineage, byContent(own)],
     ),
   );
-  const rows: T[][] = [];
+  const sequences: T[][] = [];
   let last: string | undefined;
   for (const lineage of lineagesInOrder(histories)) {
     const own = histories.get(lineage)!;
-    if (last !== undefined && earlierOf(own).has(last)) rows.at(-1)!.push(...own);
-    else rows.push([...own]);
+    if (last !== undefined && earlierOf(own).has(last)) sequences.at(-1)!.push(...own);
+    else sequences.push([...own]);
     last = lineage;
   }
-  return rows;
+  return sequences;
 }
 
 /**
@@ -60,7 +60,7 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
 function lineagesInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
   const left = new Map(
     Array.from(histories, ([lineage, own]) => {
-      const trusted = bounded(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
+      const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
       return [lineage, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
     }),
   );
@@ -123,7 +123,7 @@ function compare(a: bigint, b: bigint): number {
 function stretchesOf(backups: readonly Listed[]): ReadonlyMap<string, number> {
   const numbers = new Map<string, number>();
   if (!backups.some(({ manifest }) => manifest.history?.relation === 'unknown')) return numbers;
-  const places = new Map(backups.map(({ id }, index) => [id, index]));
+  const indexes = new Map(backups.map(({ id }, index) => [id, index]));
   const numberAt = (index: number): number => {
     const { id, manifest } = backups[index]!;
     const known = numbers.get(id);
@@ -131,7 +131,7 @@ function stretchesOf(backups: readonly Listed[]): ReadonlyMap<string, number> {
     // Damaged manifests could form a cycle of parents.
     numbers.set(id, 0);
     // If retention has removed the parent, only the time is left to go by.
-    const before = places.get(manifest.parent ?? '') ?? index - 1;
+    const before = indexes.get(manifest.parent ?? '') ?? index - 1;
     const number = (before < 0 ? 0 : numberAt(before)) + Number(manifest.history?.relation === 'unknown');
     numbers.set(id, number);
     return number;

@@ -4,20 +4,20 @@ import { decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { dataKey, manifestKey } from '../format/keys.ts';
 import { unpackManifest } from '../format/packed-manifest.ts';
 import type { Store } from '../store/types.ts';
-import { holdFacts, isPublished, type RemovalRequest } from './guard.ts';
+import { listHoldFacts, isPublished, type RemovalRequest } from './guard.ts';
 
 /**
  * A removal that read the holds just before a new hold was written deletes the data within this time. Data that remains
  * after that is safe.
  */
-const REMOVAL_MS = 10 * 60_000;
+const MAX_REMOVAL_DURATION_MS = 10 * 60_000;
 
 /** @returns whether the backup is listed again */
-export async function putBackHeld(store: Store, { cluster, id, stores, signal }: RemovalRequest, now: Date): Promise<boolean> {
-  const facts = await holdFacts(stores, cluster, id, signal);
+export async function recoverHeldManifest(store: Store, { cluster, id, stores, signal }: RemovalRequest, now: Date): Promise<boolean> {
+  const facts = await listHoldFacts(stores, cluster, id, signal);
   if (facts.at(-1)?.kind !== 'hold' || (await isPublished(store, cluster, id, signal))) return false;
   // A time in the future comes from a wrong clock, not from a removal in progress.
-  const isOver = (modified: Date): boolean => Math.abs(now.getTime() - modified.getTime()) > REMOVAL_MS;
+  const isOver = (modified: Date): boolean => Math.abs(now.getTime() - modified.getTime()) > MAX_REMOVAL_DURATION_MS;
   for (const fact of facts.filter(({ kind, modified }) => kind === 'hold' && isOver(modified)).reverse()) {
     try {
       const check = decodeCheck(await fact.store.get(fact.key, { signal, maxLength: FACT_MAX_BYTES }), fact.key);

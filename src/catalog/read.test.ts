@@ -44,8 +44,8 @@ describe('the catalog', () => {
       held: undefined,
     });
     expect(backup.copies).toEqual([
-      { store: 'local', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true },
-      { store: 's3', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true },
+      { store: 'local', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true },
+      { store: 's3', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true },
     ]);
   });
 
@@ -61,7 +61,14 @@ describe('the catalog', () => {
     seedBackup([local], { stores: ['local', 's3'] });
     const backup = await readOne(local, s3);
     expect(backup.state).toBe('partial');
-    expect(backup.copies[1]).toEqual({ store: 's3', manifest: 'missing', data: 'missing', check: undefined, soundMs: {}, verified: false });
+    expect(backup.copies[1]).toEqual({
+      store: 's3',
+      manifest: 'missing',
+      data: 'missing',
+      check: undefined,
+      intactMs: {},
+      verified: false,
+    });
   });
 
   test('a store that cannot be listed is reported, and its backups do not count as complete', async () => {
@@ -82,14 +89,14 @@ describe('the catalog', () => {
       given = signal;
       return { [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => {}) }) };
     };
-    b.trouble = () => 'connection refused';
-    const seen: number[] = [];
-    const catalog = await readCatalog([b, a], 'prod', { signal, patienceMs: (soFar) => (seen.push(soFar.backups.length), 20) });
+    b.retryReason = () => 'connection refused';
+    const backupCounts: number[] = [];
+    const catalog = await readCatalog([b, a], 'prod', { signal, timeoutMs: (soFar) => (backupCounts.push(soFar.backups.length), 20) });
     expect(catalog.unreachable).toMatchObject([
       { store: 'b', error: { code: 'store-slow', message: expect.stringMatching(/: connection refused$/) } },
     ]);
     expect(catalog.backups).toHaveLength(1);
-    expect(new Set(seen)).toEqual(new Set([1]));
+    expect(new Set(backupCounts)).toEqual(new Set([1]));
     expect(given?.aborted).toBe(true);
   });
 
@@ -98,15 +105,15 @@ describe('the catalog', () => {
     for (const store of [quick, large])
       for (const day of ['20', '21', '22', '23']) seedBackup([store], { time: `2026-11-${day}T10:00:00.000Z` });
     const get = large.get.bind(large);
-    let silent = false;
+    let hangs = false;
     large.get = async (...args) => {
-      await new Promise((resolve) => setTimeout(resolve, silent ? 60_000 : 100).unref());
+      await new Promise((resolve) => setTimeout(resolve, hangs ? 60_000 : 100).unref());
       return get(...args);
     };
     const unreachable = async (): Promise<unknown> =>
-      (await readCatalog([quick, large], 'prod', { signal, patienceMs: 600 })).unreachable.map(({ store }) => store);
+      (await readCatalog([quick, large], 'prod', { signal, timeoutMs: 600 })).unreachable.map(({ store }) => store);
     expect(await unreachable()).toEqual([]);
-    silent = true;
+    hangs = true;
     expect(await unreachable()).toEqual(['large']);
   });
 

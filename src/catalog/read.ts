@@ -1,7 +1,7 @@
 /** Determines which backups exist, where they are stored, and which of them are verified. */
 import { formatDurationShort } from '../config/units.ts';
 import { WardenError } from '../errors.ts';
-import { askStores } from '../store/patience.ts';
+import { queryStores } from '../store/patience.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
 import type { CatalogCache } from './cache.ts';
@@ -19,7 +19,7 @@ export interface ReadOptions {
    * so a large store that keeps responding gets more time. A function receives the partial catalog. Slower stores are
    * reported in `unreachable` with the code `store-slow`. The default is to wait for every store.
    */
-  readonly patienceMs?: number | ((soFar: Catalog) => number) | undefined;
+  readonly timeoutMs?: number | ((soFar: Catalog) => number) | undefined;
   /** The objects of the cluster, for stores that were just listed. */
   readonly listed?: ReadonlyMap<Store, readonly ObjectInfo[]> | undefined;
 }
@@ -31,14 +31,14 @@ export interface ReadOptions {
 export async function readCatalog(
   stores: readonly Store[],
   cluster: string,
-  { signal, cache, trust, patienceMs = Infinity, listed }: ReadOptions,
+  { signal, cache, trust, timeoutMs = Infinity, listed }: ReadOptions,
 ): Promise<Catalog> {
   const startedMs = performance.now();
-  let lastAnswerMs = startedMs;
-  const onAnswer = (): void => void (lastAnswerMs = performance.now());
+  let lastResponseMs = startedMs;
+  const onResponse = (): void => void (lastResponseMs = performance.now());
 
   /** The order of `stores` decides whose manifest is shown. */
-  function assembled(results: ReadonlyMap<Store, StoreScan | Error>): Catalog {
+  function assemble(results: ReadonlyMap<Store, StoreScan | Error>): Catalog {
     const scans: StoreScan[] = [];
     const unreachable: { store: string; error: Error }[] = [];
     for (const store of stores) {
@@ -56,24 +56,24 @@ export async function readCatalog(
     };
   }
 
-  const results = await askStores<StoreScan>(
+  const results = await queryStores<StoreScan>(
     stores,
     signal,
     async (store, reading) => {
       const cached = (await cache?.load(store.name, cluster)) ?? new Map();
-      const scan = await scanStore(store, cluster, { cached, signal: reading, onAnswer, listed: listed?.get(store) });
+      const scan = await scanStore(store, cluster, { cached, signal: reading, onResponse, listed: listed?.get(store) });
       await cache?.save(store.name, cluster, scan.cacheable);
       return scan;
     },
     (sinceMs, soFar) =>
-      typeof patienceMs === 'number' ? Math.max(sinceMs, lastAnswerMs) + patienceMs : sinceMs + patienceMs(assembled(soFar)),
+      typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
   );
   const tookMs = performance.now() - startedMs;
-  return assembled(new Map(stores.map((store) => [store, results.get(store) ?? tooSlow(store, tookMs)])));
+  return assemble(new Map(stores.map((store) => [store, results.get(store) ?? slowStoreError(store, tookMs)])));
 }
 
-function tooSlow(store: Store, tookMs: number): WardenError {
-  const trouble = store.trouble?.();
+function slowStoreError(store: Store, tookMs: number): WardenError {
+  const trouble = store.retryReason?.();
   const why = trouble === undefined ? '' : `: ${trouble}`;
   return new WardenError(
     'store-slow',

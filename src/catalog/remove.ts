@@ -5,7 +5,7 @@ import { FACT_MAX_BYTES } from '../format/facts.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../format/keys.ts';
 import { MANIFEST_READ_BYTES } from '../format/manifest.ts';
 import type { Store } from '../store/types.ts';
-import { objectionTo, objectionToReplacing, type RemovalRequest } from './guard.ts';
+import { checkRemoval, checkReplacement, type RemovalRequest } from './guard.ts';
 
 export interface KeptObject {
   readonly key: string;
@@ -28,7 +28,7 @@ export interface Removal {
 }
 
 /** Deleted objects must be put back even if the caller is aborted, so this has its own timeout. */
-const PUT_BACK_MS = 30_000;
+const PUT_BACK_TIMEOUT_MS = 30_000;
 
 /**
  * Deletes the manifest first, so that a crash leaves only data, which the sweep removes. Otherwise a crash could leave
@@ -46,27 +46,27 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
     else if (type === 'index' || type === 'files') rest.push(key);
   }
   // Most objections already exist at this point, and then the manifest need not disappear even briefly.
-  const known = await objectionTo(store, request);
-  if (known !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: known };
+  const objection = await checkRemoval(store, request);
+  if (objection !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: objection };
   const bodies = new Map<string, Buffer>();
   for (const key of manifests) bodies.set(key, await store.get(key, { signal, maxLength: MANIFEST_READ_BYTES }));
   let first: Pick<Removal, 'removed' | 'kept'>;
   try {
     first = await deleteAll(store, manifests, signal);
     crashPoint('manifest-gone');
-    const reason = await objectionTo(store, request);
-    if (reason !== undefined || first.kept.length > 0) await putBack(store, bodies, MANIFEST_LOST);
+    const reason = await checkRemoval(store, request);
+    if (reason !== undefined || first.kept.length > 0) await putBack(store, bodies, MANIFEST_LOST_HINT);
     if (reason !== undefined) return { outcome: 'spared', removed: [], kept: [], reason };
     if (first.kept.length > 0) return { outcome: 'kept', removed: [], kept: first.kept };
   } catch (error) {
-    await putBack(store, bodies, MANIFEST_LOST);
+    await putBack(store, bodies, MANIFEST_LOST_HINT);
     throw error;
   }
   crashPoint('mid-prune');
   const second = await deleteAll(store, data, signal);
   // An operator may have locked only the data.
   if (second.kept.length > 0 && manifests.length > 0) {
-    await putBack(store, bodies, MANIFEST_LOST);
+    await putBack(store, bodies, MANIFEST_LOST_HINT);
     return { outcome: 'kept', removed: [], kept: second.kept };
   }
   for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'check') rest.push(key);
@@ -78,12 +78,12 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
   };
 }
 
-const MANIFEST_LOST = 'the backup data still exists. If the backup is held, a later sweep puts the manifest back';
-const CHECK_LOST =
+const MANIFEST_LOST_HINT = 'the backup data still exists. If the backup is held, a later sweep puts the manifest back';
+const CHECK_LOST_HINT =
   'the copy is damaged, although `etcd-warden list` no longer reports the damage: run `etcd-warden verify` for this backup';
 
 async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: string): Promise<void> {
-  const signal = AbortSignal.timeout(PUT_BACK_MS);
+  const signal = AbortSignal.timeout(PUT_BACK_TIMEOUT_MS);
   for (const [key, body] of bodies) {
     try {
       await store.put(key, body, { signal });
@@ -108,10 +108,10 @@ async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: 
 export async function removeDamaged(
   store: Store,
   dataKey: string,
-  { sound, ...backup }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'> & { readonly sound: Store },
+  { intact: intactStore, ...backup }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'> & { readonly intact: Store },
 ): Promise<readonly KeptObject[]> {
   const { cluster, id, signal } = backup;
-  const objection = await objectionToReplacing(sound, backup);
+  const objection = await checkReplacement(intactStore, backup);
   if (objection !== undefined) return [{ key: dataKey, until: undefined, reason: objection }];
   const checks: string[] = [];
   const bodies = new Map<string, Buffer>();
@@ -124,10 +124,10 @@ export async function removeDamaged(
   try {
     let { kept } = await deleteAll(store, checks, signal);
     if (kept.length === 0) ({ kept } = await deleteAll(store, [dataKey], signal));
-    if (kept.length > 0) await putBack(store, bodies, CHECK_LOST);
+    if (kept.length > 0) await putBack(store, bodies, CHECK_LOST_HINT);
     return kept;
   } catch (error) {
-    await putBack(store, bodies, CHECK_LOST);
+    await putBack(store, bodies, CHECK_LOST_HINT);
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { stampOf } from '../format/ids.ts';
-import { maxAgeFor, slowerRhythm } from './rhythm.ts';
+import { maxAgeFor, detectLongerInterval } from './rhythm.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -39,6 +39,6 @@ test('removed backups do not make the gaps longer', () => {
 
 test('a longer backup interval is reported once', () => {
   const gaps = [...Array.from({ length: 10 }, () => HOUR), ...Array.from({ length: 10 }, () => DAY)];
-  const told = gaps.flatMap((_, index) => slowerRhythm(after(...gaps.slice(0, index + 1))) ?? []);
-  expect(told).toEqual([{ beforeMs: HOUR, nowMs: DAY }]);
+  const reported = gaps.flatMap((_, index) => detectLongerInterval(after(...gaps.slice(0, index + 1))) ?? []);
+  expect(reported).toEqual([{ beforeMs: HOUR, nowMs: DAY }]);
 });

@@ -6,10 +6,10 @@ import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../fo
 import type { Acceptance, Check, Manifest } from '../format/types.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObject, CachedObjects } from './cache.ts';
-import type { Oddity } from './types.ts';
+import type { Anomaly } from './types.ts';
 
 /** This is enough to hide the 50 ms latency of an S3 request, and low enough for a disk. */
-const READS = 8;
+const READ_CONCURRENCY = 8;
 
 export interface FoundManifest {
   readonly info: ObjectInfo;
@@ -39,7 +39,7 @@ export interface StoreScan {
   readonly files: ReadonlyMap<string, ObjectInfo>;
   readonly checks: readonly FoundCheck[];
   readonly acceptances: readonly Acceptance[];
-  readonly oddities: readonly Oddity[];
+  readonly oddities: readonly Anomaly[];
   /** The objects to cache for the next scan. */
   readonly cacheable: CachedObjects;
 }
@@ -53,7 +53,7 @@ export interface ScanOptions {
   readonly cached: CachedObjects;
   readonly signal: AbortSignal;
   /** Called after every response from the store. */
-  readonly onAnswer?: () => void;
+  readonly onResponse?: () => void;
   /** The objects of the cluster, if they have already been listed. */
   readonly listed?: readonly ObjectInfo[] | undefined;
 }
@@ -62,11 +62,11 @@ export interface ScanOptions {
 export async function scanStore(
   store: Store,
   cluster: string,
-  { cached, signal, onAnswer = () => {}, listed }: ScanOptions,
+  { cached, signal, onResponse = () => {}, listed }: ScanOptions,
 ): Promise<StoreScan> {
-  const oddities: Oddity[] = [];
-  const report = ({ key, modified }: ObjectInfo, kind: Oddity['kind'], detail: string): void =>
-    void oddities.push({ store: store.name, key, kind, detail, modified });
+  const anomalies: Anomaly[] = [];
+  const report = ({ key, modified }: ObjectInfo, kind: Anomaly['kind'], detail: string): void =>
+    void anomalies.push({ store: store.name, key, kind, detail, modified });
 
   const data = new Map<string, ObjectInfo>();
   const indexes: ObjectInfo[] = [];
@@ -75,7 +75,7 @@ export async function scanStore(
   const listedChecks: Listed<'check'>[] = [];
   const listedAcceptances: Listed<'acceptance'>[] = [];
   for await (const info of listed ?? store.list(clusterPrefix(cluster), { signal })) {
-    onAnswer();
+    onResponse();
     const parsed = parseKey(info.key);
     if (parsed === undefined) report(info, 'foreign', 'etcd-warden does not use this object name and ignores the object');
     else if (parsed.type === 'data') data.set(info.key, info);
@@ -87,12 +87,12 @@ export async function scanStore(
   }
 
   const cacheable = new Map<string, CachedObject>();
-  const read = reader(store, cached, cacheable, signal, onAnswer);
+  const read = createReader(store, cached, cacheable, signal, onResponse);
 
   const manifests = new Map<string, FoundManifest>();
   for (const { info, parsed, result } of await read(listedManifests, MANIFEST_READ_BYTES, (body) => decodeManifest(body))) {
-    const { oddity, ...found } = judged(result, info.key, cluster);
-    if (oddity !== undefined) report(info, oddity.kind, oddity.detail);
+    const { oddity: anomaly, ...found } = classifyManifest(result, info.key, cluster);
+    if (anomaly !== undefined) report(info, anomaly.kind, anomaly.detail);
     const earlier = manifests.get(parsed.id)?.info;
     if (earlier === undefined) manifests.set(parsed.id, { info, ...found });
     else {
@@ -114,7 +114,7 @@ export async function scanStore(
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     else acceptances.push(result);
   }
-  return { store: store.name, manifests, data, indexes, files, checks, acceptances, oddities, cacheable };
+  return { store: store.name, manifests, data, indexes, files, checks, acceptances, oddities: anomalies, cacheable };
 }
 
 type ReadAll = <T, L extends { readonly info: ObjectInfo }>(
@@ -124,12 +124,12 @@ type ReadAll = <T, L extends { readonly info: ObjectInfo }>(
 ) => Promise<(L & { readonly result: T | Error })[]>;
 
 /** Creates a function that reads from the cache where possible, and omits objects that were deleted after the listing. */
-function reader(
+function createReader(
   store: Store,
   cached: CachedObjects,
   cacheable: Map<string, CachedObject>,
   signal: AbortSignal,
-  onAnswer: () => void,
+  onResponse: () => void,
 ): ReadAll {
   async function readOne<T>(info: ObjectInfo, maxLength: number, decode: (body: Buffer, key: string) => T): Promise<T | Error | undefined> {
     const { key, size } = info;
@@ -147,7 +147,7 @@ function reader(
     try {
       if (size > maxLength) throw new WardenError('manifest-invalid', `${key} has ${size} bytes, but at most ${maxLength} are allowed`);
       const body = await store.get(key, { signal, maxLength });
-      onAnswer();
+      onResponse();
       const value = decode(body, key);
       cacheable.set(key, { size, modifiedMs, body });
       return value;
@@ -159,7 +159,7 @@ function reader(
   }
 
   return async (listed, maxLength, decode) => {
-    const results = await inParallel(listed, READS, signal, ({ info }) => readOne(info, maxLength, decode));
+    const results = await inParallel(listed, READ_CONCURRENCY, signal, ({ info }) => readOne(info, maxLength, decode));
     return listed.flatMap((each, index) => {
       const result = results[index];
       return result === undefined ? [] : [{ ...each, result }];
@@ -167,11 +167,11 @@ function reader(
   };
 }
 
-function judged(
+function classifyManifest(
   result: DecodedManifest | Error,
   key: string,
   cluster: string,
-): Omit<FoundManifest, 'info'> & { readonly oddity?: Pick<Oddity, 'kind' | 'detail'> } {
+): Omit<FoundManifest, 'info'> & { readonly oddity?: Pick<Anomaly, 'kind' | 'detail'> } {
   const unreadable = { status: 'unreadable', manifest: undefined } as const;
   if (result instanceof Error) return { ...unreadable, oddity: { kind: 'unreadable-manifest', detail: result.message } };
   if (result.kind === 'newer-schema') {

@@ -13,7 +13,7 @@ export function seamsOf(
   generations: readonly Generation[],
   acceptances: readonly Acceptance[],
 ): Seam[] {
-  const place = new Map(generations.map(({ lineage }, index) => [lineage, index]));
+  const position = new Map(generations.map(({ lineage }, index) => [lineage, index]));
   const accepted = acceptances.filter(({ kind }) => kind === 'accept');
   return backups
     .filter(({ manifest }) => manifest.history?.relation === 'unknown')
@@ -23,7 +23,9 @@ export function seamsOf(
       lineage,
       // Accepting a later generation also accepts everything before it.
       accepted: accepted.some((each) =>
-        each.lineage === lineage ? each.backup !== undefined && each.backup >= id : (place.get(each.lineage) ?? -1) > place.get(lineage)!,
+        each.lineage === lineage
+          ? each.backup !== undefined && each.backup >= id
+          : (position.get(each.lineage) ?? -1) > position.get(lineage)!,
       ),
     }));
 }

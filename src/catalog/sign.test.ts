@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups.ts';
 import { LINEAGE_TWO, seededBytes } from '../../test/support/manifests.ts';
 import { memoryStore } from '../../test/support/memory-store.ts';
-import { ours, theirs } from '../../test/support/signing-keys.ts';
+import { trustedSigner, untrustedSigner } from '../../test/support/signing-keys.ts';
 import { FACT_MAX_BYTES, MAX_OBJECTS } from '../format/facts.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { writeAcceptance } from './facts.ts';
@@ -10,8 +10,8 @@ import { readCatalog } from './read.ts';
 import { findUnsigned, signBackup, signGenerations, signObjects } from './sign.ts';
 
 const { signal } = new AbortController();
-const facts = { tool: 'x', now: new Date('2026-11-23T10:00:00.000Z'), random: seededBytes(1), signal, signer: ours };
-const trust = { keys: new Set([ours.publicKey]), except: [] };
+const facts = { tool: 'x', now: new Date('2026-11-23T10:00:00.000Z'), random: seededBytes(1), signal, signer: trustedSigner };
+const trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
 
 test('signs manifests with their checks, and signs earlier acceptances', async () => {
   const stores = [memoryStore('a'), memoryStore('b')];
@@ -22,7 +22,7 @@ test('signs manifests with their checks, and signs earlier acceptances', async (
     seedCheck(stores, { id: first.id, kind: 'verify', level: 'content', time: new Date(Date.UTC(2026, 10, 1, day)).toISOString() });
   await writeAcceptance(stores, 'prod', { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'ab' }, { ...facts, signer: undefined });
   const before = await readCatalog(stores, 'prod', { signal });
-  const unsigned = await findUnsigned(stores, 'prod', ours, undefined, signal);
+  const unsigned = await findUnsigned(stores, 'prod', trustedSigner, undefined, signal);
   expect(unsigned.backups.map(({ backup, trusted }) => [backup.id, trusted])).toEqual([
     [first.id, false],
     [second.id, false],
@@ -33,29 +33,30 @@ test('signs manifests with their checks, and signs earlier acceptances', async (
     if (body.includes('"objects"')) expect(body.length).toBeLessThanOrEqual(FACT_MAX_BYTES);
   const after = await readCatalog(stores, 'prod', { signal, trust });
   expect(after.generations).toEqual(before.generations);
-  expect(after.backups[0]!.copies.map(({ soundMs }) => soundMs)).toEqual(before.backups[0]!.copies.map(({ soundMs }) => soundMs));
-  expect((await findUnsigned(stores, 'prod', ours, trust, signal)).backups).toEqual([]);
+  expect(after.backups[0]!.copies.map(({ intactMs }) => intactMs)).toEqual(before.backups[0]!.copies.map(({ intactMs }) => intactMs));
+  expect((await findUnsigned(stores, 'prod', trustedSigner, trust, signal)).backups).toEqual([]);
 });
 
 test('a new key also signs the objects other than manifests that the old key had signed', async () => {
   const store = memoryStore('a');
   const backup = seedBackup([store]);
   const index = 'e'.repeat(64);
-  await signObjects([store], backup, [index], { ...facts, signer: theirs });
+  await signObjects([store], backup, [index], { ...facts, signer: untrustedSigner });
   expect((await readCatalog([store], 'prod', { signal, trust })).signedObjects).toEqual(new Set());
-  for (const each of (await findUnsigned([store], 'prod', ours, undefined, signal)).backups) await signBackup([store], each, facts);
+  for (const each of (await findUnsigned([store], 'prod', trustedSigner, undefined, signal)).backups)
+    await signBackup([store], each, facts);
   expect((await readCatalog([store], 'prod', { signal, trust })).signedObjects).toContain(index);
 });
 
 test('reports which backups another trusted key has signed, and omits backups with conflicting manifests', async () => {
   const [a, b] = [memoryStore('a'), memoryStore('b')];
   const old = seedBackup([a, b], { time: '2026-11-01T10:00:00.000Z' });
-  for (const { objects } of [a, b]) objects.set(keyOfManifest(old), { body: encodeManifest(old, theirs), modified: new Date() });
-  const doubtful = seedBackup([a, b], { time: '2026-11-02T10:00:00.000Z' });
-  b.objects.set(keyOfManifest(doubtful), { body: encodeManifest({ ...doubtful, label: 'forged' }), modified: new Date() });
-  const both = { keys: new Set([ours.publicKey, theirs.publicKey]), except: [] };
-  expect((await findUnsigned([a, b], 'prod', ours, both, signal)).backups).toMatchObject([
+  for (const { objects } of [a, b]) objects.set(keyOfManifest(old), { body: encodeManifest(old, untrustedSigner), modified: new Date() });
+  const conflicting = seedBackup([a, b], { time: '2026-11-02T10:00:00.000Z' });
+  b.objects.set(keyOfManifest(conflicting), { body: encodeManifest({ ...conflicting, label: 'forged' }), modified: new Date() });
+  const both = { keys: new Set([trustedSigner.publicKey, untrustedSigner.publicKey]), except: [] };
+  expect((await findUnsigned([a, b], 'prod', trustedSigner, both, signal)).backups).toMatchObject([
     { backup: { id: old.id }, trusted: true, objects: [expect.any(String)] },
-    { backup: { id: doubtful.id }, trusted: false, objects: undefined },
+    { backup: { id: conflicting.id }, trusted: false, objects: undefined },
   ]);
 });

@@ -4,7 +4,7 @@ import { parsePrivateKey } from '../config/signing-keys.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { beginsLikeId } from '../format/ids.ts';
+import { isIdPrefix } from '../format/ids.ts';
 import { createSigner, type Signer } from '../format/sshsig.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { toolName } from '../version.ts';
@@ -24,7 +24,7 @@ export function settingsOf(
  * Returns undefined if no signing key is configured.
  * @throws WardenError `config-invalid` if the key cannot be read
  */
-export function signerOf(settings: Pick<ClusterConfig, 'signing'> | undefined): Signer | undefined {
+export function loadSigner(settings: Pick<ClusterConfig, 'signing'> | undefined): Signer | undefined {
   const key = settings?.signing.key;
   return key === undefined ? undefined : createSigner(parsePrivateKey(key.read()));
 }
@@ -35,13 +35,13 @@ export function signerOf(settings: Pick<ClusterConfig, 'signing'> | undefined): 
  */
 export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
   const keys = settings?.signing.trusted ?? [];
-  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(beginsLikeId) };
+  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(isIdPrefix) };
 }
 
-/** Like {@link signerOf}, but for objects that are also useful without a signature. */
+/** Like {@link loadSigner}, but for objects that are also useful without a signature. */
 export function signerIfReadable(settings: Pick<ClusterConfig, 'signing'> | undefined, logger: Logger): Signer | undefined {
   try {
-    return signerOf(settings);
+    return loadSigner(settings);
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
     logger.warn({ err: error }, 'storing the object unsigned, because the signing key cannot be read');

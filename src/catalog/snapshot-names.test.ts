@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { timeNamed } from './snapshot-names.ts';
+import { parseTimeInName } from './snapshot-names.ts';
 
 const copied = new Date('2026-12-20T08:00:00.000Z');
 
 function named(name: string, modified = copied): string | undefined {
-  return timeNamed(name, modified)?.toISOString();
+  return parseTimeInName(name, modified)?.toISOString();
 }
 
 /** Returns the time in this host's time zone. */

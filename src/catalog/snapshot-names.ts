@@ -36,7 +36,7 @@ const MONTH_NAME = `(?<word>${MONTHS.join('|')})[a-z]*`;
 const END = String.raw`(?!\d)`;
 
 /** The formats are ordered from the most to the least certain. */
-const FORMS = [
+const FORMATS = [
   String.raw`(?<year>20\d{2})(?<dash>[-_.]?)(?<month>0[1-9]|1[0-2])\k<dash>(?<day>0[1-9]|[12]\d|3[01])(?:${TIME}${ZONE})?${END}`,
   String.raw`(?<day>\d{1,2})[-_. ]?${MONTH_NAME}[-_. ]?(?<year>20\d{2})(?:${TIME}${ZONE})?${END}`,
   String.raw`(?<year>20\d{2})[-_. ]?${MONTH_NAME}[-_. ]?(?<day>\d{1,2})(?:${TIME}${ZONE})?${END}`,
@@ -54,7 +54,7 @@ const EARLIEST_MS = Date.UTC(2016, 0);
 const UNIX = /(?<!\d)(1\d{9})(\d{3})?(?!\d)/g;
 
 /** A snapshot is completely written within this time after its name was generated. */
-const WRITING_MS = 30 * 60_000;
+const MAX_WRITE_DURATION_MS = 30 * 60_000;
 /** The tolerated clock skew between two hosts. */
 export const SKEW_MS = 5 * 60_000;
 
@@ -62,10 +62,10 @@ export const SKEW_MS = 5 * 60_000;
  * @param modified the modification time of the file. A number in the name that parses as a later time is not a
  *   timestamp. If the name has no time zone, this may show whether it uses UTC or local time.
  */
-export function timeNamed(name: string, modified: Date): Date | undefined {
-  const text = plain(name);
+export function parseTimeInName(name: string, modified: Date): Date | undefined {
+  const text = normalizeName(name);
   const isPossible = (ms: number): boolean => ms >= EARLIEST_MS && ms <= modified.getTime() + SKEW_MS;
-  for (const form of FORMS) {
+  for (const form of FORMATS) {
     const found = [...text.matchAll(form)].flatMap(({ groups = {} }) => candidatesOf(groups, modified));
     const [time, other] = [...new Set(found.filter(isPossible))].toSorted((a, b) => b - a);
     // In 05-12, either number could be the month.
@@ -76,7 +76,7 @@ export function timeNamed(name: string, modified: Date): Date | undefined {
 }
 
 /** Restores colons, which stores and copy tools replace because Windows and URLs do not allow them. */
-function plain(name: string): string {
+function normalizeName(name: string): string {
   return name
     .replaceAll(/%([2-7][\dA-F])/gi, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)))
     .normalize('NFKC')
@@ -87,7 +87,7 @@ type Groups = Readonly<Record<string, string | undefined>>;
 
 function candidatesOf(groups: Groups, modified: Date): number[] {
   const { year, short, month, word, day, first, other } = groups;
-  const wholeYear = Number(year ?? `20${short}`);
+  const fullYear = Number(year ?? `20${short}`);
   const named = word === undefined ? Number(month) : MONTHS.indexOf(word.toLowerCase().slice(0, 3)) + 1;
   const dates: [number, number][] =
     first === undefined
@@ -97,21 +97,21 @@ function candidatesOf(groups: Groups, modified: Date): number[] {
           [Number(first), Number(other)],
         ];
   return dates.flatMap(([monthOf, dayOf]) => {
-    const date = new Date(Date.UTC(wholeYear, monthOf - 1, dayOf));
+    const date = new Date(Date.UTC(fullYear, monthOf - 1, dayOf));
     // Rejects dates such as June 31.
     const isDate = date.getUTCMonth() === monthOf - 1 && date.getUTCDate() === dayOf;
-    return isDate ? [momentOf(wholeYear, monthOf - 1, dayOf, groups, modified)] : [];
+    return isDate ? [timestampOf(fullYear, monthOf - 1, dayOf, groups, modified)] : [];
   });
 }
 
-function momentOf(year: number, month: number, day: number, { hour, minute, second, zone, offset }: Groups, modified: Date): number {
+function timestampOf(year: number, month: number, day: number, { hour, minute, second, zone, offset }: Groups, modified: Date): number {
   if (hour === undefined) return onDay(new Date(year, month, day, 12), modified);
   const clock = [Number(hour), Number(minute ?? 0), Number(second ?? 0)] as const;
   const utc = Date.UTC(year, month, day, ...clock);
   const hours = offset === undefined ? ZONES[zone?.toLowerCase() ?? ''] : hoursOf(offset);
   if (hours !== undefined) return utc - hours * 3_600_000;
   const sinceMs = modified.getTime() - utc;
-  return sinceMs >= -SKEW_MS && sinceMs <= WRITING_MS ? utc : new Date(year, month, day, ...clock).getTime();
+  return sinceMs >= -SKEW_MS && sinceMs <= MAX_WRITE_DURATION_MS ? utc : new Date(year, month, day, ...clock).getTime();
 }
 
 /** Only the day is known. Noon falls on the same day in most time zones. */

@@ -5,8 +5,8 @@
 import { type ParsedKey, parseKey } from '../format/keys.ts';
 import { timeOfId } from '../format/ids.ts';
 import type { Store, SweepReport } from '../store/types.ts';
-import { isPublished, objectionTo } from './guard.ts';
-import { putBackHeld } from './put-back.ts';
+import { isPublished, checkRemoval } from './guard.ts';
+import { recoverHeldManifest } from './put-back.ts';
 import { deleteAll, type KeptObject } from './remove.ts';
 import type { Backup, Catalog } from './types.ts';
 
@@ -49,28 +49,28 @@ export async function sweepCluster(store: Store, options: SweepClusterOptions): 
   const leftovers = catalog.leftovers
     .filter((each) => each.store === store.name)
     .map(({ key, modified }) => ({ key, modified, parsed: parseKey(key) }));
-  const asked = stores.filter(({ name }) => !catalog.unreachable.some((each) => each.store === name));
+  const reachable = stores.filter(({ name }) => !catalog.unreachable.some((each) => each.store === name));
   const newer = newestVerified(catalog, store.name, now.getTime());
-  const wereListed = onceListed(leftovers.flatMap(({ parsed }) => parsed ?? []));
+  const published = previouslyPublished(leftovers.flatMap(({ parsed }) => parsed ?? []));
   for (const { key, modified, parsed } of leftovers) {
     if (parsed?.type !== 'data' && parsed?.type !== 'index' && parsed?.type !== 'files') continue;
     const { id } = parsed;
     const timeMs = timeOfId(id)!;
-    const request = { cluster: catalog.cluster, id, stores: asked, newer: newer?.id, signal };
-    if (parsed.type === 'data' && (await putBackHeld(store, request, now))) restored.push(id);
+    const request = { cluster: catalog.cluster, id, stores: reachable, newer: newer?.id, signal };
+    if (parsed.type === 'data' && (await recoverHeldManifest(store, request, now))) restored.push(id);
     // An operator may have deleted the manifest by mistake, so the data stays until the store has a newer verified
     // backup, and for as long as the rules would keep it. Checking for the manifest again catches a slow backup that
     // was published after the listing.
-    const isUseless =
+    const isOrphaned =
       isOld(modified, timeMs) &&
       newer !== undefined &&
       timeMs < newer.timeMs &&
-      !(wereListed.has(id) && isWanted?.(id) === true) &&
+      !(published.has(id) && isWanted?.(id) === true) &&
       // An unreachable store may have a hold.
       catalog.unreachable.length === 0 &&
       !(await isPublished(store, catalog.cluster, id, signal)) &&
-      (await objectionTo(store, request)) === undefined;
-    if (isUseless) await remove(key);
+      (await checkRemoval(store, request)) === undefined;
+    if (isOrphaned) await remove(key);
     else alive.add(id);
   }
   // An unreachable store may have the backup that a check belongs to.
@@ -90,7 +90,7 @@ function newestVerified({ backups }: Catalog, store: string, nowMs: number): Bac
  * Returns the backups whose data once had a manifest, as shown by an index or a check, which are written after the
  * manifest. A backup that was killed has neither.
  */
-function onceListed(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
+function previouslyPublished(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
   const idsOf = (...types: readonly ParsedKey['type'][]): Set<string> =>
     new Set(leftovers.flatMap((parsed) => ('id' in parsed && types.includes(parsed.type) ? [parsed.id] : [])));
   const later = idsOf('index', 'check');
@@ -98,7 +98,10 @@ function onceListed(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
 }
 
 /** Returns the backups that have any object on another store. */
-function idsElsewhere({ backups, oddities }: Catalog, store: string): Set<string> {
-  const odd = oddities.filter((each) => each.store !== store).map(({ key }) => parseKey(key));
-  return new Set([...backups.map(({ id }) => id), ...odd.flatMap((parsed) => (parsed !== undefined && 'id' in parsed ? [parsed.id] : []))]);
+function idsElsewhere({ backups, oddities: anomalies }: Catalog, store: string): Set<string> {
+  const anomalyKeys = anomalies.filter((each) => each.store !== store).map(({ key }) => parseKey(key));
+  return new Set([
+    ...backups.map(({ id }) => id),
+    ...anomalyKeys.flatMap((parsed) => (parsed !== undefined && 'id' in parsed ? [parsed.id] : [])),
+  ]);
 }

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { keyOfManifest, seedBackup } from '../../test/support/backups.ts';
 import { sampleManifest, seededBytes } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { ours, theirs } from '../../test/support/signing-keys.ts';
+import { trustedSigner, untrustedSigner } from '../../test/support/signing-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Manifest } from '../format/types.ts';
@@ -15,14 +15,14 @@ import type { Backup, Catalog, Trust } from './types.ts';
 
 const { signal } = new AbortController();
 const random = seededBytes(5);
-const trust: Trust = { keys: new Set([ours.publicKey]), except: [] };
+const trust: Trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
 
 let stores: MemoryStore[];
 let [old, newest]: Manifest[] = [];
 beforeEach(() => {
   stores = [memoryStore('a'), memoryStore('b')];
-  old = backup('2026-11-20T10:00:00.000Z', ours);
-  newest = backup('2026-11-22T10:00:00.000Z', ours, { revision: '99' });
+  old = backup('2026-11-20T10:00:00.000Z', trustedSigner);
+  newest = backup('2026-11-22T10:00:00.000Z', trustedSigner, { revision: '99' });
 });
 
 function backup(time: string, signer: Signer | undefined, fields: Parameters<typeof sampleManifest>[0] = {}): Manifest {
@@ -52,7 +52,7 @@ describe('with trusted keys', () => {
   test("a different cluster's backup with an edited manifest is ignored and reported", async () => {
     const text = encodeManifest(
       sampleManifest({ cluster: 'test', time: '2026-11-23T10:00:00.000Z', revision: '100', stores: ['a', 'b'] }),
-      ours,
+      trustedSigner,
     ).toString();
     const forged = sampleManifest({ time: '2026-11-23T10:00:00.000Z', revision: '100' });
     for (const { objects } of stores)
@@ -66,9 +66,9 @@ describe('with trusted keys', () => {
   });
 
   test('an untrusted key does not count, several trusted keys do, and nothing is checked without trusted keys', async () => {
-    const foreign = backup('2026-11-23T10:00:00.000Z', theirs, { revision: '100' });
+    const foreign = backup('2026-11-23T10:00:00.000Z', untrustedSigner, { revision: '100' });
     expect((await read()).backups).toHaveLength(2);
-    const both = await read(stores, { ...trust, keys: new Set([ours.publicKey, theirs.publicKey]) });
+    const both = await read(stores, { ...trust, keys: new Set([trustedSigner.publicKey, untrustedSigner.publicKey]) });
     expect(findBackup(both, 'latest').id).toBe(foreign.id);
     expect((await readCatalog(stores, 'prod', { signal })).backups).toHaveLength(3);
   });
@@ -93,13 +93,13 @@ describe('with trusted keys', () => {
     await writeCheck([stores[0]!], 'prod', failed, facts(undefined, '2026-11-22T11:00:00.000Z'));
     await writeCheck([stores[0]!], 'prod', { ...failed, outcome: 'ok' }, facts(undefined, '2026-11-22T12:00:00.000Z'));
     expect((await found(id)).copies[0]!.verified).toBe(false);
-    await writeCheck([stores[0]!], 'prod', { ...failed, outcome: 'ok' }, facts(ours, '2026-11-22T13:00:00.000Z'));
+    await writeCheck([stores[0]!], 'prod', { ...failed, outcome: 'ok' }, facts(trustedSigner, '2026-11-22T13:00:00.000Z'));
     expect((await found(id)).copies[0]!.verified).toBe(true);
 
     await writeCheck(stores, 'prod', { kind: 'hold', id, reason: 'x' }, facts(undefined, '2026-11-22T11:00:00.000Z'));
-    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(theirs, '2026-11-22T12:00:00.000Z'));
+    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(untrustedSigner, '2026-11-22T12:00:00.000Z'));
     expect((await found(id)).held).toBe('x');
-    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(ours, '2026-11-22T13:00:00.000Z'));
+    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(trustedSigner, '2026-11-22T13:00:00.000Z'));
     expect((await found(id)).held).toBeUndefined();
 
     const drill = { kind: 'drill', id, store: 'a', outcome: 'ok', drill: { level: 'offline' } } as const;
@@ -108,15 +108,15 @@ describe('with trusted keys', () => {
   });
 
   test('only signed acceptances for the same cluster accept a generation', async () => {
-    backup('2026-11-23T10:00:00.000Z', ours, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
+    backup('2026-11-23T10:00:00.000Z', trustedSigner, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
     const accept = { kind: 'accept', lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' } as const;
     const accepted = async (): Promise<boolean> => (await read()).generations.at(-1)!.accepted;
     await writeAcceptance(stores, 'prod', accept, facts());
-    await writeAcceptance(stores, 'test', accept, facts(ours));
+    await writeAcceptance(stores, 'test', accept, facts(trustedSigner));
     for (const { objects } of stores)
       for (const [key, object] of objects) if (key.startsWith('test/')) objects.set(key.replace('test/', 'prod/'), object);
     expect(await accepted()).toBe(false);
-    await writeAcceptance(stores, 'prod', accept, facts(ours));
+    await writeAcceptance(stores, 'prod', accept, facts(trustedSigner));
     expect(await accepted()).toBe(true);
     // A restore on a host without the signing key still causes a warning at the next restore.
     await writeAcceptance(stores, 'prod', { ...accept, kind: 'restore' }, facts());
@@ -126,9 +126,9 @@ describe('with trusted keys', () => {
   test('a signed list of objects accepts older backups with their checks, byte for byte', async () => {
     const older = backup('2026-10-01T10:00:00.000Z', undefined);
     const { body } = stores[0]!.objects.get(keyOfManifest(older))!;
-    await signObjects(stores, older, [digestOf(body)], facts(theirs));
+    await signObjects(stores, older, [digestOf(body)], facts(untrustedSigner));
     expect((await read()).backups).toHaveLength(2);
-    await signObjects(stores, older, [digestOf(body)], facts(ours));
+    await signObjects(stores, older, [digestOf(body)], facts(trustedSigner));
     expect(await found(older.id)).toMatchObject({ state: 'complete' });
     const changed = { ...older, label: 'other' };
     for (const { objects } of stores) objects.set(keyOfManifest(older), { body: encodeManifest(changed), modified: new Date() });

@@ -12,7 +12,7 @@ import { decodeManifest } from '../format/manifest.ts';
 import { signerOfJson } from '../format/signed.ts';
 import type { Acceptance } from '../format/types.ts';
 import type { FoundCheck, FoundManifest, StoreScan } from './scan.ts';
-import type { Oddity, Trust } from './types.ts';
+import type { Anomaly, Trust } from './types.ts';
 
 /**
  * Returns the SHA-256 digests of the objects that signed checks list.
@@ -47,15 +47,15 @@ export function trustedScans(
     return body !== undefined && accepted.has(digestOf(body));
   };
   return scans.map((scan) => {
-    const oddities: Oddity[] = [];
+    const anomalies: Anomaly[] = [];
     const isTrustedKey = (key: string): boolean => isSigned(scan, key, trust) || isAccepted(scan, key);
     const manifests = Array.from(scan.manifests, ([id, found]): [string, FoundManifest] => {
       const { info, status } = found;
       if (status === 'unreadable') return [id, onlyTrusted(scan, id, isTrustedKey) ?? found];
-      const isExcepted = trust.except.some((begin) => id.startsWith(begin));
+      const isExcepted = trust.except.some((prefix) => id.startsWith(prefix));
       if (status !== 'present' || isTrustedKey(info.key)) return [id, found];
-      const detail = scan.cacheable.get(info.key)?.body.includes('"signature": ') === true ? FOREIGN : UNSIGNED;
-      oddities.push({ store: scan.store, key: info.key, kind: 'not-signed', detail, modified: info.modified });
+      const detail = scan.cacheable.get(info.key)?.body.includes('"signature": ') === true ? UNTRUSTED_DETAIL : UNSIGNED_DETAIL;
+      anomalies.push({ store: scan.store, key: info.key, kind: 'not-signed', detail, modified: info.modified });
       return [id, isExcepted ? found : { info, status: 'unreadable', manifest: undefined }];
     });
     const isTrusted = (fact: FoundCheck): boolean =>
@@ -65,13 +65,13 @@ export function trustedScans(
       manifests: new Map(manifests),
       checks: scan.checks.filter(isTrusted),
       acceptances: signedAcceptances(scan, cluster, trust),
-      oddities: [...scan.oddities, ...oddities],
+      oddities: [...scan.oddities, ...anomalies],
     };
   });
 }
 
-const UNSIGNED = 'it has no signature';
-const FOREIGN = 'its signature is invalid, or the signing key is not in signing.trusted';
+const UNSIGNED_DETAIL = 'it has no signature';
+const UNTRUSTED_DETAIL = 'its signature is invalid, or the signing key is not in signing.trusted';
 
 /** A second manifest with the ID of a signed backup must not make that backup unreadable. */
 function onlyTrusted({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {

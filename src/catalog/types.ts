@@ -1,5 +1,5 @@
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
-import type { Doubt } from './doubts.ts';
+import type { TimeUncertainty } from './doubts.ts';
 import type { Difference } from './most-voters.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 
@@ -24,7 +24,7 @@ export interface Copy {
   /** The newest verify check, or an older check that failed at a level that no later check reached. */
   readonly check: Check | undefined;
   /** For each level, the time of the last success at that level or higher, in epoch ms. */
-  readonly soundMs: Readonly<Partial<Record<NonNullable<Check['level']>, number>>>;
+  readonly intactMs: Readonly<Partial<Record<NonNullable<Check['level']>, number>>>;
   /** The content was read successfully, during the backup or later, and no check has failed since. */
   readonly verified: boolean;
 }
@@ -39,7 +39,7 @@ export interface Backup {
   /** The time of the data. It equals `timeMs` unless other backups show that a clock was wrong. */
   readonly asOfMs: number;
   /** Set if the timestamp contradicts the content of other backups. */
-  readonly doubt?: Doubt | undefined;
+  readonly doubt?: TimeUncertainty | undefined;
   /** The manifest from the first store that has a readable one. src/catalog/seams.ts may correct the lineage. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
@@ -64,12 +64,12 @@ export interface Backup {
  * Whether the content of any copy has ever been verified. Copies with the same stored bytes have the same content, so
  * it need not be hashed again.
  */
-export function hadSoundContent({ copies }: Pick<Backup, 'copies'>): boolean {
-  return copies.some(({ soundMs }) => soundMs.content !== undefined);
+export function hadVerifiedContent({ copies }: Pick<Backup, 'copies'>): boolean {
+  return copies.some(({ intactMs: lastSuccessMs }) => lastSuccessMs.content !== undefined);
 }
 
 /** An object that does not belong to a readable backup. */
-export interface Oddity {
+export interface Anomaly {
   readonly store: string;
   readonly key: string;
   readonly kind:
@@ -130,7 +130,7 @@ export interface Catalog {
   readonly generations: readonly Generation[];
   readonly seams: readonly Seam[];
   readonly acceptances: readonly Acceptance[];
-  readonly oddities: readonly Oddity[];
+  readonly oddities: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];
   /** Do not prune while any store is unreachable, because it may have holds and acceptances. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];

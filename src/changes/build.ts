@@ -8,7 +8,7 @@ import { WardenError } from '../errors.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import { type BoltWriter, createBoltWriter } from '../boltdb/write/writer.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
-import { recordsOf } from '../mvcc/records.ts';
+import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
 import { varintBytes } from '../mvcc/protobuf.ts';
 import { damaged, entryAt, PREFIX, revisionLengthAt, type SegmentEntry, type SegmentHeader } from './frames.ts';
@@ -29,7 +29,7 @@ export interface BuildOptions {
   /** Called for each complete revision. */
   readonly onComplete?: (revision: bigint) => void;
   /** Called if the change log is damaged, but only after the target revision. */
-  readonly onDamageBehind?: (error: Error) => void;
+  readonly onDamageAfterTarget?: (error: Error) => void;
   /** Called at the start of each segment. */
   readonly onSegment?: (header: SegmentHeader) => void;
   /** Called with the fingerprints of the earlier records that the change log continues. */
@@ -39,7 +39,7 @@ export interface BuildOptions {
 }
 
 /** Number of revisions of the base to compare with the change log. */
-const COMMON = 8;
+const COMPARED_REVISIONS = 8;
 
 export type HashEntry = Extract<SegmentEntry, { readonly kind: 'hash' }>;
 
@@ -64,16 +64,16 @@ export async function buildAt(options: BuildOptions): Promise<number> {
  * TTL in seconds for a lease that expired before its TTL was known. Its keys were deleted soon afterwards. Without a
  * lease, they would never expire.
  */
-const ENDED_TTL = 60n;
+const EXPIRED_LEASE_TTL = 60n;
 
 /** @returns the granted TTL of each lease that the changes refer to; 0n if the lease had expired */
 async function writeRecords(
   writer: BoltWriter,
-  { base, from, to, blocks, signal, onRecords, onHash, onComplete, onDamageBehind, onSegment, onEarlier, onCommon }: BuildOptions,
+  { base, from, to, blocks, signal, onRecords, onHash, onComplete, onDamageAfterTarget, onSegment, onEarlier, onCommon }: BuildOptions,
 ): Promise<Map<bigint, bigint>> {
   const bucket = writer.bucket('key');
   let count = 0;
-  for await (const batch of (await recordsOf(base, signal)).records({ signal })) {
+  for await (const batch of (await openRecords(base, signal)).records({ signal })) {
     for (const { key, value } of batch) {
       if (to < from && mainOf(key) > to) continue;
       // In every page the value directly follows its key (boltdb/strict.ts).
@@ -89,7 +89,7 @@ async function writeRecords(
   let last = first;
   let lastSub = -1;
   let hasAll = false;
-  for await (const bytes of untilDamage(blocks, () => hasAll, onDamageBehind)) {
+  for await (const bytes of untilDamage(blocks, () => hasAll, onDamageAfterTarget)) {
     for (let at = 0, end = 0; at < bytes.length; at = end) {
       end = at + 4 + bytes.readUInt32LE(at);
       const keyLength = revisionLengthAt(bytes, at);
@@ -111,7 +111,7 @@ async function writeRecords(
       if (valueLength < 0) throw damaged('the store', 'a record is too short');
       const main = bytes.readUInt32BE(keyAt) * 2 ** 32 + bytes.readUInt32BE(keyAt + 4);
       const sub = bytes.readUInt32BE(keyAt + 13);
-      if (main <= first && main > first - COMMON && sub === 0)
+      if (main <= first && main > first - COMPARED_REVISIONS && sub === 0)
         onCommon?.({ key: bytes.subarray(keyAt, keyAt + keyLength), value: bytes.subarray(keyAt + keyLength, end) });
       // Two recorders may have stored the same revisions.
       if (main <= first || main > target || main < last || (main === last && sub <= lastSub)) continue;
@@ -134,7 +134,7 @@ async function writeRecords(
 async function* untilDamage(
   blocks: AsyncIterable<Buffer>,
   hasAll: () => boolean,
-  onDamageBehind: BuildOptions['onDamageBehind'],
+  onDamageBehind: BuildOptions['onDamageAfterTarget'],
 ): AsyncGenerator<Buffer> {
   try {
     yield* blocks;
@@ -153,7 +153,7 @@ async function writeLeases(writer: BoltWriter, base: Bolt, granted: ReadonlyMap<
     const key = Buffer.alloc(8);
     key.writeBigInt64BE(id);
     if (ttl > 0n || !leases.has(key.toString('latin1')))
-      add(key, Buffer.from([0x08, ...varintBytes(id), 0x10, ...varintBytes(ttl > 0n ? ttl : ENDED_TTL)]));
+      add(key, Buffer.from([0x08, ...varintBytes(id), 0x10, ...varintBytes(ttl > 0n ? ttl : EXPIRED_LEASE_TTL)]));
   }
   const bucket = writer.bucket('lease');
   for (const [key, value] of [...leases.values()].toSorted(([a], [b]) => Buffer.compare(a, b)))

@@ -2,11 +2,11 @@
  * Turns watch responses into records, and proves that none is missing. Every etcd revision has at least one event, so
  * the revisions must be contiguous.
  */
-import type { WatchAnswer, WatchEvent } from '../etcd/watch-parser.ts';
+import type { WatchResponse, WatchEvent } from '../etcd/watch-parser.ts';
 import { encodeKeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { encodeEarlier, encodeRecord, PREFIX } from './frames.ts';
-import { type FirstRecord, REACH, Tail, TAIL } from './tail.ts';
+import { type FirstRecord, MAX_REPLAYED_REVISIONS, Tail, TAIL_REVISIONS } from './tail.ts';
 
 /** Why the contiguous range of revisions ended after `last`. */
 export interface Break {
@@ -25,7 +25,7 @@ export interface Break {
   readonly differs?: boolean;
 }
 
-export interface Taken {
+export interface ChainBatch {
   /** Segment entries up to a complete revision. Empty if no revision is complete yet. */
   readonly entries: readonly Buffer[];
   readonly records: number;
@@ -34,7 +34,7 @@ export interface Taken {
   readonly leases: readonly bigint[];
   readonly broken: Break | undefined;
   /** The watch requested compacted revisions. The caller must start a new watch. */
-  readonly again?: boolean;
+  readonly restartWatch?: boolean;
 }
 
 export class Chain {
@@ -67,7 +67,7 @@ export class Chain {
 
   /** The revision at which a watch must start to show that the cluster still has the recorded changes. */
   get from(): bigint {
-    const wanted = this.#tail.firstAfter(this.#last - REACH) ?? this.#last - BigInt(TAIL) + 1n;
+    const wanted = this.#tail.firstAfter(this.#last - MAX_REPLAYED_REVISIONS) ?? this.#last - BigInt(TAIL_REVISIONS) + 1n;
     const from = wanted > this.#oldest ? wanted : this.#oldest;
     if (from <= this.#last) return from;
     // A watch that starts after the newest revision gets no progress notification from etcd until the next change.
@@ -85,14 +85,14 @@ export class Chain {
   }
 
   /** Consumes a watch response. Any data that is kept is copied. */
-  take(answer: WatchAnswer): Taken {
-    const { clusterId, revision, canceled, compactRevision, created, events, fragment } = answer;
+  take(response: WatchResponse): ChainBatch {
+    const { clusterId, revision, canceled, compactRevision, created, events, fragment } = response;
     if (clusterId !== this.#clusterId || (revision < this.#last && !canceled && !created))
       return this.#end({ reason: 'other-history', last: this.#last, next: revision });
     if (canceled && compactRevision > 0n && compactRevision <= this.#last + 1n) {
       this.#tail.forget(compactRevision);
       this.#oldest = compactRevision + 1n;
-      return { ...this.#nothing(), again: true };
+      return { ...this.#nothing(), restartWatch: true };
     }
     if (canceled && compactRevision > 0n) return this.#end({ reason: 'compacted', last: this.#last, next: compactRevision });
     for (const event of events) {
@@ -139,19 +139,19 @@ export class Chain {
     return undefined;
   }
 
-  #complete(): Taken {
-    const taken = { entries: this.#entries, records: this.#records, last: this.#revision, leases: [...this.#leases], broken: undefined };
+  #complete(): ChainBatch {
+    const batch = { entries: this.#entries, records: this.#records, last: this.#revision, leases: [...this.#leases], broken: undefined };
     this.#last = this.#revision;
     this.#tail.add(this.#firsts);
     this.#clear();
-    return taken;
+    return batch;
   }
 
-  #nothing(): Taken {
+  #nothing(): ChainBatch {
     return { entries: [], records: 0, last: this.#last, leases: [], broken: undefined };
   }
 
-  #end(broken: Break): Taken {
+  #end(broken: Break): ChainBatch {
     this.#clear();
     return { ...this.#nothing(), broken };
   }

@@ -10,21 +10,21 @@ import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/access.ts';
 import { withClusterLock } from '../etcd/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination.ts';
-import { seeCluster } from './see.ts';
+import { connectToCluster } from './see.ts';
 import { encodeHash } from './frames.ts';
 
 /** Predicts how long HashKV takes on a member, in milliseconds. */
 export type PredictStall = (bytes: number, keyCount: number) => number;
 
 /** Estimates the key count from the database size. Kubernetes objects are larger, so the estimate is conservative. */
-const BYTES_OF_A_KEY = 400;
+const ESTIMATED_BYTES_PER_KEY = 400;
 
 export class Checkpoints {
   readonly #cluster: ClusterConfig;
   readonly #predict: PredictStall;
   readonly #context: Pick<JobContext, 'logger' | 'now'>;
   /** The factor by which the last HashKV was slower than predicted. */
-  #pace = 1;
+  #slowdown = 1;
 
   constructor(cluster: ClusterConfig, predict: PredictStall, context: Pick<JobContext, 'logger' | 'now'>) {
     this.#cluster = cluster;
@@ -37,7 +37,7 @@ export class Checkpoints {
    * @param revision a recorded revision that etcd still has
    * @returns a segment entry; undefined if no member may be queried now
    */
-  async ask(revision: bigint, signal: AbortSignal): Promise<Buffer | undefined> {
+  async fetchHashEntry(revision: bigint, signal: AbortSignal): Promise<Buffer | undefined> {
     const { name, coordinate, keyPrefix, proof } = this.#cluster;
     const { logger } = this.#context;
     if (!proof.enabled) return undefined;
@@ -58,14 +58,14 @@ export class Checkpoints {
   async #hash(revision: bigint, signal: AbortSignal): Promise<Buffer | undefined> {
     const { proof } = this.#cluster;
     const { logger, now } = this.#context;
-    const { client } = await seeCluster(accessOf(this.#cluster), { signal, logger });
+    const { client } = await connectToCluster(accessOf(this.#cluster), { signal, logger });
     try {
       const { dbSizeInUse } = await client.status(signal);
-      const expectedMs = this.#predict(dbSizeInUse, dbSizeInUse / BYTES_OF_A_KEY);
+      const expectedMs = this.#predict(dbSizeInUse, dbSizeInUse / ESTIMATED_BYTES_PER_KEY);
       const inWindow = windowAt(proof.window, now().getTime()).open;
-      if (!inWindow && expectedMs * this.#pace > proof.maxStallMs) return undefined;
+      if (!inWindow && expectedMs * this.#slowdown > proof.maxStallMs) return undefined;
       const { hash, compactRevision, hashRevision, tookMs } = await client.hashKv(revision, { timeoutMs: proof.timeoutMs, signal });
-      this.#pace = Math.max(1, tookMs / Math.max(1, expectedMs));
+      this.#slowdown = Math.max(1, tookMs / Math.max(1, expectedMs));
       // Since etcd 3.6, a member can respond with a cached hash of a different revision.
       return hashRevision === undefined || hashRevision === revision ? encodeHash(revision, compactRevision, hash) : undefined;
     } finally {

@@ -18,7 +18,7 @@ export interface Dated<Kept> {
 }
 
 /** A time mark follows the changes of one watch response, which can include every key of a large deletion. */
-const MOST_WAITING = 20_000;
+const MAX_UNDATED_CHANGES = 20_000;
 
 /**
  * @param segments of one lineage. When a contiguous range of revisions ends, reading continues with the next range
@@ -73,7 +73,7 @@ async function* dated<Kept>(
       const kept = revision && keep(revision, parseKeyValue(entry.value));
       if (kept !== undefined) waiting.push(kept);
     }
-    if (entry.kind !== 'time' && waiting.length < MOST_WAITING) continue;
+    if (entry.kind !== 'time' && waiting.length < MAX_UNDATED_CHANGES) continue;
     const by = entry.kind === 'time' ? entry : undefined;
     for (const kept of waiting) yield { kept, by, after };
     waiting = [];

@@ -9,7 +9,7 @@ import { encodeRevision } from '../mvcc/revision.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { deliverChanges } from './deliver.ts';
 import { encodeRecord, SEGMENT_SCHEMA } from './frames.ts';
-import { Tape } from './tape.ts';
+import { LocalSegment } from './tape.ts';
 
 const HOUR = 60 * 60_000;
 const value = encodeKeyValue({
@@ -24,20 +24,31 @@ const value = encodeKeyValue({
 
 async function record(path: string, revision: bigint, ageMs: number): Promise<void> {
   const lineage = '0123456789abcdef';
-  const tape = new Tape(path, { schema: SEGMENT_SCHEMA, tool: 'test', cluster: 'prod', clusterId: '1', lineage, first: String(revision) });
-  void tape.append([encodeRecord(encodeRevision({ main: revision, sub: 0n, tombstone: false }), value)], revision, 1);
-  await tape.close();
+  const localSegment = new LocalSegment(path, {
+    schema: SEGMENT_SCHEMA,
+    tool: 'test',
+    cluster: 'prod',
+    clusterId: '1',
+    lineage,
+    first: String(revision),
+  });
+  void localSegment.append([encodeRecord(encodeRevision({ main: revision, sub: 0n, tombstone: false }), value)], revision, 1);
+  await localSegment.close();
   const changed = new Date(Date.now() - ageMs);
   utimesSync(path, changed, changed);
 }
 
 test('changes of an earlier recorder wait until the store accepts them, and the newest file stays because another daemon may still be writing it', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'deliver-'));
-  const [store, changes] = [join(folder, 'store'), join(folder, 'changes')];
+  const directory = mkdtempSync(join(tmpdir(), 'deliver-'));
+  const [store, changes] = [join(directory, 'store'), join(directory, 'changes')];
   const cluster = clusterConfig();
-  const config = daemonConfig(folder, [{ ...cluster, changes: { ...cluster.changes, keepMs: HOUR, folder: changes, stores: ['local'] } }], {
-    stores: { local: { type: 'local', name: 'local', path: store } },
-  });
+  const config = daemonConfig(
+    directory,
+    [{ ...cluster, changes: { ...cluster.changes, keepMs: HOUR, folder: changes, stores: ['local'] } }],
+    {
+      stores: { local: { type: 'local', name: 'local', path: store } },
+    },
+  );
   const context: JobContext = {
     config,
     logger: silentLogger,
@@ -56,5 +67,5 @@ test('changes of an earlier recorder wait until the store accepts them, and the 
   expect(readdirSync(join(changes, cluster.name))).toEqual(['new.tape']);
   const stored = readdirSync(store, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   expect(stored.filter(({ parentPath }) => parentPath.includes('changes'))).toHaveLength(1);
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });

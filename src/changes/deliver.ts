@@ -8,8 +8,8 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { changesFolder } from './folder.ts';
-import { TAPE, Uploads } from './uploads.ts';
+import { changesDirectory } from './folder.ts';
+import { LOCAL_SEGMENT_SUFFIX, Uploads } from './uploads.ts';
 
 /**
  * Several daemons may share a directory, and the active daemon is still writing its newest file. It closes each file
@@ -17,19 +17,19 @@ import { TAPE, Uploads } from './uploads.ts';
  */
 const ABANDONED_MS = 10 * 60_000;
 
-export interface Delivered {
+export interface DeliveryResult {
   /** Number of files that are still missing from a store, including those that were too recent to upload. */
   readonly waiting: number;
 }
 
-export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<Delivered> {
+export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<DeliveryResult> {
   const cluster = clusterOf(context.config, name);
   return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
     const uploads = openUploads(cluster, stores, context);
     await uploads.recover(ABANDONED_MS + cluster.changes.everyMs);
     await uploads.send();
-    const left = await readdir(changesFolder(context.config, cluster)).catch((): string[] => []);
-    return { waiting: uploads.owed.length + left.filter((file) => file.endsWith(TAPE)).length };
+    const left = await readdir(changesDirectory(context.config, cluster)).catch((): string[] => []);
+    return { waiting: uploads.queued.length + left.filter((file) => file.endsWith(LOCAL_SEGMENT_SUFFIX)).length };
   });
 }
 
@@ -41,7 +41,7 @@ export function openUploads(
   const { name, encryption } = cluster;
   return new Uploads({
     cluster: name,
-    folder: changesFolder(config, cluster),
+    directory: changesDirectory(config, cluster),
     stores,
     recipients: encryption.recipients,
     signer: signerIfReadable(cluster, logger),

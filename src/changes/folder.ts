@@ -9,7 +9,7 @@ import { replaceSmallFile } from '../store/local/small-file.ts';
 import type { BreakReason } from './report.ts';
 
 /** A request for a full backup. */
-export interface Need {
+export interface BackupNeed {
   readonly reason: BreakReason;
   readonly sinceMs: number;
   /** The changes before this revision are missing, so the backup must contain them. */
@@ -28,7 +28,7 @@ export interface RecordingState {
   readonly index: bigint;
   /** The revision of etcd's users and roles at the last check. */
   readonly authRevision: bigint | undefined;
-  readonly need: Need | undefined;
+  readonly need: BackupNeed | undefined;
   /** Fingerprints of the last changes up to `recorded`. Older releases do not write them. */
   readonly records?: readonly string[] | undefined;
   /** The history that the cluster has diverged from. The next backup must not continue it. */
@@ -42,18 +42,21 @@ export interface EndedHistory {
   readonly records: readonly string[];
 }
 
-export function changesFolder({ stateDir }: Pick<Config, 'stateDir'>, { name, changes }: Pick<ClusterConfig, 'name' | 'changes'>): string {
+export function changesDirectory(
+  { stateDir }: Pick<Config, 'stateDir'>,
+  { name, changes }: Pick<ClusterConfig, 'name' | 'changes'>,
+): string {
   return join(changes.folder ?? `${resolve(stateDir)}-changes`, name);
 }
 
 const SCHEMA = 1;
-const NUMBERS = new Set(['recorded', 'term', 'index', 'authRevision', 'from']);
+const BIGINT_FIELDS = new Set(['recorded', 'term', 'index', 'authRevision', 'from']);
 
 /** Returns undefined if the state is missing or unusable. The stores then determine where to resume. */
-export async function readRecordingState(folder: string): Promise<RecordingState | undefined> {
+export async function readRecordingState(directory: string): Promise<RecordingState | undefined> {
   try {
-    const text = await readFile(join(folder, 'state.json'), 'utf8');
-    const value = JSON.parse(text, (key, each: unknown) => (NUMBERS.has(key) && typeof each === 'string' ? BigInt(each) : each)) as
+    const text = await readFile(join(directory, 'state.json'), 'utf8');
+    const value = JSON.parse(text, (key, each: unknown) => (BIGINT_FIELDS.has(key) && typeof each === 'string' ? BigInt(each) : each)) as
       | (RecordingState & { readonly schema: number })
       | null;
     const isUsable =
@@ -69,7 +72,7 @@ export async function readRecordingState(folder: string): Promise<RecordingState
 }
 
 /** @throws the file system error */
-export async function writeRecordingState(folder: string, state: RecordingState): Promise<void> {
+export async function writeRecordingState(directory: string, state: RecordingState): Promise<void> {
   const text = JSON.stringify({ schema: SCHEMA, ...state }, (_, each: unknown) => (typeof each === 'bigint' ? String(each) : each));
-  await replaceSmallFile(join(folder, 'state.json'), `${text}\n`, { synced: true });
+  await replaceSmallFile(join(directory, 'state.json'), `${text}\n`, { synced: true });
 }

@@ -47,14 +47,14 @@ const LETTERS = {
   end: 0x45,
 } as const;
 export const PREFIX = 5;
-const PUT_KEY = 17;
-const DELETE_KEY = 18;
+const PUT_KEY_BYTES = 17;
+const DELETE_KEY_BYTES = 18;
 /** An etcd transaction can have several large values, but a record has only one: at most 2 GiB, and 1.5 MiB by default. */
-const LONGEST_ENTRY = 2 ** 31 - 1;
+const MAX_ENTRY_BYTES = 2 ** 31 - 1;
 
 export function encodeHeader(header: SegmentHeader): Buffer {
   const text = Buffer.from(JSON.stringify(header));
-  const entry = begin(LETTERS.header, text.length);
+  const entry = allocateEntry(LETTERS.header, text.length);
   text.copy(entry, PREFIX);
   return entry;
 }
@@ -73,7 +73,7 @@ export function encodeRecord(revision: Buffer, value: Buffer): Buffer {
 
 function beginRecord(entry: Buffer, revision: Buffer, valueLength: number): Buffer {
   entry.writeUInt32LE(1 + revision.length + valueLength, 0);
-  entry[4] = revision.length === DELETE_KEY ? LETTERS.delete : LETTERS.put;
+  entry[4] = revision.length === DELETE_KEY_BYTES ? LETTERS.delete : LETTERS.put;
   revision.copy(entry, PREFIX);
   return entry;
 }
@@ -92,13 +92,13 @@ export function encodeHash(revision: bigint, compactRevision: bigint, hash: numb
 
 export function encodeEarlier(records: readonly string[]): Buffer {
   const text = Buffer.from(records.join(' '));
-  const entry = begin(LETTERS.earlier, text.length);
+  const entry = allocateEntry(LETTERS.earlier, text.length);
   text.copy(entry, PREFIX);
   return entry;
 }
 
 export function encodeSignature(signature: string): Buffer {
-  const entry = begin(LETTERS.signature, signature.length);
+  const entry = allocateEntry(LETTERS.signature, signature.length);
   entry.write(signature, PREFIX, 'latin1');
   return entry;
 }
@@ -107,7 +107,7 @@ export function encodeEnd(last: bigint, records: number): Buffer {
   return numbers(LETTERS.end, [last, BigInt(records)]);
 }
 
-function begin(letter: number, length: number): Buffer {
+function allocateEntry(letter: number, length: number): Buffer {
   const entry = Buffer.allocUnsafe(PREFIX + length);
   entry.writeUInt32LE(1 + length, 0);
   entry[4] = letter;
@@ -115,7 +115,7 @@ function begin(letter: number, length: number): Buffer {
 }
 
 function numbers(letter: number, values: readonly bigint[]): Buffer {
-  const entry = begin(letter, values.length * 8);
+  const entry = allocateEntry(letter, values.length * 8);
   for (const [index, value] of values.entries()) entry.writeBigInt64LE(value, PREFIX + index * 8);
   return entry;
 }
@@ -126,7 +126,7 @@ function numbers(letter: number, values: readonly bigint[]): Buffer {
  * @returns views of the blocks, each valid until the next one is requested
  * @throws WardenError `changes-damaged`
  */
-export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
+export async function* completeEntries(blocks: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
   let rest: Buffer = Buffer.alloc(0);
   let ended = false;
   let fault: string | undefined;
@@ -134,7 +134,7 @@ export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string)
   function endOf(bytes: Buffer, at: number): number | undefined {
     if (bytes.length - at < PREFIX) return undefined;
     const length = bytes.readUInt32LE(at);
-    if (length === 0 || length > LONGEST_ENTRY) fault = `an entry has the invalid length ${length}`;
+    if (length === 0 || length > MAX_ENTRY_BYTES) fault = `an entry has the invalid length ${length}`;
     else if (ended) fault = 'an entry follows the end of the segment';
     if (fault !== undefined || bytes.length - at - 4 < length) return undefined;
     ended = bytes[at + 4] === LETTERS.end;
@@ -165,7 +165,7 @@ export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string)
  * @throws WardenError `changes-damaged`
  */
 export async function* readEntries(blocks: AsyncIterable<Buffer>, name: string): AsyncGenerator<SegmentEntry> {
-  for await (const bytes of wholeEntries(blocks, name))
+  for await (const bytes of completeEntries(blocks, name))
     for (let at = 0; at < bytes.length; at += 4 + bytes.readUInt32LE(at)) {
       const entry = entryAt(bytes, at, name);
       if (entry !== undefined) yield entry;
@@ -175,7 +175,7 @@ export async function* readEntries(blocks: AsyncIterable<Buffer>, name: string):
 /** Returns the length of the revision if the entry is a record, otherwise 0. The revision starts {@link PREFIX} bytes into the entry. */
 export function revisionLengthAt(bytes: Buffer, at: number): number {
   const letter = bytes[at + 4];
-  return letter === LETTERS.put ? PUT_KEY : letter === LETTERS.delete ? DELETE_KEY : 0;
+  return letter === LETTERS.put ? PUT_KEY_BYTES : letter === LETTERS.delete ? DELETE_KEY_BYTES : 0;
 }
 
 /** Returns undefined for an entry kind from a later version. Such entries only add information. */
@@ -183,7 +183,7 @@ export function entryAt(bytes: Buffer, at: number, name: string): SegmentEntry |
   return decode(bytes.subarray(at + 4, at + 4 + bytes.readUInt32LE(at)), name);
 }
 
-export interface WholePart {
+export interface IntactPrefix {
   readonly header: SegmentHeader;
   /** The last complete revision, and the number of records up to it. */
   readonly last: bigint;
@@ -196,9 +196,9 @@ export interface WholePart {
  * Finds the part of a local segment that is intact after a crash: everything up to the last time mark. Returns
  * undefined if there is no complete revision.
  */
-export function readPrefix(bytes: Buffer, name = 'a local segment'): WholePart | undefined {
+export function readPrefix(bytes: Buffer, name = 'a local segment'): IntactPrefix | undefined {
   let header: SegmentHeader | undefined;
-  let whole: WholePart | undefined;
+  let intact: IntactPrefix | undefined;
   let records = 0;
   for (let at = 0; bytes.length - at >= PREFIX;) {
     const length = bytes.readUInt32LE(at);
@@ -207,9 +207,9 @@ export function readPrefix(bytes: Buffer, name = 'a local segment'): WholePart |
     at += 4 + length;
     if (entry?.kind === 'header') ({ header } = entry);
     else if (entry?.kind === 'record') records += 1;
-    else if (entry?.kind === 'time' && header !== undefined && records > 0) whole = { header, last: entry.revision, records, length: at };
+    else if (entry?.kind === 'time' && header !== undefined && records > 0) intact = { header, last: entry.revision, records, length: at };
   }
-  return whole;
+  return intact;
 }
 
 /** Returns undefined for an entry kind from a later version. Such entries only add information. */
@@ -223,7 +223,7 @@ function decode(entry: Buffer, name: string): SegmentEntry | undefined {
   switch (letter) {
     case LETTERS.put:
     case LETTERS.delete: {
-      const length = letter === LETTERS.delete ? DELETE_KEY : PUT_KEY;
+      const length = letter === LETTERS.delete ? DELETE_KEY_BYTES : PUT_KEY_BYTES;
       if (body.length < length) throw damaged(name, 'a record is too short');
       return { kind: 'record', key: body.subarray(0, length), value: body.subarray(length) };
     }
@@ -262,6 +262,6 @@ function parseHeader(body: Buffer, name: string): SegmentHeader {
   return value as SegmentHeader;
 }
 
-export function damaged(name: string, why: string): WardenError {
-  return new WardenError('changes-damaged', `the change log in ${name} is damaged: ${why}`);
+export function damaged(name: string, reason: string): WardenError {
+  return new WardenError('changes-damaged', `the change log in ${name} is damaged: ${reason}`);
 }

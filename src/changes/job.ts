@@ -5,53 +5,60 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { identityFor } from '../archive/identity.ts';
+import { loadIdentities } from '../archive/identity.ts';
 import type { ClusterConfig, StoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/access.ts';
 import { mountOf, readMounts } from '../local-data/mounts.ts';
-import { takeTurns } from '../store/local/wait.ts';
-import { Places, placesByName } from '../store/places.ts';
+import { serializeDiskCalls } from '../store/local/wait.ts';
+import { Semaphore, semaphoresByName } from '../store/places.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { Break } from './chain.ts';
 import { Checkpoints, type PredictStall } from './checkpoints.ts';
 import { openUploads } from './deliver.ts';
-import { changesFolder, type EndedHistory, type Need, readRecordingState, type RecordingState, writeRecordingState } from './folder.ts';
+import {
+  changesDirectory,
+  type EndedHistory,
+  type BackupNeed,
+  readRecordingState,
+  type RecordingState,
+  writeRecordingState,
+} from './folder.ts';
 import { readTail } from './last-recorded.ts';
 import { Recorder } from './record.ts';
 import type { RecordingReport } from './report.ts';
-import { readBackups, seeCluster } from './see.ts';
+import { readBackups, connectToCluster } from './see.ts';
 import { coverage } from './segments.ts';
 import { PENDING } from './tapes.ts';
-import { chooseStart, meets, type NewestBackup, type Start } from './start.ts';
+import { chooseStart, meetsNeed, type NewestBackup, type Start } from './start.ts';
 import { readStoredChanges } from './stored.ts';
 import type { Uploads } from './uploads.ts';
-import { Users } from './users.ts';
+import { AuthMonitor } from './users.ts';
 
 /** After this time, the daemon restarts the job with the current secrets. */
-const LONGEST_RUN_MS = 6 * 60 * 60_000;
+const MAX_RUN_MS = 6 * 60 * 60_000;
 const REPORT_MS = 2_000;
 /** Report interval while nothing changes. The daemon treats the report as a heartbeat. */
-const SAME_REPORT_MS = 20_000;
+const HEARTBEAT_MS = 20_000;
 const SAVE_MS = 10_000;
 const RETRY_MS = 5_000;
 /** Poll intervals for a new backup: while one is needed, and otherwise. */
-const NEED_MS = 5_000;
-const CALM_MS = 10 * 60_000;
+const BACKUP_POLL_MS = 5_000;
+const IDLE_BACKUP_POLL_MS = 10 * 60_000;
 /** Delay before the first hash checkpoint, and the interval between later ones. */
-const FIRST_CHECK_MS = 60_000;
-const CHECK_MS = 30 * 60_000;
+const FIRST_CHECKPOINT_MS = 60_000;
+const CHECKPOINT_INTERVAL_MS = 30 * 60_000;
 /** Share of the daemon's grace period for uploading the last changes (see STOP_SHARE in daemon/child.ts). */
 const FLUSH_SHARE = 0.25;
 /**
  * Backup listings are large, and one process records many clusters, which often start together. The limit is per set of
  * stores, so that a slow store delays no others.
  */
-const reading = placesByName(8);
+const listingSlots = semaphoresByName(8);
 /** Limits concurrent HashKV calls. A backup waits for the lock that such a call takes, so the call must not take long. */
-const hashing = new Places(4);
+const hashSlots = new Semaphore(4);
 
 /**
  * Resolves when the context's signal aborts, or when the job should be restarted.
@@ -67,7 +74,12 @@ export async function recordChanges(
   await shareDisks(names.map((store) => context.config.stores[store]));
   await withStores(context.config, names, context.logger, async (stores) => {
     const among = (some: readonly string[]): Store[] => stores.filter((store) => some.includes(store.name));
-    await new Job(cluster, { changes: among(cluster.changes.stores), backups: among(cluster.backup.stores) }, context, predictStall).run();
+    await new RecordJob(
+      cluster,
+      { changes: among(cluster.changes.stores), backups: among(cluster.backup.stores) },
+      context,
+      predictStall,
+    ).run();
   });
 }
 
@@ -76,8 +88,8 @@ async function shareDisks(stores: readonly (StoreConfig | undefined)[]): Promise
   const mounts = await readMounts();
   for (const store of stores) {
     if (store?.type !== 'local') continue;
-    const folder = resolve(store.path);
-    takeTurns(folder, mountOf(folder, mounts)?.device ?? '');
+    const directory = resolve(store.path);
+    serializeDiskCalls(directory, mountOf(directory, mounts)?.device ?? '');
   }
 }
 
@@ -86,16 +98,16 @@ interface Stores {
   readonly backups: readonly Store[];
 }
 
-class Job {
+class RecordJob {
   readonly #cluster: ClusterConfig;
   readonly #stores: Stores;
   readonly #context: JobContext;
-  readonly #folder: string;
-  readonly #reading: Places;
+  readonly #directory: string;
+  readonly #listingSlots: Semaphore;
   readonly #stop: AbortSignal;
   readonly #limit = new AbortController();
   readonly #uploads: Uploads;
-  readonly #users: Users;
+  readonly #users: AuthMonitor;
   readonly #checkpoints: Checkpoints;
   #recorder: Recorder | undefined;
   #state: RecordingState | undefined;
@@ -114,11 +126,11 @@ class Job {
     this.#cluster = cluster;
     this.#stores = stores;
     this.#context = context;
-    this.#folder = changesFolder(config, cluster);
-    this.#reading = reading([...stores.backups, ...stores.changes].map(({ location }) => location).join(' '));
-    this.#stop = AbortSignal.any([signal, AbortSignal.timeout(LONGEST_RUN_MS)]);
+    this.#directory = changesDirectory(config, cluster);
+    this.#listingSlots = listingSlots([...stores.backups, ...stores.changes].map(({ location }) => location).join(' '));
+    this.#stop = AbortSignal.any([signal, AbortSignal.timeout(MAX_RUN_MS)]);
     this.#checkpoints = new Checkpoints(cluster, predictStall, context);
-    this.#users = new Users(accessOf(cluster), { logger, now: context.now });
+    this.#users = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
     this.#uploads = openUploads(cluster, stores.changes, { config, logger, signal: this.#limit.signal });
   }
 
@@ -157,11 +169,11 @@ class Job {
   async #record(): Promise<Break | undefined> {
     const { logger, now } = this.#context;
     const { changes, encryption } = this.#cluster;
-    this.#state ??= await readRecordingState(this.#folder);
+    this.#state ??= await readRecordingState(this.#directory);
     await this.#uploads.recover();
     if (this.#break?.reason === 'folder-full') await this.#drain();
     const { start, clusterId } = await this.#start();
-    const pending = join(this.#folder, PENDING);
+    const pending = join(this.#directory, PENDING);
     const isNewNeed = start.need !== undefined && start.need !== this.#state?.need;
     if (start.adopt !== undefined) await this.#adopt(pending, start.adopt);
     else if (start.lineage !== undefined || isNewNeed) await rm(pending, { recursive: true, force: true });
@@ -169,11 +181,11 @@ class Job {
     const { term = 0n, index = 0n, authRevision } = same ?? {};
     const known = same?.recorded === start.last ? (same.records ?? []) : [];
     const records = known.length > 0 ? known : await this.#readRecords(start);
-    const left = start.need?.reason === 'other-history' ? historyLeft(this.#state) : undefined;
+    const left = start.need?.reason === 'other-history' ? abandonedHistory(this.#state) : undefined;
     this.#recorder = undefined;
     const { lineage, last: recorded, need } = start;
     this.#state = { clusterId, lineage, recorded, term, index, authRevision, need, records, ended: left };
-    await writeRecordingState(this.#folder, this.#state);
+    await writeRecordingState(this.#directory, this.#state);
     this.#break = undefined;
     if (isNewNeed) this.#announce(start.need);
     const ended = new AbortController();
@@ -184,14 +196,14 @@ class Job {
       last: start.last,
       raft: { term, index },
       records,
-      folder: this.#folder,
+      directory: this.#directory,
       stores: this.#stores.changes,
       recipients: encryption.recipients,
       uploads: this.#uploads,
       everyMs: changes.everyMs,
       sizeBytes: changes.size,
       limitBytes: changes.limit,
-      heldBytes: await sizeOf(pending),
+      heldBytes: await readDirectorySize(pending),
       logger,
       now,
       stop: AbortSignal.any([this.#stop, ended.signal]),
@@ -199,7 +211,7 @@ class Job {
     });
     this.#problem = undefined;
     logger.info({ after: String(start.last), lineage: start.lineage }, 'recording the change log');
-    const watching = Promise.all([this.#watch(ended), this.#checkNowAndThen(this.#recorder, ended.signal)]);
+    const watching = Promise.all([this.#watch(ended), this.#recordCheckpoints(this.#recorder, ended.signal)]);
     try {
       return await this.#recorder.run();
     } finally {
@@ -213,32 +225,32 @@ class Job {
     const { config, logger, now } = this.#context;
     const { name } = this.#cluster;
     const signal = this.#stop;
-    const { client, ...seen } = await seeCluster(accessOf(this.#cluster), { signal, logger });
+    const { client, ...observed } = await connectToCluster(accessOf(this.#cluster), { signal, logger });
     client.close();
-    const [{ generation, backup }, stored] = await this.#reading.run(
+    const [{ generation, backup }, stored] = await this.#listingSlots.run(
       async () => [
-        await readBackups(this.#stores.backups, name, seen, { config, signal }),
+        await readBackups(this.#stores.backups, name, observed, { config, signal }),
         await readStoredChanges(this.#stores.changes, name, signal),
       ],
       signal,
     );
-    const isBlind = stored.unreachable.length === this.#stores.changes.length;
+    const areStoresUnreachable = stored.unreachable.length === this.#stores.changes.length;
     const nowMs = now().getTime();
-    const segments = [...stored.segments, ...this.#uploads.owed.map((segment) => ({ ...segment, storedMs: nowMs }))].filter(
+    const segments = [...stored.segments, ...this.#uploads.queued.map((segment) => ({ ...segment, storedMs: nowMs }))].filter(
       ({ lineage }) => lineage === backup?.lineage,
     );
     const start = chooseStart({
-      ...seen,
-      generation: isBlind ? undefined : generation,
+      ...observed,
+      generation: areStoresUnreachable ? undefined : generation,
       backup,
-      rows: coverage(segments),
+      ranges: coverage(segments),
       state: this.#state,
       broken: this.#break,
       nowMs,
     });
     this.#backup = backup;
     this.#storedMs ??= stored.segments.reduce((latest, { storedMs }) => Math.max(latest, storedMs), backup?.timeMs ?? 0) || undefined;
-    return { start, clusterId: seen.clusterId };
+    return { start, clusterId: observed.clusterId };
   }
 
   /** Reads the fingerprints of the last changes, which another daemon may have recorded. Empty if this host cannot read them. */
@@ -250,7 +262,7 @@ class Job {
       const { segments } = await readStoredChanges(changes, this.#cluster.name, signal);
       const newest = segments.filter((segment) => segment.lineage === lineage && segment.last === last).at(-1);
       if (newest !== undefined)
-        return (await readTail([newest], { stores: changes, identities: await identityFor(this.#cluster), signal })).records;
+        return (await readTail([newest], { stores: changes, identities: await loadIdentities(this.#cluster), signal })).records;
     } catch (error) {
       this.#context.logger.debug({ error: asError(error) }, 'cannot compare the end of the change log with the cluster');
     }
@@ -260,7 +272,7 @@ class Job {
   /** Assigns the changes that were waiting for a backup to the lineage of that backup. */
   async #adopt(pending: string, lineage: string): Promise<void> {
     for (const name of (await readdir(pending).catch((): string[] => [])).toSorted())
-      await this.#uploads.seal(join(pending, name), lineage);
+      await this.#uploads.encode(join(pending, name), lineage);
     void this.#uploads.send();
   }
 
@@ -277,57 +289,57 @@ class Job {
     }
   }
 
-  #announce(need: Need | undefined): void {
+  #announce(need: BackupNeed | undefined): void {
     if (need === undefined) return;
     this.#breaks = { reason: need.reason, count: (this.#breaks?.count ?? 0) + 1 };
     const { logger } = this.#context;
-    const facts = { reason: need.reason, revision: String(need.from) };
+    const fields = { reason: need.reason, revision: String(need.from) };
     // `no-backup` is normal for every new cluster.
-    logger[need.reason === 'no-backup' ? 'info' : 'warn'](facts, `a full backup is needed: ${WHY[need.reason]}`);
+    logger[need.reason === 'no-backup' ? 'info' : 'warn'](fields, `a full backup is needed: ${BREAK_DESCRIPTIONS[need.reason]}`);
     this.#report();
   }
 
   /** Polls for changed users, and ends the range when a new backup determines the lineage of the changes. */
   async #watch(ended: AbortController): Promise<void> {
-    let lookedMs = performance.now();
-    for (; !ended.signal.aborted && !this.#stop.aborted; await this.#sleep(NEED_MS, ended.signal)) {
-      const need = await this.#users.look(this.#state?.authRevision, this.#backup, this.#stop);
+    let polledMs = performance.now();
+    for (; !ended.signal.aborted && !this.#stop.aborted; await this.#sleep(BACKUP_POLL_MS, ended.signal)) {
+      const need = await this.#users.poll(this.#state?.authRevision, this.#backup, this.#stop);
       if (typeof need === 'bigint') this.#save({ authRevision: need });
       else if (need !== undefined && this.#state?.need === undefined) {
         this.#save({ need });
         this.#announce(need);
       }
-      if (this.#state?.need === undefined && performance.now() - lookedMs < CALM_MS) continue;
-      lookedMs = performance.now();
-      if (await this.#isRenewed()) ended.abort();
+      if (this.#state?.need === undefined && performance.now() - polledMs < IDLE_BACKUP_POLL_MS) continue;
+      polledMs = performance.now();
+      if (await this.#pollForNewLineage()) ended.abort();
     }
   }
 
-  async #checkNowAndThen({ spool }: Recorder, ended: AbortSignal): Promise<void> {
+  async #recordCheckpoints({ spool }: Recorder, ended: AbortSignal): Promise<void> {
     const signal = AbortSignal.any([this.#stop, ended]);
-    for (let waitMs = FIRST_CHECK_MS; ; waitMs = CHECK_MS) {
+    for (let waitMs = FIRST_CHECKPOINT_MS; ; waitMs = CHECKPOINT_INTERVAL_MS) {
       await this.#sleep(waitMs, ended);
       if (signal.aborted) return;
-      const entry = await hashing.run(() => this.#checkpoints.ask(spool.taken, signal), signal).catch(() => undefined);
+      const entry = await hashSlots.run(() => this.#checkpoints.fetchHashEntry(spool.taken, signal), signal).catch(() => undefined);
       if (entry !== undefined) spool.note(entry);
     }
   }
 
   /** Whether a new backup changes the lineage of the changes. */
-  async #isRenewed(): Promise<boolean> {
+  async #pollForNewLineage(): Promise<boolean> {
     const { config, logger } = this.#context;
     try {
       const signal = this.#stop;
-      const { client, ...seen } = await seeCluster(accessOf(this.#cluster), { signal, logger });
+      const { client, ...observed } = await connectToCluster(accessOf(this.#cluster), { signal, logger });
       client.close();
-      const { backup } = await this.#reading.run(
-        () => readBackups(this.#stores.backups, this.#cluster.name, seen, { config, signal }),
+      const { backup } = await this.#listingSlots.run(
+        () => readBackups(this.#stores.backups, this.#cluster.name, observed, { config, signal }),
         signal,
       );
       if (backup === undefined || this.#state === undefined) return false;
       this.#backup = backup;
       const { need, lineage } = this.#state;
-      const isMet = need !== undefined && meets(backup, need);
+      const isMet = need !== undefined && meetsNeed(backup, need);
       if (lineage === undefined) return isMet;
       if (isMet) this.#save({ need: undefined });
       return backup.lineage !== lineage;
@@ -352,7 +364,7 @@ class Job {
     this.#isSaved = true;
     this.#state = state;
     this.#saving = this.#saving
-      .then(() => writeRecordingState(this.#folder, state))
+      .then(() => writeRecordingState(this.#directory, state))
       .catch((error: unknown) => {
         this.#isSaved = false;
         this.#context.logger.debug({ error: asError(error) }, 'cannot save the recorder state');
@@ -374,7 +386,7 @@ class Job {
     };
     const text = JSON.stringify(changes);
     const nowMs = performance.now();
-    if (text === this.#reported.text && nowMs - this.#reported.atMs < SAME_REPORT_MS) return;
+    if (text === this.#reported.text && nowMs - this.#reported.atMs < HEARTBEAT_MS) return;
     this.#reported = { text, atMs: nowMs };
     this.#context.progress({
       step: 'record',
@@ -389,7 +401,7 @@ class Job {
   }
 }
 
-const WHY: Readonly<Record<Need['reason'], string>> = {
+const BREAK_DESCRIPTIONS: Readonly<Record<BackupNeed['reason'], string>> = {
   jump: 'etcd did not send all changes',
   compacted: 'etcd compacted changes before they were recorded',
   'other-history': 'the cluster was replaced, or rolled back to an earlier state',
@@ -399,13 +411,13 @@ const WHY: Readonly<Record<Need['reason'], string>> = {
 };
 
 /** Returns the history that the cluster has diverged from, as far as it was recorded. */
-function historyLeft(before: RecordingState | undefined): EndedHistory | undefined {
+function abandonedHistory(before: RecordingState | undefined): EndedHistory | undefined {
   if (before?.lineage === undefined) return before?.ended;
   return { clusterId: before.clusterId, lineage: before.lineage, recorded: before.recorded, records: before.records ?? [] };
 }
 
-async function sizeOf(folder: string): Promise<number> {
-  const names = await readdir(folder).catch((): string[] => []);
-  const sizes = await Promise.all(names.map((name) => stat(join(folder, name)).then(({ size }) => size)));
+async function readDirectorySize(directory: string): Promise<number> {
+  const names = await readdir(directory).catch((): string[] => []);
+  const sizes = await Promise.all(names.map((name) => stat(join(directory, name)).then(({ size }) => size)));
   return sizes.reduce((sum, size) => sum + size, 0);
 }

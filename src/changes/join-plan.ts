@@ -14,16 +14,16 @@ const HOUR_MS = 60 * 60_000;
 /** Segments that were stored in the same period are joined. */
 const PERIOD_MS = 4 * HOUR_MS;
 /** Wait this long after a period, because slow stores may still receive its segments under their old names. */
-const REST_MS = 2 * HOUR_MS;
-const MOST_BYTES = 256 * 2 ** 20;
+const SETTLE_MS = 2 * HOUR_MS;
+const MAX_GROUP_BYTES = 256 * 2 ** 20;
 /** Joining fewer segments saves too little. */
-const LEAST = 10;
+const MIN_GROUP_SEGMENTS = 10;
 /** Keeps each run short. */
-const MOST_GROUPS = 12;
+const MAX_GROUPS_PER_RUN = 12;
 
 /** @param encrypted whether to join only encrypted segments or only unencrypted ones */
 export function planJoins<S extends Joinable>(segments: readonly S[], encrypted: boolean, nowMs: number): JoinPlan<S> {
-  const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + REST_MS <= nowMs;
+  const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + SETTLE_MS <= nowMs;
   const covered: { segment: S; by: S }[] = [];
   const groups: S[][] = [];
   for (const own of Map.groupBy(segments, ({ lineage }) => lineage).values()) {
@@ -40,7 +40,7 @@ export function planJoins<S extends Joinable>(segments: readonly S[], encrypted:
         group.at(-1) === widest &&
         segment.first <= widest.last + 1n &&
         periodOf(segment.storedMs) === periodOf(widest.storedMs) &&
-        bytes + segment.bytes <= MOST_BYTES;
+        bytes + segment.bytes <= MAX_GROUP_BYTES;
       widest = segment;
       if (!fits) {
         groups.push(group);
@@ -53,7 +53,7 @@ export function planJoins<S extends Joinable>(segments: readonly S[], encrypted:
     }
     groups.push(group);
   }
-  return { groups: groups.filter(({ length }) => length >= LEAST).slice(0, MOST_GROUPS), covered };
+  return { groups: groups.filter(({ length }) => length >= MIN_GROUP_SEGMENTS).slice(0, MAX_GROUPS_PER_RUN), covered };
 }
 
 function periodOf(ms: number): number {

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { LINEAGE_ONE, seededBytes } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
 import { decodeStream } from '../archive/decode.ts';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { encodeKeyValue } from '../mvcc/key-value.ts';
 import { encodeRevision, mainOf } from '../mvcc/revision.ts';
 import { silentLogger } from '../telemetry/logger.ts';
@@ -14,8 +14,8 @@ import { joinSegments } from './join.ts';
 import { keepPlainCopy } from './plain-copies.ts';
 import { coverage, listSegments, segmentKey } from './segments.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'etcd-warden-join-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'etcd-warden-join-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const { signal } = new AbortController();
 const random = seededBytes(3);
@@ -42,16 +42,21 @@ async function seed(store: MemoryStore, first: number, last: number, recipients:
   }
   const range = { lineage: LINEAGE_ONE, first: BigInt(first), last: BigInt(last), encrypted: recipients.length > 0 };
   const key = segmentKey('prod', range, random);
-  const sealer = await createSealer({ spoolPath: join(folder, String((names += 1))), maxPlainBytes: 1000, recipients, signal });
-  await sealer.write(Buffer.concat([...entries, encodeEnd(BigInt(last), last - first + 1)]));
-  await sealer.finish();
+  const archiveWriter = await createArchiveWriter({
+    spoolPath: join(directory, String((names += 1))),
+    maxPlainBytes: 1000,
+    recipients,
+    signal,
+  });
+  await archiveWriter.write(Buffer.concat([...entries, encodeEnd(BigInt(last), last - first + 1)]));
+  await archiveWriter.finish();
   store.now = new Date(START + last * MINUTE);
-  await store.upload(key, sealer.spool, { signal });
-  await sealer.abort();
+  await store.upload(key, archiveWriter.spool, { signal });
+  await archiveWriter.abort();
   if (recipients.length > 0) {
-    const tape = join(folder, 'tape');
-    writeFileSync(tape, Buffer.concat(entries));
-    await keepPlainCopy(folder, tape, key);
+    const localSegment = join(directory, 'tape');
+    writeFileSync(localSegment, Buffer.concat(entries));
+    await keepPlainCopy(directory, localSegment, key);
   }
   return key;
 }
@@ -60,7 +65,7 @@ const EMPTY = { createRevision: 0n, modRevision: 0n, version: 0n, value: Buffer.
 
 async function joined(store: MemoryStore, recipients: readonly string[] = [], hours = 12) {
   store.now = new Date(START + hours * 60 * MINUTE);
-  return joinSegments(store, 'prod', { folder, recipients, logger: silentLogger, signal, now: store.now });
+  return joinSegments(store, 'prod', { directory, recipients, logger: silentLogger, signal, now: store.now });
 }
 
 async function revisionsIn(store: MemoryStore): Promise<number[]> {
@@ -130,7 +135,7 @@ describe('joining segments', () => {
     expect(await joined(store, [RECIPIENT])).toMatchObject({ written: 1, removed: 15 });
     const other = memoryStore('b');
     for (let first = 1001; first <= 1150; first += 10) await seed(other, first, first + 9, [RECIPIENT]);
-    rmSync(join(folder, 'joining'), { recursive: true });
+    rmSync(join(directory, 'joining'), { recursive: true });
     expect(await joined(other, [RECIPIENT], 48)).toMatchObject({ written: 0, removed: 0, unreadable: 15 });
   });
 });

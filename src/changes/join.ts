@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { decodeStream, hashStored } from '../archive/decode.ts';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { asError, WardenError } from '../errors.ts';
-import { makeOwnedFolder } from '../owner.ts';
+import { makeOwnedDirectory } from '../owner.ts';
 import type { Trust } from '../catalog/types.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Store } from '../store/types.ts';
@@ -16,14 +16,14 @@ import { toolName } from '../version.ts';
 import { firstDifference } from './compare.ts';
 import { readEntries, type SegmentEntry } from './frames.ts';
 import { planJoins } from './join-plan.ts';
-import { JOINING, hasPlainCopy, readPlainCopy } from './plain-copies.ts';
+import { JOINING_DIRECTORY, hasPlainCopy, readPlainCopy } from './plain-copies.ts';
 import { chooseSegments, listSegments, type Segment, segmentKey } from './segments.ts';
-import { signedDigest, unchanged } from './signature.ts';
+import { readSignedDigest, verifyUnchanged } from './signature.ts';
 import { writeEntries } from './write-entries.ts';
 
 export interface JoinOptions {
   /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
-  readonly folder: string;
+  readonly directory: string;
   /** The same recipients as for new segments. */
   readonly recipients: readonly string[];
   /** Without identities, encrypted segments are joined only if the directory has their plaintext copies. */
@@ -61,7 +61,7 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
       unreadable += group.length;
       continue;
     }
-    const parts = await signedParts(store, group, options);
+    const parts = await readSignedParts(store, group, options);
     // The joined segment would either vouch for unsigned changes or drop the signature of the signed ones.
     const isMixed = parts !== undefined && parts.size > 0 && (parts.size < group.length || options.signer === undefined);
     if (isMixed) {
@@ -82,10 +82,10 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
     logger.info({ store: store.name, key, segments: group.length }, 'joined change log segments');
   }
   for (const [by, some] of Map.groupBy(covered, (each) => each.by)) {
-    if (!(await isWhole(store, by, options))) continue;
+    if (!(await isIntact(store, by, options))) continue;
     removed += await removeAll(
       store,
-      await sameIn(
+      await findDuplicates(
         store,
         by,
         some.map(({ segment }) => segment),
@@ -101,7 +101,7 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
  * Finds the segments that a trusted key has signed, with the SHA-256 of their bytes. Plaintext copies in the local
  * directory need no signature. Returns undefined if no keys are configured.
  */
-async function signedParts(
+async function readSignedParts(
   store: Store,
   group: readonly Segment[],
   options: JoinOptions,
@@ -110,9 +110,9 @@ async function signedParts(
   if (keys === undefined) return undefined;
   const parts = new Map<string, string | undefined>();
   for (const segment of group) {
-    if (await hasPlainCopy(options.folder, segment.key)) parts.set(segment.key, undefined);
+    if (await hasPlainCopy(options.directory, segment.key)) parts.set(segment.key, undefined);
     else {
-      const digest = await signedDigest(store, segment, keys, options);
+      const digest = await readSignedDigest(store, segment, keys, options);
       if (digest !== undefined) parts.set(segment.key, digest);
     }
   }
@@ -123,9 +123,9 @@ function keysOf({ signer, trust }: JoinOptions): ReadonlySet<string> | undefined
   return trust?.keys ?? (signer && new Set([signer.publicKey]));
 }
 
-async function isReadable(group: readonly Segment[], { folder, identities = [] }: JoinOptions): Promise<boolean> {
+async function isReadable(group: readonly Segment[], { directory, identities = [] }: JoinOptions): Promise<boolean> {
   if (identities.length > 0) return true;
-  for (const { key, encrypted } of group) if (encrypted && !(await hasPlainCopy(folder, key))) return false;
+  for (const { key, encrypted } of group) if (encrypted && !(await hasPlainCopy(directory, key))) return false;
   return true;
 }
 
@@ -137,7 +137,7 @@ async function writeJoined(
   store: Store,
   cluster: string,
   group: readonly Segment[],
-  parts: Awaited<ReturnType<typeof signedParts>>,
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
   options: JoinOptions,
 ): Promise<string | undefined> {
   const { signal, recipients } = options;
@@ -149,16 +149,21 @@ async function writeJoined(
     .digest();
   const encrypted = recipients.length > 0;
   const key = segmentKey(cluster, { lineage, first, last, encrypted }, (length) => digest.subarray(0, length));
-  const folder = join(options.folder, JOINING);
-  await makeOwnedFolder(folder);
-  const spoolPath = join(folder, `${store.name}-${process.pid}.tmp`);
+  const directory = join(options.directory, JOINING_DIRECTORY);
+  await makeOwnedDirectory(directory);
+  const spoolPath = join(directory, `${store.name}-${process.pid}.tmp`);
   const maxPlainBytes = group.reduce((sum, { bytes }) => sum + bytes, 0) * 20;
-  const sealer = await createSealer({ spoolPath, maxPlainBytes, recipients, signal });
+  const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes, recipients, signal });
   try {
     const signer = parts?.size === group.length ? options.signer : undefined;
-    await writeEntries(sealer, entriesOf(store, group, parts, options), { cluster, lineage, first, last, tool: toolName }, signer);
-    const { storedSha256 } = await sealer.finish();
-    await store.upload(key, sealer.spool, { signal, alwaysReadable: true });
+    await writeEntries(
+      archiveWriter,
+      readGroupEntries(store, group, parts, options),
+      { cluster, lineage, first, last, tool: toolName },
+      signer,
+    );
+    const { storedSha256 } = await archiveWriter.finish();
+    await store.upload(key, archiveWriter.spool, { signal, alwaysReadable: true });
     const read = await hashStored(store, key, { signal });
     if (read.storedSha256 !== storedSha256)
       throw new WardenError(
@@ -171,40 +176,41 @@ async function writeJoined(
     if (error instanceof WardenError && error.code === 'object-exists') return undefined;
     throw error;
   } finally {
-    await sealer.abort();
+    await archiveWriter.abort();
   }
 }
 
-async function* entriesOf(
+async function* readGroupEntries(
   store: Store,
   group: readonly Segment[],
-  parts: Awaited<ReturnType<typeof signedParts>>,
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
   options: JoinOptions,
 ): AsyncGenerator<SegmentEntry> {
   const { first } = group[0]!;
-  yield* entriesIn(store, chooseSegments(group, first - 1n, group.at(-1)!.last)!, parts, options);
+  yield* readSegmentEntries(store, chooseSegments(group, first - 1n, group.at(-1)!.last)!, parts, options);
 }
 
-async function* entriesIn(
+async function* readSegmentEntries(
   store: Store,
   segments: readonly Segment[],
-  parts: Awaited<ReturnType<typeof signedParts>>,
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
   options: JoinOptions,
 ): AsyncGenerator<SegmentEntry> {
   for (const { key } of segments)
     yield* (
-      (await readPlainCopy(options.folder, key)) ?? readEntries(unchanged(decodeStream(store, key, options), parts?.get(key), key), key)
+      (await readPlainCopy(options.directory, key)) ??
+      readEntries(verifyUnchanged(decodeStream(store, key, options), parts?.get(key), key), key)
     );
 }
 
 /** Whether every entry can be read. */
-async function isWhole(store: Store, segment: Segment, options: JoinOptions): Promise<boolean> {
+async function isIntact(store: Store, segment: Segment, options: JoinOptions): Promise<boolean> {
   const { key, encrypted } = segment;
   if (encrypted && (options.identities ?? []).length === 0) return false;
   const keys = keysOf(options);
   try {
     // An unsigned segment must not replace signed ones.
-    if (keys !== undefined) return (await signedDigest(store, segment, keys, options)) !== undefined;
+    if (keys !== undefined) return (await readSignedDigest(store, segment, keys, options)) !== undefined;
     for await (const entry of readEntries(decodeStream(store, key, options), key)) if (entry.kind === 'end') return true;
   } catch (error) {
     options.signal.throwIfAborted();
@@ -217,20 +223,20 @@ async function isWhole(store: Store, segment: Segment, options: JoinOptions): Pr
  * Finds the segments whose changes are also in the covering segment. After a rollback, a cluster has different changes
  * at the same revisions.
  */
-async function sameIn(store: Store, by: Segment, segments: readonly Segment[], options: JoinOptions): Promise<Segment[]> {
+async function findDuplicates(store: Store, by: Segment, segments: readonly Segment[], options: JoinOptions): Promise<Segment[]> {
   const same: Segment[] = [];
-  for (const row of rowsOf(segments)) {
-    const read = (some: readonly Segment[]): AsyncGenerator<SegmentEntry> => entriesIn(store, some, undefined, options);
-    const common = { first: row[0]!.first, last: row.at(-1)!.last };
-    const revision = await firstDifference(read([by]), read(row), common).catch((error: unknown) => {
+  for (const group of contiguousGroups(segments)) {
+    const read = (some: readonly Segment[]): AsyncGenerator<SegmentEntry> => readSegmentEntries(store, some, undefined, options);
+    const common = { first: group[0]!.first, last: group.at(-1)!.last };
+    const revision = await firstDifference(read([by]), read(group), common).catch((error: unknown) => {
       options.signal.throwIfAborted();
-      options.logger.error({ store: store.name, first: row[0]!.key, error: asError(error) }, 'cannot read a change log segment');
+      options.logger.error({ store: store.name, first: group[0]!.key, error: asError(error) }, 'cannot read a change log segment');
       return common.first;
     });
-    if (revision === undefined) same.push(...row);
+    if (revision === undefined) same.push(...group);
     else
       options.logger.warn(
-        { store: store.name, key: by.key, other: row[0]!.key, revision: String(revision) },
+        { store: store.name, key: by.key, other: group[0]!.key, revision: String(revision) },
         'keeping both change log segments because their contents differ',
       );
   }
@@ -238,14 +244,14 @@ async function sameIn(store: Store, by: Segment, segments: readonly Segment[], o
 }
 
 /** Groups segments into contiguous ranges without overlaps, so that each range is compared in one pass. */
-function rowsOf(segments: readonly Segment[]): Segment[][] {
-  const rows: Segment[][] = [];
+function contiguousGroups(segments: readonly Segment[]): Segment[][] {
+  const groups: Segment[][] = [];
   for (const segment of segments.toSorted((a, b) => (a.first < b.first ? -1 : 1))) {
-    const row = rows.find((each) => each.at(-1)!.last + 1n === segment.first);
-    if (row === undefined) rows.push([segment]);
-    else row.push(segment);
+    const group = groups.find((each) => each.at(-1)!.last + 1n === segment.first);
+    if (group === undefined) groups.push([segment]);
+    else group.push(segment);
   }
-  return rows;
+  return groups;
 }
 
 async function removeAll(store: Store, segments: readonly Segment[], { signal }: JoinOptions): Promise<number> {

@@ -1,12 +1,12 @@
 /** Reads the end of the change log. A backup continues that history only if the cluster still has these changes. */
-import { identityFor } from '../archive/identity.ts';
+import { loadIdentities } from '../archive/identity.ts';
 import { saltOf } from '../catalog/fingerprints.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { subOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
-import { changesFolder, readRecordingState } from './folder.ts';
+import { changesDirectory, readRecordingState } from './folder.ts';
 import { withChangesStores } from './of-cluster.ts';
 import { readSegments, type ReadSegmentOptions } from './read.ts';
 import { readStoredChanges, type StoredSegment } from './stored.ts';
@@ -23,33 +23,39 @@ export interface LastRecorded {
 }
 
 /** Larger segments are joined ones. They are old, so etcd has probably compacted their revisions. */
-const MOST_BYTES = 16 * 2 ** 20;
+const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
 
 /** A slow store must not delay a backup. */
-const LONGEST_MS = 10_000;
+const READ_TIMEOUT_MS = 10_000;
 
 /** Reads from the recorder on this host, or else from the stores. Returns undefined if neither has the data. Never rejects. */
-export async function lastRecorded(
+export async function readLastRecorded(
   stores: readonly Store[],
   cluster: ClusterConfig,
   { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
 ): Promise<LastRecorded | undefined> {
-  const here = await lastOnThisMachine(config, cluster);
-  if (here !== undefined) return here;
-  const limit = AbortSignal.any([signal, AbortSignal.timeout(LONGEST_MS)]);
-  const over = new Promise<undefined>((resolve) => limit.addEventListener('abort', () => resolve(undefined), { once: true }));
-  return Promise.race([lastInStores(stores, cluster, { config, logger, signal: limit }), over]);
+  const local = await readLastLocal(config, cluster);
+  if (local !== undefined) return local;
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(READ_TIMEOUT_MS)]);
+  const timedOut = new Promise<undefined>((resolve) => deadline.addEventListener('abort', () => resolve(undefined), { once: true }));
+  return Promise.race([readLastStored(stores, cluster, { config, logger, signal: deadline }), timedOut]);
 }
 
-async function lastOnThisMachine(config: Config, cluster: ClusterConfig): Promise<LastRecorded | undefined> {
-  const { clusterId = '', lineage, recorded = 0n, records = [], ended } = (await readRecordingState(changesFolder(config, cluster))) ?? {};
+async function readLastLocal(config: Config, cluster: ClusterConfig): Promise<LastRecorded | undefined> {
+  const {
+    clusterId = '',
+    lineage,
+    recorded = 0n,
+    records = [],
+    ended,
+  } = (await readRecordingState(changesDirectory(config, cluster))) ?? {};
   const salt = saltOf({ cluster: cluster.name, clusterId: ended?.clusterId ?? clusterId });
   if (ended !== undefined) return { lineage: ended.lineage, revision: ended.recorded, records: ended.records, salt, ended: true };
   return lineage === undefined || records.length === 0 ? undefined : { lineage, revision: recorded, records, salt, ended: false };
 }
 
 /** Returns undefined if there is no change log, or if this host cannot read it. */
-async function lastInStores(
+async function readLastStored(
   stores: readonly Store[],
   cluster: ClusterConfig,
   { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
@@ -59,8 +65,8 @@ async function lastInStores(
     return await withChangesStores(stores, cluster.name, { config, logger, signal }, async (all) => {
       const { segments } = await readStoredChanges(all, cluster.name, signal);
       const newest = segments.reduce<StoredSegment | undefined>((a, b) => (a === undefined || b.storedMs >= a.storedMs ? b : a), undefined);
-      if (newest === undefined || newest.bytes > MOST_BYTES) return undefined;
-      const tail = await readTail([newest], { stores: all, identities: await identityFor(cluster), signal });
+      if (newest === undefined || newest.bytes > MAX_SEGMENT_BYTES) return undefined;
+      const tail = await readTail([newest], { stores: all, identities: await loadIdentities(cluster), signal });
       return { lineage: newest.lineage, revision: newest.last, ...tail, ended: false };
     });
   } catch (error) {

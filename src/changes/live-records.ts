@@ -6,14 +6,14 @@ import type { Manifest } from '../format/types.ts';
 import { Chain } from './chain.ts';
 import { Tail } from './tail.ts';
 
-const ASK_EVERY_MS = 500;
+const PROGRESS_INTERVAL_MS = 500;
 
 /**
  * @returns the first revision at which the member has a different change than the backup; undefined if there is none,
  *   or if etcd has compacted all fingerprinted revisions
  * @throws WardenError if the member does not respond
  */
-export async function liveDifference(
+export async function findLiveDifference(
   access: ClusterAccess,
   endpoint: string,
   manifest: Manifest,
@@ -22,21 +22,21 @@ export async function liveDifference(
   const tail = new Tail(saltOf(manifest), manifest.history?.records);
   const chain = new Chain(BigInt(`0x${manifest.clusterId}`), BigInt(manifest.revision), tail);
   let found: bigint | undefined;
-  let isOver = false;
-  while (!isOver && chain.from <= chain.last) {
-    isOver = true;
+  let isDone = false;
+  while (!isDone && chain.from <= chain.last) {
+    isDone = true;
     chain.restart();
     await watchMember(access, {
       endpoint,
       from: chain.from,
       signal,
-      askEveryMs: ASK_EVERY_MS,
-      onAnswer(answer) {
-        const { broken, again, records } = chain.take(answer);
+      progressIntervalMs: PROGRESS_INTERVAL_MS,
+      onResponse(response) {
+        const { broken, restartWatch: again, records } = chain.take(response);
         if (broken?.differs === true) found = broken.next;
-        if (again === true) isOver = false;
+        if (again === true) isDone = false;
         // A response without events arrives only after all older changes.
-        const isEnd = !answer.created && answer.events.length === 0;
+        const isEnd = !response.created && response.events.length === 0;
         return broken !== undefined || again === true || records > 0 || isEnd ? 'stop' : undefined;
       },
     });

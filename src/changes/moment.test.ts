@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seeded } from '../../test/support/random.ts';
-import { findWay, nearest, placeTime, restorableRanges, searchFrom } from './moment.ts';
+import { findRestorePath, nearest, bracketTime, restorableRanges, searchFrom } from './moment.ts';
 
 const base = (revision: number, first = revision) => ({ revision: BigInt(revision), first: BigInt(first) });
 const range = (first: number, last: number) => ({ first: BigInt(first), last: BigInt(last) });
@@ -10,15 +10,15 @@ describe('the restore path to a revision', () => {
   const segments = [range(11, 30), range(31, 60), range(61, 65)];
 
   test('starts from the newest backup whose change log is complete', () => {
-    expect(findWay(60n, bases, segments)).toEqual({ base: bases[1], segments: [segments[1]] });
-    expect(findWay(49n, bases, segments)).toEqual({ base: bases[0], segments: segments.slice(0, 2) });
+    expect(findRestorePath(60n, bases, segments)).toEqual({ base: bases[1], segments: [segments[1]] });
+    expect(findRestorePath(49n, bases, segments)).toEqual({ base: bases[0], segments: segments.slice(0, 2) });
     // Without the changes after 50, the older backup cannot help either.
-    expect(findWay(66n, bases, segments)).toBeUndefined();
-    expect(findWay(9n, bases, segments)).toBeUndefined();
+    expect(findRestorePath(66n, bases, segments)).toBeUndefined();
+    expect(findRestorePath(9n, bases, segments)).toBeUndefined();
   });
 
   test('needs no changes if a backup ends there', () => {
-    expect(findWay(50n, bases, segments)).toEqual({ base: bases[1], segments: [] });
+    expect(findRestorePath(50n, bases, segments)).toEqual({ base: bases[1], segments: [] });
   });
 
   test('a gap lies between the nearest revisions that can be restored', () => {
@@ -45,10 +45,10 @@ describe('the revision at a time', () => {
   ];
 
   test('is the last one that was seen by then, with the marks around it', () => {
-    expect(placeTime(marks, 199)).toEqual({ before: marks[0], after: marks[1] });
-    expect(placeTime(marks, 200)).toEqual({ before: marks[1], after: marks[2] });
-    expect(placeTime(marks, 300)).toEqual({ before: marks[2], after: undefined });
-    expect(placeTime(marks, 99)).toBeUndefined();
+    expect(bracketTime(marks, 199)).toEqual({ before: marks[0], after: marks[1] });
+    expect(bracketTime(marks, 200)).toEqual({ before: marks[1], after: marks[2] });
+    expect(bracketTime(marks, 300)).toEqual({ before: marks[2], after: undefined });
+    expect(bracketTime(marks, 99)).toBeUndefined();
   });
 
   test('property: the search finds the last item for any guess, with few probes if the guess is good', async () => {
@@ -56,18 +56,18 @@ describe('the revision at a time', () => {
     for (let run = 0; run < 200; run += 1) {
       const count = 1 + below(500);
       const last = below(count + 1) - 1;
-      let asked = 0;
-      const ask = (index: number): Promise<boolean> => {
+      let probes = 0;
+      const probe = (index: number): Promise<boolean> => {
         expect(index).toBeGreaterThanOrEqual(0);
         expect(index).toBeLessThan(count);
-        asked += 1;
+        probes += 1;
         return Promise.resolve(index <= last);
       };
-      expect(await searchFrom(below(count), count, ask)).toBe(last);
-      expect(asked).toBeLessThan(25);
-      asked = 0;
-      expect(await searchFrom(last, count, ask)).toBe(last);
-      expect(asked).toBeLessThan(4);
+      expect(await searchFrom(below(count), count, probe)).toBe(last);
+      expect(probes).toBeLessThan(25);
+      probes = 0;
+      expect(await searchFrom(last, count, probe)).toBe(last);
+      expect(probes).toBeLessThan(4);
     }
   });
 });

@@ -14,7 +14,7 @@ export interface TimeMark {
   readonly revision: bigint;
 }
 
-export interface Way<B, S> {
+export interface RestorePath<B, S> {
   readonly base: B;
   /** The segments that cover all revisions after the backup. Empty if the backup ends at the target revision. */
   readonly segments: readonly S[];
@@ -25,11 +25,11 @@ export interface Way<B, S> {
  * history, but it lacks the leases that have expired since.
  * @param bases of the same lineage as the segments; later backups are preferred
  */
-export function findWay<B extends Base, S extends RevisionRange>(
+export function findRestorePath<B extends Base, S extends RevisionRange>(
   revision: bigint,
   bases: readonly B[],
   segments: readonly S[],
-): Way<B, S> | undefined {
+): RestorePath<B, S> | undefined {
   const before = bases.filter((base) => base.revision <= revision).toSorted((a, b) => Number(a.revision - b.revision));
   for (const base of before.toReversed()) {
     const chosen = chooseSegments(segments, base.revision, revision);
@@ -39,7 +39,7 @@ export function findWay<B extends Base, S extends RevisionRange>(
 }
 
 /** Returns the contiguous ranges of changes that continue a backup, each starting at the revision of its oldest backup. */
-export function continuedRows(bases: readonly Base[], segments: readonly RevisionRange[]): RevisionRange[] {
+export function continuedRanges(bases: readonly Base[], segments: readonly RevisionRange[]): RevisionRange[] {
   return coverage(segments).flatMap(({ first, last }) => {
     const from = bases.map(({ revision }) => revision).filter((revision) => revision + 1n >= first && revision < last);
     return from.length === 0 ? [] : [{ first: from.reduce((a, b) => (a < b ? a : b)), last }];
@@ -48,7 +48,7 @@ export function continuedRows(bases: readonly Base[], segments: readonly Revisio
 
 /** Returns all revisions that can be restored, from backups alone or with the change log. Revisions between two ranges are lost. */
 export function restorableRanges(bases: readonly Base[], segments: readonly RevisionRange[]): RevisionRange[] {
-  return coverage([...continuedRows(bases, segments), ...bases.map(({ first, revision }) => ({ first, last: revision }))]);
+  return coverage([...continuedRanges(bases, segments), ...bases.map(({ first, revision }) => ({ first, last: revision }))]);
 }
 
 /** Returns the nearest revisions that can be restored: one at or before `revision`, and one after it. */
@@ -62,7 +62,7 @@ export function nearest(
   return { before, after: next === undefined ? undefined : next.first > revision ? next.first : revision + 1n };
 }
 
-export interface PlacedTime {
+export interface TimeBracket {
   /** The last revision that certainly existed, and when it was first seen. */
   readonly before: TimeMark;
   /** The next revision that was seen. Revisions between the two may already have existed. */
@@ -70,7 +70,7 @@ export interface PlacedTime {
 }
 
 /** Finds the time marks around a time. Returns undefined if all marks are later. */
-export function placeTime(marks: readonly TimeMark[], timeMs: number): PlacedTime | undefined {
+export function bracketTime(marks: readonly TimeMark[], timeMs: number): TimeBracket | undefined {
   let before: TimeMark | undefined;
   for (const mark of marks) if (mark.timeMs <= timeMs && (before === undefined || isBetter(mark, before))) before = mark;
   if (before === undefined) return undefined;

@@ -24,7 +24,7 @@ export function unlistedChanges(changes: ClusterChanges | undefined): ClusterCha
  * @param stores the open stores that hold the backups of the cluster
  * @returns undefined if the cluster is configured without a change log
  */
-export async function changesOfCluster(
+export async function readClusterChanges(
   stores: readonly Store[],
   { cluster, unreachable }: Listed,
   tools: Tools,

@@ -25,7 +25,7 @@ function catalogWith(seeds: readonly Seeded[]): Catalog {
     const time = new Date(timeMs).toISOString();
     const marks = [{ time, revision: String(revision) }];
     const manifest = sampleManifest({ time, revision: String(revision), compactRevision: String(first), lineage, marks });
-    const copy = { store: 'a', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true } as const;
+    const copy = { store: 'a', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true } as const;
     const unset = { held: undefined, suspect: undefined, proof: undefined };
     const { id, cluster } = manifest;
     return { id, cluster, timeMs, asOfMs: timeMs, manifest, copies: [copy], state: 'complete', unasked: [], drills: [], ...unset };

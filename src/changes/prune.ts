@@ -3,7 +3,7 @@
  * removed when no such point does.
  */
 import { type Catalog, isImported } from '../catalog/types.ts';
-import { type Base, neededBases } from '../retention/needed.ts';
+import { type BaseBackup, neededBases } from '../retention/needed.ts';
 import { periodStart } from '../retention/period.ts';
 import { coverage, type Segment } from './segments.ts';
 import { firstRevision, isBase, revisionClock } from './window.ts';
@@ -17,9 +17,9 @@ export interface KeptChanges<S extends ListedSegment = ListedSegment> {
 }
 
 /** Allows for clock skew between stores and hosts. */
-const TOLERANCE_MS = 10 * 60_000;
+const CLOCK_SKEW_MS = 10 * 60_000;
 /** A missing segment may still be waiting in the directory of the daemon that recorded it. */
-const LATE_MS = 24 * 60 * 60_000;
+const LATE_UPLOAD_MS = 24 * 60 * 60_000;
 
 /**
  * Returns the backups in this store that a point in the recovery window depends on, each with the reason.
@@ -37,8 +37,8 @@ export function neededBackups(
   return [...lineages].flatMap((lineage) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
     if (since === undefined) return [];
-    const rows = coverage(segments.filter((segment) => segment.lineage === lineage));
-    const needed = neededBases(basesOn(catalog, store, lineage), rows, since, stepMs);
+    const ranges = coverage(segments.filter((segment) => segment.lineage === lineage));
+    const needed = neededBases(basesOn(catalog, store, lineage), ranges, since, stepMs);
     return catalog.backups
       .filter(({ id }) => needed.has(id))
       .map(({ id, asOfMs }) => ({ id, reason: `needed by changes since ${new Date(asOfMs).toISOString().slice(0, 19)}Z` }));
@@ -58,34 +58,35 @@ export function obsoleteSegments<S extends ListedSegment>(
   if (keepMs === undefined) return [];
   return [...Map.groupBy(segments, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
-    const rows = coverage(own);
+    const ranges = coverage(own);
     const bases = stores.flatMap((store) => basesOn(catalog, store, lineage));
     const newestGood = bases.filter(({ good }) => good).reduce((most, { revision }) => (revision > most ? revision : most), -1n);
-    if (since === undefined && isGivenUp(catalog, lineage)) {
+    if (since === undefined && isAbandoned(catalog, lineage)) {
       const startMs = startOf(catalog, segments, keepMs, nowMs);
       return own.filter(({ storedMs }) => storedMs < startMs);
     }
     const needed = stores.flatMap((store) => {
       const here = basesOn(catalog, store, lineage);
-      const ids = neededBases(here, rows, since ?? newestGood);
+      const ids = neededBases(here, ranges, since ?? newestGood);
       return here.filter(({ id }) => ids.has(id));
     });
     return own.filter((segment) => {
       if (segment.last > newestGood) return false;
-      const row = rows.find(({ first, last }) => first <= segment.first && segment.last <= last)!;
-      const isUsed = needed.some(({ revision }) => revision >= row.first - 1n && revision < segment.last);
+      const range = ranges.find(({ first, last }) => first <= segment.first && segment.last <= last)!;
+      const isUsed = needed.some(({ revision }) => revision >= range.first - 1n && revision < segment.last);
       if (isUsed) return false;
       // The segment lies before the window, or before the first backup that the following changes need.
       if (since !== undefined && segment.last > since)
         return (
-          segment.storedMs < nowMs - LATE_MS && !bases.some(({ first, revision }) => first <= segment.last && segment.first <= revision)
+          segment.storedMs < nowMs - LATE_UPLOAD_MS &&
+          !bases.some(({ first, revision }) => first <= segment.last && segment.first <= revision)
         );
       return true;
     });
   });
 }
 
-function basesOn({ backups }: Catalog, store: string, lineage: string): Base[] {
+function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBackup[] {
   return backups.flatMap((backup) => {
     const { id, manifest, copies, suspect, asOfMs: timeMs } = backup;
     const copy = copies.find((each) => each.store === store);
@@ -109,12 +110,12 @@ function windowStart(
 ): bigint | undefined {
   if (keepMs === undefined) return 0n;
   const { backups, generations } = catalog;
-  const startMs = startOf(catalog, segments, keepMs, nowMs) - TOLERANCE_MS;
+  const startMs = startOf(catalog, segments, keepMs, nowMs) - CLOCK_SKEW_MS;
   const later = generations.slice(generations.findIndex((each) => each.lineage === lineage) + 1).map((each) => each.lineage);
-  const isOver = backups.some(
+  const isReplaced = backups.some(
     (backup) => later.includes(backup.manifest.lineage) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
   );
-  if (isOver) return undefined;
+  if (isReplaced) return undefined;
   const own = backups.filter(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
   return revisionClock(own, []).at(startMs) ?? 0n;
 }
@@ -126,9 +127,9 @@ function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepM
 }
 
 /** Whether no backup of this history is left, or an operator has released it. */
-function isGivenUp({ generations, oddities }: Catalog, lineage: string): boolean {
+function isAbandoned({ generations, oddities }: Catalog, lineage: string): boolean {
   const generation = generations.find((each) => each.lineage === lineage);
   // Its backups may exist, but be written by a newer version or not be signed yet.
-  const isUnsure = oddities.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
-  return generation === undefined ? !isUnsure : generation.released;
+  const isUncertain = oddities.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
+  return generation === undefined ? !isUncertain : generation.released;
 }

@@ -5,9 +5,9 @@ import type { Trust } from '../catalog/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { release } from '../store/release.ts';
 import type { Store } from '../store/types.ts';
-import { readEntries, type SegmentEntry, wholeEntries } from './frames.ts';
+import { readEntries, type SegmentEntry, completeEntries } from './frames.ts';
 import type { TimeMark } from './moment.ts';
-import { signedDigest, unchanged } from './signature.ts';
+import { readSignedDigest, verifyUnchanged } from './signature.ts';
 import type { StoredSegment } from './stored.ts';
 
 export interface ReadSegmentOptions {
@@ -17,7 +17,7 @@ export interface ReadSegmentOptions {
   /** Undefined: signatures are not checked. */
   readonly trust?: Trust | undefined;
   /** Called with a message for the user about a copy that could not be read. */
-  readonly note?: ((sentence: string) => void) | undefined;
+  readonly note?: ((message: string) => void) | undefined;
 }
 
 /**
@@ -31,7 +31,7 @@ export function readSegments(segments: readonly StoredSegment[], options: ReadSe
 
 /** Like {@link readSegments}, but yields whole blocks and frees their memory after use. This is much faster. */
 export function readSegmentBlocks(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<Buffer> {
-  return readCopies(segments, options, (blocks, name) => wholeEntries(freed(blocks), name));
+  return readCopies(segments, options, (blocks, name) => completeEntries(freed(blocks), name));
 }
 
 async function* readCopies<Part>(
@@ -44,13 +44,13 @@ async function* readCopies<Part>(
     for (const store of copiesOf(segment, options)) {
       if (failure !== undefined) options.note?.(`${failure.message}; reading the copy on ${store.name} instead`);
       try {
-        const digest = options.trust && (await trustedDigest(store, segment, options.trust, options));
+        const digest = options.trust && (await readTrustedDigest(store, segment, options.trust, options));
         const blocks = decodeStream(store, segment.key, options);
-        for await (const part of read(unchanged(blocks, digest, segment.key), `${segment.key} on ${store.name}`)) yield part;
+        for await (const part of read(verifyUnchanged(blocks, digest, segment.key), `${segment.key} on ${store.name}`)) yield part;
         failure = undefined;
         break;
       } catch (thrown) {
-        failure = nextCopy(thrown, options.signal);
+        failure = recoverableError(thrown, options.signal);
       }
     }
     if (failure !== undefined) throw unreadable(segment, failure);
@@ -63,10 +63,10 @@ export async function areTrusted(segments: readonly StoredSegment[], options: Re
   if (trust === undefined) return true;
   const isTrusted = async (store: Store, segment: StoredSegment): Promise<boolean> => {
     try {
-      await trustedDigest(store, segment, trust, options);
+      await readTrustedDigest(store, segment, trust, options);
       return true;
     } catch (error) {
-      nextCopy(error, options.signal);
+      recoverableError(error, options.signal);
       return false;
     }
   };
@@ -84,11 +84,11 @@ const digests = new WeakMap<Trust, Map<string, string>>();
  * A segment must be verified before its first change is used, because the signature comes last.
  * @throws WardenError `not-signed`
  */
-async function trustedDigest(store: Store, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
+async function readTrustedDigest(store: Store, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
   const known = digests.get(trust) ?? new Map<string, string>();
   digests.set(trust, known);
   const name = `${store.name}/${segment.key}`;
-  const digest = known.get(name) ?? (await signedDigest(store, segment, trust.keys, options));
+  const digest = known.get(name) ?? (await readSignedDigest(store, segment, trust.keys, options));
   if (digest === undefined)
     throw new WardenError('not-signed', `${segment.key} on ${store.name} is not signed by any key in signing.trusted`, {
       hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, specify the backup and add --accept-unsigned`,
@@ -135,7 +135,7 @@ function copiesOf({ stores: names }: StoredSegment, { stores }: ReadSegmentOptio
 }
 
 /** Rethrows errors that another copy cannot fix. All copies are encrypted for the same recipients, so they need the same key. */
-function nextCopy(thrown: unknown, signal: AbortSignal): Error {
+function recoverableError(thrown: unknown, signal: AbortSignal): Error {
   signal.throwIfAborted();
   const error = asError(thrown);
   if (error instanceof WardenError && (error.code === 'key-missing' || error.code === 'changed-meanwhile')) throw error;

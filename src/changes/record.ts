@@ -5,24 +5,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { saltOf } from '../catalog/fingerprints.ts';
-import type { SeenCluster } from '../catalog/generations.ts';
+import type { ObservedCluster } from '../catalog/generations.ts';
 import { hex } from '../etcd/ids.ts';
 import type { MemberClient } from '../etcd/member.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import type { WatchAnswer } from '../etcd/watch-parser.ts';
+import type { WatchResponse } from '../etcd/watch-parser.ts';
 import { watchMember } from '../etcd/watch.ts';
 import type { Store } from '../store/types.ts';
 import { type Break, Chain } from './chain.ts';
 import { Leases } from './leases.ts';
-import { seeCluster } from './see.ts';
-import { Tapes, type TapesSetting } from './tapes.ts';
+import { connectToCluster } from './see.ts';
+import { SegmentSpool, type SegmentSpoolOptions } from './tapes.ts';
 import { Tail } from './tail.ts';
 import { Uploads } from './uploads.ts';
 
-export interface RecordRequest extends Omit<TapesSetting, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
+export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
   readonly access: ClusterAccess;
   /** The raft term and index last seen in this history. They never decrease. */
-  readonly raft?: RaftFigures | undefined;
+  readonly raft?: RaftPosition | undefined;
   /** Fingerprints of the last changes up to `last`. Recording resumes only if the cluster still has these changes. */
   readonly records?: readonly string[] | undefined;
   readonly stores: readonly Store[];
@@ -33,15 +33,15 @@ export interface RecordRequest extends Omit<TapesSetting, 'cluster' | 'uploads' 
   readonly stop: AbortSignal;
 }
 
-export interface RaftFigures {
+export interface RaftPosition {
   readonly term: bigint;
   readonly index: bigint;
 }
 
 /** How often an idle watch must show that it is alive. */
-const ASK_EVERY_MS = 5_000;
+const PROGRESS_INTERVAL_MS = 5_000;
 const RETRY_MS = 500;
-const LONGEST_RETRY_MS = 10_000;
+const MAX_RETRY_MS = 10_000;
 /** After a crash of all members, the newest entries may be counted again. */
 const INDEX_TOLERANCE = 100n;
 
@@ -57,10 +57,10 @@ export class Recorder {
   readonly #chain: Chain;
   readonly #tail: Tail;
   readonly #leases: Leases;
-  readonly spool: Tapes;
+  readonly spool: SegmentSpool;
   #client: MemberClient | undefined;
   #broken: Break | undefined;
-  #raft: RaftFigures;
+  #raft: RaftPosition;
   /** The revision after which events were last lost. They are requested once more. */
   #jumpedAfter: bigint | undefined;
   /** The endpoint of a member whose data differs from the change log. Another member is tried instead. */
@@ -74,8 +74,8 @@ export class Recorder {
     this.#tail = new Tail(saltOf({ cluster: request.access.name, clusterId: request.clusterId }), request.records);
     this.#chain = new Chain(BigInt(`0x${request.clusterId}`), request.last, this.#tail);
     const nowMs = (): number => request.now().getTime();
-    this.#leases = new Leases((id) => this.#ask(id), nowMs, request.limit, request.uploads.takeLeases());
-    this.spool = new Tapes({
+    this.#leases = new Leases((id) => this.#fetchLeaseTtl(id), nowMs, request.limit, request.uploads.takeLeases());
+    this.spool = new SegmentSpool({
       ...request,
       cluster: request.access.name,
       leases: this.#leases,
@@ -89,7 +89,7 @@ export class Recorder {
     return this.#syncedMs;
   }
 
-  get raft(): RaftFigures {
+  get raft(): RaftPosition {
     return this.#raft;
   }
 
@@ -107,18 +107,18 @@ export class Recorder {
   async run(): Promise<Break | undefined> {
     const { stop } = this.#request;
     const done = new AbortController();
-    const cutting = this.spool.cutOften(AbortSignal.any([done.signal, stop]));
+    const rotating = this.spool.rotatePeriodically(AbortSignal.any([done.signal, stop]));
     try {
       for (let failures = 0; !stop.aborted && this.#broken === undefined && this.spool.failure === undefined;) {
         const before = this.#chain.last;
         await this.#watchOnce();
         failures = this.#chain.last > before ? 0 : failures + 1;
         if (this.#broken !== undefined || this.spool.failure !== undefined) break;
-        await sleep(Math.min(LONGEST_RETRY_MS, RETRY_MS * failures), undefined, { signal: stop }).catch(() => undefined);
+        await sleep(Math.min(MAX_RETRY_MS, RETRY_MS * failures), undefined, { signal: stop }).catch(() => undefined);
       }
     } finally {
       done.abort();
-      await cutting;
+      await rotating;
       await this.spool.close();
       this.#client?.close();
     }
@@ -131,11 +131,11 @@ export class Recorder {
     const { access, logger, stop } = this.#request;
     let endpoint: string | undefined;
     try {
-      const seen = await seeCluster(access, { signal: stop, logger, avoid: this.#differing });
+      const observed = await connectToCluster(access, { signal: stop, logger, avoid: this.#differing });
       this.#client?.close();
-      this.#client = seen.client;
-      ({ endpoint } = seen.client);
-      if (this.#isOtherHistory(seen)) {
+      this.#client = observed.client;
+      ({ endpoint } = observed.client);
+      if (this.#isOtherHistory(observed)) {
         this.#broken = { reason: 'other-history', last: this.#chain.last, next: 0n };
         return;
       }
@@ -144,9 +144,9 @@ export class Recorder {
         endpoint,
         from: this.#chain.from,
         signal: stop,
-        askEveryMs: ASK_EVERY_MS,
-        onAnswer: (answer) => this.#take(answer),
-        members: seen.addresses,
+        progressIntervalMs: PROGRESS_INTERVAL_MS,
+        onResponse: (response) => this.#take(response),
+        members: observed.addresses,
       });
     } catch (error) {
       if (stop.aborted) return;
@@ -156,7 +156,7 @@ export class Recorder {
     }
   }
 
-  #isOtherHistory({ clusterId, revision, raftTerm, raftIndex }: SeenCluster): boolean {
+  #isOtherHistory({ clusterId, revision, raftTerm, raftIndex }: ObservedCluster): boolean {
     const { term, index } = this.#raft;
     if (clusterId !== this.#request.clusterId || revision < this.#chain.last) return true;
     if (raftTerm < term || raftIndex + INDEX_TOLERANCE < index) return true;
@@ -165,17 +165,17 @@ export class Recorder {
   }
 
   /** Must not throw, because the watch would treat that as a member failure. */
-  #take(answer: WatchAnswer): Promise<void> | 'stop' | undefined {
-    const { entries, records, last, leases, broken, again } = this.#chain.take(answer);
-    if (broken !== undefined) return this.#break(broken, answer);
-    if (again === true) return 'stop';
-    if (answer.canceled) {
-      this.#failure = new WardenError('etcd-failed', `the member canceled the watch: ${answer.cancelReason || 'no reason given'}`);
+  #take(response: WatchResponse): Promise<void> | 'stop' | undefined {
+    const { entries, records, last, leases, broken, restartWatch } = this.#chain.take(response);
+    if (broken !== undefined) return this.#break(broken, response);
+    if (restartWatch === true) return 'stop';
+    if (response.canceled) {
+      this.#failure = new WardenError('etcd-failed', `the member canceled the watch: ${response.cancelReason || 'no reason given'}`);
       return 'stop';
     }
     const full = records === 0 ? undefined : this.spool.take(entries, leases, last);
     // While older changes are still to come, the header is ahead of them.
-    if (!answer.fragment && last >= answer.revision) {
+    if (!response.fragment && last >= response.revision) {
       this.#syncedMs = this.#request.now().getTime();
       this.#failure = undefined;
     }
@@ -185,21 +185,21 @@ export class Recorder {
     return 'stop';
   }
 
-  #break(broken: Break, { clusterId }: WatchAnswer): 'stop' {
+  #break(broken: Break, { clusterId }: WatchResponse): 'stop' {
     const { reason, last, differs = false } = broken;
     // The data may be damaged on this member only.
     const isFirstToDiffer = differs && this.#differing === undefined;
     if (isFirstToDiffer) this.#differing = this.#client?.endpoint;
     // A lagging member also has a lower revision. The next probe decides.
-    const isDoubtful = isFirstToDiffer || (reason === 'other-history' && !differs && hex(clusterId) === this.#request.clusterId);
+    const isUncertain = isFirstToDiffer || (reason === 'other-history' && !differs && hex(clusterId) === this.#request.clusterId);
     // Some etcd releases drop watch events, but still have them in their history.
     const isFirstJump = reason === 'jump' && this.#jumpedAfter !== last;
     if (reason === 'jump') this.#jumpedAfter = last;
-    if (!isDoubtful && !isFirstJump) this.#broken = broken;
+    if (!isUncertain && !isFirstJump) this.#broken = broken;
     return 'stop';
   }
 
-  async #ask(id: bigint): ReturnType<MemberClient['leaseTtl']> {
+  async #fetchLeaseTtl(id: bigint): ReturnType<MemberClient['leaseTtl']> {
     if (this.#client === undefined) throw new WardenError('unreachable', 'not connected to any member');
     return this.#client.leaseTtl(id, this.#request.limit);
   }

@@ -15,8 +15,8 @@ export interface ChangesLine {
 }
 
 /** Shortening the window can make very many segments obsolete. The next run removes the rest. */
-const MOST_AT_ONCE = 10_000;
-const CALLS = 4;
+const MAX_REMOVALS_PER_RUN = 10_000;
+const CONCURRENT_DELETES = 4;
 
 export async function removeSegments(
   segments: readonly StoredSegment[],
@@ -27,7 +27,7 @@ export async function removeSegments(
     const here = segments.filter(({ stores: names }) => names.includes(store.name));
     if (here.length === 0) return undefined;
     if (dryRun) return { store: store.name, outcome: 'would-remove', ...sizeOf(here) };
-    return removeFrom(store, here.slice(0, MOST_AT_ONCE), signal);
+    return removeFrom(store, here.slice(0, MAX_REMOVALS_PER_RUN), signal);
   });
   return (await Promise.all(lines)).filter((line) => line !== undefined);
 }
@@ -50,7 +50,7 @@ async function removeFrom(store: Store, segments: readonly StoredSegment[], sign
       }
     }
   }
-  await Promise.all(Array.from({ length: CALLS }, work));
+  await Promise.all(Array.from({ length: CONCURRENT_DELETES }, work));
   return { store: store.name, outcome: 'removed', ...sizeOf(removed), ...stopped };
 }
 

@@ -5,13 +5,16 @@
 import type { Break } from './chain.ts';
 
 /** Reasons why a full backup is needed. They are metric labels, so they must not change. */
-export const BREAKS = ['jump', 'compacted', 'other-history', 'no-backup', 'users-changed', 'folder-full'] as const satisfies readonly (
-  | Break['reason']
-  | 'no-backup'
-  | 'users-changed'
-)[];
+export const BREAK_REASONS = [
+  'jump',
+  'compacted',
+  'other-history',
+  'no-backup',
+  'users-changed',
+  'folder-full',
+] as const satisfies readonly (Break['reason'] | 'no-backup' | 'users-changed')[];
 
-export type BreakReason = (typeof BREAKS)[number];
+export type BreakReason = (typeof BREAK_REASONS)[number];
 
 export interface RecordingReport {
   /** The last recorded revision. */

@@ -1,11 +1,11 @@
 /** Reads what a recorder must know about the cluster and its backups before it starts. */
-import { detectGeneration, type DetectedGeneration, type SeenCluster } from '../catalog/generations.ts';
-import { catalogCache, ownCatalog, PATIENCE_MS } from '../catalog/load.ts';
+import { detectGeneration, type DetectedGeneration, type ObservedCluster } from '../catalog/generations.ts';
+import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { chooseMembers } from '../etcd/choose.ts';
 import { hex } from '../etcd/ids.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/look.ts';
 import { MemberClient } from '../etcd/member.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { Store } from '../store/types.ts';
@@ -19,11 +19,11 @@ import type { NewestBackup } from './start.ts';
  * @param avoid the endpoint of a member that is used only if no other member responds
  * @throws WardenError `unreachable`, `no-quorum` and others
  */
-export async function seeCluster(
+export async function connectToCluster(
   access: ClusterAccess,
   { signal, logger, avoid }: { readonly signal: AbortSignal; readonly logger: Logger; readonly avoid?: string | undefined },
-): Promise<SeenCluster & { readonly client: MemberClient; readonly addresses: readonly string[] }> {
-  const view = await lookAtCluster(access, { signal, logger });
+): Promise<ObservedCluster & { readonly client: MemberClient; readonly addresses: readonly string[] }> {
+  const view = await probeCluster(access, { signal, logger });
   const members = chooseMembers(view, 'follower');
   const best = members.find(({ status }) => status.endpoint !== avoid) ?? members[0];
   if (best === undefined) throw new WardenError('unreachable', `no member of ${view.cluster} responds`);
@@ -50,12 +50,17 @@ export interface KnownBackups {
 export async function readBackups(
   stores: readonly Store[],
   cluster: string,
-  seen: SeenCluster,
+  observed: ObservedCluster,
   { config, signal }: { readonly config: Config; readonly signal: AbortSignal },
 ): Promise<KnownBackups> {
-  const catalog = await ownCatalog(stores, cluster, { config, signal }, { cache: catalogCache(config), patienceMs: PATIENCE_MS });
+  const catalog = await readTrustedCatalog(
+    stores,
+    cluster,
+    { config, signal },
+    { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
+  );
   if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
-  const generation = detectGeneration(catalog, seen);
+  const generation = detectGeneration(catalog, observed);
   if (generation.kind !== 'same') return { generation: generation.kind, backup: undefined };
   const { lineage } = generation;
   const own = catalog.backups.filter(

@@ -41,14 +41,14 @@ test('property: the chosen segments hold every revision, and none is chosen when
     const held = new Set(
       segments.flatMap(({ first, last }) => Array.from({ length: Number(last - first) + 1 }, (_, i) => first + BigInt(i))),
     );
-    const whole = Array.from({ length: Number(to - from) }, (_, i) => from + 1n + BigInt(i)).every((revision) => held.has(revision));
+    const isComplete = Array.from({ length: Number(to - from) }, (_, i) => from + 1n + BigInt(i)).every((revision) => held.has(revision));
     const chosen = chooseSegments(segments, from, to);
-    expect(chosen !== undefined).toBe(whole);
+    expect(chosen !== undefined).toBe(isComplete);
     let last = from;
     for (const segment of chosen ?? []) {
       expect(segment.first).toBeLessThanOrEqual(last + 1n);
       last = segment.last;
     }
-    if (whole) expect(last).toBeGreaterThanOrEqual(to);
+    if (isComplete) expect(last).toBeGreaterThanOrEqual(to);
   }
 });

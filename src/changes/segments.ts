@@ -71,13 +71,13 @@ export async function listSegments(
 
 /** Returns the contiguous ranges of revisions that the segments of one lineage cover, oldest first. */
 export function coverage(segments: readonly RevisionRange[]): RevisionRange[] {
-  const rows: { first: bigint; last: bigint }[] = [];
+  const ranges: { first: bigint; last: bigint }[] = [];
   for (const { first, last } of segments.toSorted(byFirst)) {
-    const row = rows.at(-1);
-    if (row === undefined || first > row.last + 1n) rows.push({ first, last });
-    else if (last > row.last) row.last = last;
+    const range = ranges.at(-1);
+    if (range === undefined || first > range.last + 1n) ranges.push({ first, last });
+    else if (last > range.last) range.last = last;
   }
-  return rows;
+  return ranges;
 }
 
 /** Returns the fewest segments that hold all revisions after `from` up to `to`, in order. Returns undefined if a revision is missing. */

@@ -5,7 +5,7 @@ import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { LINEAGE_ONE, LINEAGE_TWO, seededBytes } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { ours, theirs } from '../../test/support/signing-keys.ts';
+import { trustedSigner, untrustedSigner } from '../../test/support/signing-keys.ts';
 import type { Signer } from '../format/sshsig.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { silentLogger } from '../telemetry/logger.ts';
@@ -13,14 +13,14 @@ import { encodeHeader, encodeRecord, encodeTime, type SegmentEntry } from './fra
 import { joinSegments } from './join.ts';
 import { readSegments } from './read.ts';
 import { segmentKey } from './segments.ts';
-import { SegmentWriter, signedDigest } from './signature.ts';
+import { SegmentWriter, readSignedDigest } from './signature.ts';
 import { readStoredChanges } from './stored.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'changes-signature-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'changes-signature-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 const { signal } = new AbortController();
 const random = seededBytes(3);
-const trust = { keys: new Set([ours.publicKey]), except: [] };
+const trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
 const START = Date.parse('2026-11-22T00:00:00.000Z');
 
 let store: MemoryStore;
@@ -59,24 +59,25 @@ async function read(checked = true): Promise<SegmentEntry['kind'][]> {
 
 describe('change log segments', () => {
   test('signed by a trusted key can be read, and older releases skip the signature', async () => {
-    await seed(1, 2, ours);
+    await seed(1, 2, trustedSigner);
     expect(await read()).toEqual(['header', 'record', 'time', 'record', 'time', 'signature', 'end']);
   });
 
   test.each([
     ['without a signature', async () => seed(1, 2)],
-    ['signed by an untrusted key', async () => seed(1, 2, theirs)],
-    ['of a different cluster', async () => seed(1, 2, ours, 'test')],
-    ['whose name claims more revisions', async () => rename(await seed(1, 2, ours), '2-', '9-')],
-    ['whose name claims a later start', async () => rename(await seed(1, 9, ours), '1-', '2-')],
-    ['of a different history', async () => rename(await seed(1, 2, ours), LINEAGE_ONE, LINEAGE_TWO)],
+    ['signed by an untrusted key', async () => seed(1, 2, untrustedSigner)],
+    ['of a different cluster', async () => seed(1, 2, trustedSigner, 'test')],
+    ['whose name claims more revisions', async () => rename(await seed(1, 2, trustedSigner), '2-', '9-')],
+    ['whose name claims a later start', async () => rename(await seed(1, 9, trustedSigner), '1-', '2-')],
+    ['of a different history', async () => rename(await seed(1, 2, trustedSigner), LINEAGE_ONE, LINEAGE_TWO)],
     [
       'with a modified value',
-      async () => edit(await seed(1, 2, ours), (plain) => Buffer.from(plain.toString('latin1').replace('v', 'w'), 'latin1')),
+      async () => edit(await seed(1, 2, trustedSigner), (plain) => Buffer.from(plain.toString('latin1').replace('v', 'w'), 'latin1')),
     ],
     [
       'with a change after the signature',
-      async () => edit(await seed(1, 2, ours), (plain) => Buffer.concat([plain.subarray(0, -21), encodeTime(1, 1n), plain.subarray(-21)])),
+      async () =>
+        edit(await seed(1, 2, trustedSigner), (plain) => Buffer.concat([plain.subarray(0, -21), encodeTime(1, 1n), plain.subarray(-21)])),
     ],
   ])('%s are refused before the first change is used', async (_, prepare) => {
     await prepare();
@@ -85,7 +86,7 @@ describe('change log segments', () => {
   });
 
   test('that are modified between two reads are detected', async () => {
-    const key = await seed(1, 2, ours);
+    const key = await seed(1, 2, trustedSigner);
     const { body, modified } = store.objects.get(key)!;
     const { stream } = store;
     let reads = 0;
@@ -100,29 +101,37 @@ describe('change log segments', () => {
 
 describe('joined segments', () => {
   const join12 = (signer?: Signer) =>
-    joinSegments(store, 'prod', { folder, recipients: [], signer, trust, logger: silentLogger, signal, now: new Date(START + 86_400_000) });
+    joinSegments(store, 'prod', {
+      directory,
+      recipients: [],
+      signer,
+      trust,
+      logger: silentLogger,
+      signal,
+      now: new Date(START + 86_400_000),
+    });
 
   test('are signed if all parts are', async () => {
-    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, ours);
-    expect(await join12(ours)).toMatchObject({ written: 1, removed: 10 });
+    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, trustedSigner);
+    expect(await join12(trustedSigner)).toMatchObject({ written: 1, removed: 10 });
     const { segments } = await readStoredChanges([store], 'prod', signal);
-    expect(await signedDigest(store, segments[0]!, trust.keys, { signal })).toBeDefined();
+    expect(await readSignedDigest(store, segments[0]!, trust.keys, { signal })).toBeDefined();
   });
 
   test('never vouch for unsigned parts, and never lose signatures', async () => {
-    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, first === 41 ? undefined : ours);
-    expect(await join12(ours)).toMatchObject({ written: 0, removed: 0 });
+    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, first === 41 ? undefined : trustedSigner);
+    expect(await join12(trustedSigner)).toMatchObject({ written: 0, removed: 0 });
     store.objects.clear();
-    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, ours);
+    for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, trustedSigner);
     expect(await join12()).toMatchObject({ written: 0, removed: 0 });
   });
 
   test('are not replaced by a larger unsigned segment', async () => {
-    await seed(1, 5, ours);
-    await seed(1, 9, theirs);
-    expect(await join12(ours)).toMatchObject({ removed: 0 });
-    await seed(1, 10, ours);
-    expect(await join12(ours)).toMatchObject({ removed: 2 });
+    await seed(1, 5, trustedSigner);
+    await seed(1, 9, untrustedSigner);
+    expect(await join12(trustedSigner)).toMatchObject({ removed: 0 });
+    await seed(1, 10, trustedSigner);
+    expect(await join12(trustedSigner)).toMatchObject({ removed: 2 });
   });
 });
 

@@ -6,22 +6,22 @@
 import { createHash, type Hash } from 'node:crypto';
 import { decodeStream } from '../archive/decode.ts';
 import type { OpenOptions } from '../archive/open.ts';
-import type { Sealer } from '../archive/sealer.ts';
+import type { ArchiveWriter } from '../archive/sealer.ts';
 import { WardenError } from '../errors.ts';
 import { signedBy, type Signer } from '../format/sshsig.ts';
 import { mainOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
-import { encodeEnd, encodeSignature, entryAt, PREFIX, revisionLengthAt, type SegmentHeader, wholeEntries } from './frames.ts';
+import { encodeEnd, encodeSignature, entryAt, PREFIX, revisionLengthAt, type SegmentHeader, completeEntries } from './frames.ts';
 import type { Segment } from './segments.ts';
 
 /** Writes the entries of a segment. */
 export class SegmentWriter {
-  readonly #sealer: Pick<Sealer, 'write'>;
+  readonly #archiveWriter: Pick<ArchiveWriter, 'write'>;
   readonly #signer: Signer | undefined;
   readonly #hash: Hash | undefined;
 
-  constructor(sealer: Pick<Sealer, 'write'>, signer: Signer | undefined) {
-    this.#sealer = sealer;
+  constructor(archiveWriter: Pick<ArchiveWriter, 'write'>, signer: Signer | undefined) {
+    this.#archiveWriter = archiveWriter;
     this.#signer = signer;
     this.#hash = signer && createHash('sha512');
   }
@@ -29,14 +29,14 @@ export class SegmentWriter {
   /** Behaves like `write` of the archive writer. */
   write(part: Buffer): void | Promise<void> {
     this.#hash?.update(part);
-    return this.#sealer.write(part);
+    return this.#archiveWriter.write(part);
   }
 
   /** Writes the signature and the end entry. */
   end(last: bigint, records: number): void | Promise<void> {
     const end = encodeEnd(last, records);
-    if (this.#signer === undefined) return this.#sealer.write(end);
-    return this.#sealer.write(Buffer.concat([encodeSignature(this.#signer.sign(this.#hash!.digest())), end]));
+    if (this.#signer === undefined) return this.#archiveWriter.write(end);
+    return this.#archiveWriter.write(Buffer.concat([encodeSignature(this.#signer.sign(this.#hash!.digest())), end]));
   }
 }
 
@@ -46,7 +46,7 @@ export class SegmentWriter {
  *   it under this name
  * @throws WardenError `changes-damaged`, `key-missing`, and store errors
  */
-export async function signedDigest(
+export async function readSignedDigest(
   store: Store,
   { key, lineage, first, last }: Pick<Segment, 'key' | 'lineage' | 'first' | 'last'>,
   keys: ReadonlySet<string>,
@@ -57,7 +57,7 @@ export async function signedDigest(
   let revision = 0n;
   let signature: string | undefined;
   let entriesAfter = 0;
-  for await (const bytes of wholeEntries(decodeStream(store, key, options), key)) {
+  for await (const bytes of completeEntries(decodeStream(store, key, options), key)) {
     all.update(bytes);
     let recordAt: number | undefined;
     let signedLength = signature === undefined ? bytes.length : 0;
@@ -74,10 +74,10 @@ export async function signedDigest(
     signed.update(bytes.subarray(0, signedLength));
   }
   const signer = signature === undefined ? undefined : signedBy(signature, signed.digest());
-  const isOfName =
+  const matchesName =
     header?.lineage === lineage && header.first === String(first) && revision === last && key.startsWith(`${header.cluster}/`);
   // Only the end entry may follow the signature.
-  return signer !== undefined && keys.has(signer) && isOfName && entriesAfter === 1 ? all.digest('hex') : undefined;
+  return signer !== undefined && keys.has(signer) && matchesName && entriesAfter === 1 ? all.digest('hex') : undefined;
 }
 
 /**
@@ -85,7 +85,7 @@ export async function signedDigest(
  * @param digest undefined if there was no first read
  * @throws WardenError `changed-meanwhile`: the changes that were already used may be forged
  */
-export async function* unchanged(blocks: AsyncIterable<Buffer>, digest: string | undefined, key: string): AsyncGenerator<Buffer> {
+export async function* verifyUnchanged(blocks: AsyncIterable<Buffer>, digest: string | undefined, key: string): AsyncGenerator<Buffer> {
   if (digest === undefined) {
     yield* blocks;
     return;

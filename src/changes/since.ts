@@ -6,7 +6,7 @@ import type { ReadSegmentOptions } from './read.ts';
 import type { StoredSegment } from './stored.ts';
 
 /** Allows for clock skew between stores and hosts. */
-const TOLERANCE_MS = 10 * 60_000;
+const CLOCK_SKEW_MS = 10 * 60_000;
 
 export interface Gap {
   /** The revisions on both sides of the gap. */
@@ -23,17 +23,19 @@ export interface Since {
 }
 
 /** @param keep as in `datedChanges`; it is also called for some changes before the given time */
-export async function* changesSince<Kept>(
+export async function* readChangesSince<Kept>(
   segments: readonly StoredSegment[],
   { lineages, sinceMs }: Since,
-  reading: ReadSegmentOptions,
+  readOptions: ReadSegmentOptions,
   keep: (revision: Revision, record: KeyValue) => Kept | undefined,
   onGap: (gap: Gap) => void,
 ): AsyncGenerator<Dated<Kept>> {
   let last: bigint | undefined;
   for (const own of inOrder(segments, lineages, sinceMs)) {
     if (last !== undefined) onGap({ after: last, before: own[0]!.first, reason: 'other-history' });
-    const found = datedChanges(own, reading, keep, (after, before, reason) => onGap({ after, before, reason: reason ?? 'not-recorded' }));
+    const found = datedChanges(own, readOptions, keep, (after, before, reason) =>
+      onGap({ after, before, reason: reason ?? 'not-recorded' }),
+    );
     for await (const each of found) if (sinceMs === undefined || each.by === undefined || each.by.timeMs >= sinceMs) yield each;
     last = own.reduce((most, segment) => (segment.last > most ? segment.last : most), 0n);
   }
@@ -41,7 +43,7 @@ export async function* changesSince<Kept>(
 
 /** Groups the segments by history, oldest history first. A segment is stored after its last change. */
 function inOrder(segments: readonly StoredSegment[], lineages: readonly string[], sinceMs: number | undefined): StoredSegment[][] {
-  const wanted = segments.filter(({ storedMs }) => sinceMs === undefined || storedMs >= sinceMs - TOLERANCE_MS);
-  const place = (lineage: string): number => (lineages.includes(lineage) ? lineages.indexOf(lineage) : lineages.length);
-  return [...Map.groupBy(wanted, ({ lineage }) => lineage)].toSorted(([a], [b]) => place(a) - place(b)).map(([, own]) => own);
+  const wanted = segments.filter(({ storedMs }) => sinceMs === undefined || storedMs >= sinceMs - CLOCK_SKEW_MS);
+  const position = (lineage: string): number => (lineages.includes(lineage) ? lineages.indexOf(lineage) : lineages.length);
+  return [...Map.groupBy(wanted, ({ lineage }) => lineage)].toSorted(([a], [b]) => position(a) - position(b)).map(([, own]) => own);
 }

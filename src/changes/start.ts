@@ -2,7 +2,7 @@
 import type { DetectedGeneration } from '../catalog/generations.ts';
 import { WardenError } from '../errors.ts';
 import type { Break } from './chain.ts';
-import type { Need, RecordingState } from './folder.ts';
+import type { BackupNeed, RecordingState } from './folder.ts';
 import type { BreakReason } from './report.ts';
 import type { RevisionRange } from './segments.ts';
 
@@ -15,7 +15,7 @@ export interface NewestBackup {
   readonly records?: readonly string[];
 }
 
-export interface Known {
+export interface StartInputs {
   readonly clusterId: string;
   /** The newest revision of the cluster. */
   readonly revision: bigint;
@@ -23,7 +23,7 @@ export interface Known {
   readonly generation: DetectedGeneration['kind'] | undefined;
   readonly backup: NewestBackup | undefined;
   /** The recorded ranges of the backup's lineage, oldest first. */
-  readonly rows: readonly RevisionRange[];
+  readonly ranges: readonly RevisionRange[];
   readonly state: RecordingState | undefined;
   /** Why the last recording of this process stopped. */
   readonly broken: Break | undefined;
@@ -35,42 +35,42 @@ export interface Start {
   readonly lineage: string | undefined;
   /** The revision before the first one to record. */
   readonly last: bigint;
-  readonly need: Need | undefined;
+  readonly need: BackupNeed | undefined;
   /** The lineage to assign to the changes that were waiting for a backup. */
   readonly adopt: string | undefined;
 }
 
 /** @throws WardenError `store-unavailable` if only the stores can show where to resume */
-export function chooseStart({ clusterId, revision, generation, backup, rows, state, broken, nowMs }: Known): Start {
+export function chooseStart({ clusterId, revision, generation, backup, ranges, state, broken, nowMs }: StartInputs): Start {
   const own = state?.clusterId === clusterId ? state : undefined;
   const current = generation === 'same' ? backup : undefined;
-  const need = own?.need !== undefined && meets(current, own.need) ? undefined : own?.need;
+  const need = own?.need !== undefined && meetsNeed(current, own.need) ? undefined : own?.need;
   const isPending = own !== undefined && own.lineage === undefined;
   const adopt = isPending && need === undefined ? current?.lineage : undefined;
-  const begin = (reason: BreakReason, last: bigint): Start => ({
+  const startPending = (reason: BreakReason, last: bigint): Start => ({
     lineage: undefined,
     last,
     need: { reason, sinceMs: nowMs, from: last + 1n },
     adopt,
   });
-  if (broken?.reason === 'other-history') return begin('other-history', revision);
+  if (broken?.reason === 'other-history') return startPending('other-history', revision);
   if (broken?.reason === 'jump' || broken?.reason === 'compacted') {
     const last = broken.next - 1n;
     // A backup that was taken in the meantime holds the changes up to its revision.
     if (current !== undefined && current.revision >= last) return { lineage: current.lineage, last, need, adopt };
-    return begin(broken.reason, last);
+    return startPending(broken.reason, last);
   }
-  const stored = rows.at(-1)?.last;
+  const stored = ranges.at(-1)?.last;
   if (isPending && adopt === undefined)
     return broken?.reason === 'folder-full'
-      ? begin('folder-full', revision)
+      ? startPending('folder-full', revision)
       : { lineage: undefined, last: own.recorded, need: own.need, adopt };
   if (generation === undefined) {
     if (own === undefined)
       throw new WardenError('store-unavailable', 'no store responds, so the recorder cannot determine which changes are already recorded');
     return { lineage: own.lineage, last: own.recorded, need: own.need, adopt };
   }
-  if (current === undefined) return begin(generation === 'first' ? 'no-backup' : 'other-history', revision);
+  if (current === undefined) return startPending(generation === 'first' ? 'no-backup' : 'other-history', revision);
   if (broken?.reason === 'folder-full')
     return { lineage: current.lineage, last: stored ?? current.revision, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n }, adopt };
   // Another daemon may have recorded more in the meantime.
@@ -79,9 +79,9 @@ export function chooseStart({ clusterId, revision, generation, backup, rows, sta
 }
 
 /** After these breaks, a backup that started earlier does not help, even if it has the revision. */
-const ONLY_LATER: ReadonlySet<BreakReason> = new Set(['other-history', 'users-changed', 'folder-full']);
+const NEEDS_LATER_BACKUP: ReadonlySet<BreakReason> = new Set(['other-history', 'users-changed', 'folder-full']);
 
-export function meets(backup: NewestBackup | undefined, { reason, sinceMs, from }: Need): boolean {
+export function meetsNeed(backup: NewestBackup | undefined, { reason, sinceMs, from }: BackupNeed): boolean {
   if (backup === undefined || backup.revision + 1n < from) return false;
-  return backup.timeMs >= sinceMs || !ONLY_LATER.has(reason);
+  return backup.timeMs >= sinceMs || !NEEDS_LATER_BACKUP.has(reason);
 }

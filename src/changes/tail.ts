@@ -12,23 +12,23 @@ export interface FirstRecord {
   readonly value: Buffer;
 }
 
-interface Known {
+interface TailEntry {
   readonly main: bigint;
   text: string | undefined;
   record: FirstRecord | undefined;
 }
 
 /** Number of revisions to compare. A single one could match by chance, such as a heartbeat without a timestamp. */
-export const TAIL = 8;
+export const TAIL_REVISIONS = 8;
 /** A watch replays at most this many old revisions. */
-export const REACH = 64n;
+export const MAX_REPLAYED_REVISIONS = 64n;
 /** Larger records are fingerprinted immediately instead of being kept in memory until needed. */
-const MOST_KEPT_BYTES = 64 * 1024;
+const MAX_RETAINED_RECORD_BYTES = 64 * 1024;
 
 export class Tail {
   readonly #salt: string;
   /** Oldest first. */
-  #known: Known[];
+  #known: TailEntry[];
 
   /** @param salt see `saltOf` in src/catalog/fingerprints.ts */
   constructor(salt: string, records: readonly string[] = []) {
@@ -39,7 +39,7 @@ export class Tail {
         return main === undefined || sub !== 0n ? [] : [{ main, text, record: undefined }];
       })
       .toSorted((a, b) => Number(a.main - b.main))
-      .slice(-TAIL);
+      .slice(-TAIL_REVISIONS);
   }
 
   /** Returns the oldest known revision after the given one. */
@@ -53,13 +53,13 @@ export class Tail {
   }
 
   add(records: readonly FirstRecord[]): void {
-    for (const record of records.slice(-TAIL)) {
-      const known: Known = { main: record.main, text: undefined, record };
-      if (record.value.length > MOST_KEPT_BYTES) this.#textOf(known);
+    for (const record of records.slice(-TAIL_REVISIONS)) {
+      const known: TailEntry = { main: record.main, text: undefined, record };
+      if (record.value.length > MAX_RETAINED_RECORD_BYTES) this.#textOf(known);
       const at = this.#known.findIndex(({ main }) => main >= record.main);
       this.#known.splice(at === -1 ? this.#known.length : at, this.#known[at]?.main === record.main ? 1 : 0, known);
     }
-    this.#known = this.#known.slice(-TAIL);
+    this.#known = this.#known.slice(-TAIL_REVISIONS);
   }
 
   /** Whether a different change is known for the revision of this record. */
@@ -82,7 +82,7 @@ export class Tail {
     this.#known = this.#known.filter(({ main }) => main > upTo);
   }
 
-  #textOf(known: Known): string {
+  #textOf(known: TailEntry): string {
     known.text ??= fingerprintOf(known.record!, this.#salt);
     known.record = undefined;
     return known.text;

@@ -7,10 +7,10 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
-import { makeOwnedFolder } from '../owner.ts';
+import { makeOwnedDirectory } from '../owner.ts';
 import { encodeHeader, encodeTime, type SegmentHeader } from './frames.ts';
 
-export class Tape {
+export class LocalSegment {
   readonly path: string;
   readonly #header: SegmentHeader;
   #handle: FileHandle | undefined;
@@ -56,7 +56,7 @@ export class Tape {
     this.#bytes += added;
     this.#waitingBytes += added;
     if (idle) this.#writing = this.#writing.then(() => this.#write());
-    return this.#waitingBytes > MOST_WAITING || this.#waiting.length > MOST_BUFFERS ? this.#writing : undefined;
+    return this.#waitingBytes > MAX_PENDING_BYTES || this.#waiting.length > MAX_PENDING_BUFFERS ? this.#writing : undefined;
   }
 
   async #write(): Promise<void> {
@@ -73,7 +73,7 @@ export class Tape {
   }
 
   async #create(): Promise<FileHandle> {
-    await makeOwnedFolder(dirname(this.path));
+    await makeOwnedDirectory(dirname(this.path));
     const handle = await open(this.path, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
     await handle.write(encodeHeader(this.#header));
     return handle;
@@ -97,5 +97,5 @@ export class Tape {
 }
 
 /** Backpressure thresholds: in bytes, and in buffers for small changes. */
-const MOST_WAITING = 4 * 2 ** 20;
-const MOST_BUFFERS = 20_000;
+const MAX_PENDING_BYTES = 4 * 2 ** 20;
+const MAX_PENDING_BUFFERS = 20_000;

@@ -11,11 +11,11 @@ import { newSuffix } from '../format/ids.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { toolName } from '../version.ts';
 import { encodeEarlier, SEGMENT_SCHEMA } from './frames.ts';
-import { LeaseNotes, type Leases } from './leases.ts';
-import { Tape } from './tape.ts';
-import { TAPE, type Uploads } from './uploads.ts';
+import { LeaseEntries, type Leases } from './leases.ts';
+import { LocalSegment } from './tape.ts';
+import { LOCAL_SEGMENT_SUFFIX, type Uploads } from './uploads.ts';
 
-export interface TapesSetting {
+export interface SegmentSpoolOptions {
   readonly cluster: string;
   /** The cluster ID of the history to record, in hexadecimal. */
   readonly clusterId: string;
@@ -23,7 +23,7 @@ export interface TapesSetting {
   readonly lineage: string | undefined;
   /** The newest revision that is already in the stores or the directory. */
   readonly last: bigint;
-  readonly folder: string;
+  readonly directory: string;
   readonly uploads: Uploads;
   readonly leases: Leases;
   /** A local segment is closed after this time, or at this size. */
@@ -45,18 +45,18 @@ export interface TapesSetting {
 
 /** The directory for local segments whose lineage is not known yet. */
 export const PENDING = 'pending';
-const MOST_MARKS = 10_000;
+const MAX_MARKS = 10_000;
 /** Number of fingerprints at the start of each local segment. They show readers which history it continues. */
-const LINKS = 2;
+const LINK_FINGERPRINTS = 2;
 
-interface Open {
-  readonly tape: Tape;
-  readonly notes: LeaseNotes;
+interface OpenSegment {
+  readonly localSegment: LocalSegment;
+  readonly notes: LeaseEntries;
 }
 
-export class Tapes {
-  readonly #setting: TapesSetting;
-  #open: Open | undefined;
+export class SegmentSpool {
+  readonly #options: SegmentSpoolOptions;
+  #open: OpenSegment | undefined;
   #closing: Promise<void> = Promise.resolve();
   /** Bytes of closed local segments that are not encoded yet. */
   #closedBytes: number;
@@ -73,11 +73,11 @@ export class Tapes {
   #links: readonly string[] = [];
   #savedRecords: readonly string[];
 
-  constructor(setting: TapesSetting) {
-    this.#setting = setting;
-    this.#taken = this.#saved = setting.last;
-    this.#closedBytes = setting.heldBytes ?? 0;
-    this.#savedRecords = setting.earlier();
+  constructor(options: SegmentSpoolOptions) {
+    this.#options = options;
+    this.#taken = this.#saved = options.last;
+    this.#closedBytes = options.heldBytes ?? 0;
+    this.#savedRecords = options.earlier();
   }
 
   /** The last revision that is durably on disk. */
@@ -97,7 +97,7 @@ export class Tapes {
   /** All changes up to this time are in a store. */
   get storedMs(): number | undefined {
     const missing =
-      this.#setting.lineage === undefined ? this.#setting.last + 1n : (this.#setting.uploads.firstUnstored ?? this.#saved + 1n);
+      this.#options.lineage === undefined ? this.#options.last + 1n : (this.#options.uploads.firstUnstored ?? this.#saved + 1n);
     const stored = this.#marks.findLastIndex(({ revision }) => revision < missing);
     if (stored >= 0) this.#storedMs = this.#marks.splice(0, stored + 1).at(-1)?.timeMs;
     return this.#storedMs;
@@ -105,28 +105,28 @@ export class Tapes {
 
   /** Bytes in the local directory. */
   get bytes(): number {
-    return this.#setting.uploads.bytes + this.#closedBytes + (this.#open?.tape.bytes ?? 0);
+    return this.#options.uploads.bytes + this.#closedBytes + (this.#open?.localSegment.bytes ?? 0);
   }
 
   get isFull(): boolean {
-    return this.bytes >= (this.#setting.limitBytes ?? Infinity);
+    return this.bytes >= (this.#options.limitBytes ?? Infinity);
   }
 
   /** Why changes cannot be written to disk. */
   get failure(): Error | undefined {
-    return this.#failure ?? this.#open?.tape.failure;
+    return this.#failure ?? this.#open?.localSegment.failure;
   }
 
   /** @returns a promise as backpressure if many bytes are waiting for the disk: stop reading until it resolves */
   take(entries: readonly Buffer[], leases: readonly bigint[], last: bigint): Promise<void> | undefined {
     if (this.failure !== undefined) return undefined;
-    const { now, sizeBytes } = this.#setting;
-    this.#open ??= this.#begin();
-    const { tape, notes } = this.#open;
-    this.#setting.leases.see(leases, notes);
+    const { now, sizeBytes } = this.#options;
+    this.#open ??= this.#openSegment();
+    const { localSegment, notes } = this.#open;
+    this.#options.leases.track(leases, notes);
     this.#taken = last;
-    const full = tape.append([...this.#linked(), ...this.#extra.splice(0), ...notes.drain(), ...entries], last, now().getTime());
-    if (tape.bytes >= sizeBytes) this.#cut();
+    const full = localSegment.append([...this.#linked(), ...this.#extra.splice(0), ...notes.drain(), ...entries], last, now().getTime());
+    if (localSegment.bytes >= sizeBytes) this.#rotate();
     this.#warn();
     return full;
   }
@@ -142,11 +142,11 @@ export class Tapes {
     return links.length === 0 ? [] : [encodeEarlier(links)];
   }
 
-  async cutOften(signal: AbortSignal): Promise<void> {
-    const { everyMs, lineage, uploads } = this.#setting;
+  async rotatePeriodically(signal: AbortSignal): Promise<void> {
+    const { everyMs, lineage, uploads } = this.#options;
     while (!signal.aborted) {
       await sleep(everyMs, undefined, { signal }).catch(() => undefined);
-      this.#cut();
+      this.#rotate();
       // This also catches up a store that was down.
       if (lineage !== undefined) void uploads.send();
     }
@@ -154,64 +154,64 @@ export class Tapes {
 
   /** Uploads everything, for as long as `limit` allows. */
   async close(): Promise<void> {
-    this.#cut();
+    this.#rotate();
     await this.#closing;
-    if (!this.#setting.limit.aborted) await this.#setting.uploads.send();
+    if (!this.#options.limit.aborted) await this.#options.uploads.send();
   }
 
-  #begin(): Open {
-    const { cluster, clusterId, lineage, folder } = this.#setting;
+  #openSegment(): OpenSegment {
+    const { cluster, clusterId, lineage, directory } = this.#options;
     const first = String(this.#taken + 1n);
     // A process that is still shutting down may have a local segment that starts at the same revision.
-    const name = `${first.padStart(19, '0')}-${newSuffix(randomBytes)}${TAPE}`;
-    const path = lineage === undefined ? join(folder, PENDING, name) : join(folder, name);
+    const name = `${first.padStart(19, '0')}-${newSuffix(randomBytes)}${LOCAL_SEGMENT_SUFFIX}`;
+    const path = lineage === undefined ? join(directory, PENDING, name) : join(directory, name);
     const header = { schema: SEGMENT_SCHEMA, tool: toolName, cluster, clusterId, lineage: lineage ?? PENDING, first };
-    return { tape: new Tape(path, header), notes: new LeaseNotes() };
+    return { localSegment: new LocalSegment(path, header), notes: new LeaseEntries() };
   }
 
   /** Closes the local segment and uploads it while the next one starts. */
-  #cut(): void {
-    const timeMs = this.#setting.syncedMs();
+  #rotate(): void {
+    const timeMs = this.#options.syncedMs();
     const mark = { revision: this.#taken, timeMs: timeMs ?? 0 };
     const open = this.#open;
     this.#open = undefined;
     if (open !== undefined) {
-      this.#closedBytes += open.tape.bytes;
-      const records = this.#setting.earlier();
-      this.#links = records.slice(-LINKS);
+      this.#closedBytes += open.localSegment.bytes;
+      const records = this.#options.earlier();
+      this.#links = records.slice(-LINK_FINGERPRINTS);
       this.#closing = this.#closing.then(() => this.#finish(open, records));
     }
     this.#closing = this.#closing.then(() => {
       if (timeMs === undefined || this.#failure !== undefined) return;
-      if (this.#marks.length >= MOST_MARKS) this.#marks.pop();
+      if (this.#marks.length >= MAX_MARKS) this.#marks.pop();
       this.#marks.push(mark);
     });
   }
 
-  async #finish({ tape, notes }: Open, records: readonly string[]): Promise<void> {
-    const { lineage, logger, now, uploads } = this.#setting;
+  async #finish({ localSegment, notes }: OpenSegment, records: readonly string[]): Promise<void> {
+    const { lineage, logger, now, uploads } = this.#options;
     try {
       // A key without its lease would never expire after a restore.
       await notes.settled();
       // After a failure, later segments would leave a gap.
       if (this.#failure !== undefined) return;
-      void tape.append(notes.drain(), tape.last, now().getTime());
-      await tape.close();
-      this.#saved = tape.last;
+      void localSegment.append(notes.drain(), localSegment.last, now().getTime());
+      await localSegment.close();
+      this.#saved = localSegment.last;
       this.#savedRecords = records;
       if (lineage === undefined) return;
-      await uploads.seal(tape.path);
-      this.#closedBytes -= tape.bytes;
+      await uploads.encode(localSegment.path);
+      this.#closedBytes -= localSegment.bytes;
       void uploads.send();
     } catch (thrown) {
-      if (this.#setting.limit.aborted) return;
+      if (this.#options.limit.aborted) return;
       this.#failure ??= asError(thrown);
-      logger.error({ path: tape.path, error: this.#failure }, 'cannot write the change log to the local directory');
+      logger.error({ path: localSegment.path, error: this.#failure }, 'cannot write the change log to the local directory');
     }
   }
 
   #warn(): void {
-    const { limitBytes = Infinity, logger, lineage } = this.#setting;
+    const { limitBytes = Infinity, logger, lineage } = this.#options;
     const isHalf = this.bytes >= limitBytes / 2;
     if (isHalf && !this.#warned)
       logger.warn(

@@ -5,21 +5,21 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Signer } from '../format/sshsig.ts';
-import { Places, placesByName } from '../store/places.ts';
+import { Semaphore, semaphoresByName } from '../store/places.ts';
 import type { Store } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { encodeHeader, readPrefix } from './frames.ts';
-import { unansweredLeases } from './leases.ts';
+import { unresolvedLeases } from './leases.ts';
 import { keepPlainCopy } from './plain-copies.ts';
 import { parseSegmentKey, type Segment, segmentKey } from './segments.ts';
 import { SegmentWriter } from './signature.ts';
 
-export interface UploadSetting {
+export interface UploadOptions {
   readonly cluster: string;
-  readonly folder: string;
+  readonly directory: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
   /** Undefined: segments are not signed. */
@@ -30,23 +30,23 @@ export interface UploadSetting {
   readonly keepPlain?: boolean;
 }
 
-interface Owed {
+interface QueuedSegment {
   readonly segment: Segment;
   /** The stores that do not have the segment yet. */
   readonly stores: Set<Store>;
 }
 
-export const TAPE = '.tape';
+export const LOCAL_SEGMENT_SUFFIX = '.tape';
 
 /** One process records many clusters. These limits bound its memory use when all of them have changes at the same time. */
-const sealing = new Places(2);
+const encodeSlots = new Semaphore(2);
 /** This limit is per store location, so that a slow store delays no others. */
-const sending = placesByName(4);
+const uploadSlots = semaphoresByName(4);
 
 export class Uploads {
-  readonly #setting: UploadSetting;
+  readonly #options: UploadOptions;
   /** Encoded segments by file name, oldest first. */
-  readonly #owed = new Map<string, Owed>();
+  readonly #queue = new Map<string, QueuedSegment>();
   #bytes = 0;
   readonly #sending = new Map<Store, Promise<void>>();
   /** Stores whose last upload failed. */
@@ -55,13 +55,13 @@ export class Uploads {
   /** Unresolved leases from local segments that another process left behind. */
   #leases: bigint[] = [];
 
-  constructor(setting: UploadSetting) {
-    this.#setting = setting;
+  constructor(options: UploadOptions) {
+    this.#options = options;
   }
 
   /** Segments that are in the directory, but possibly in no store yet. */
-  get owed(): readonly Segment[] {
-    return Array.from(this.#owed.values(), ({ segment }) => segment);
+  get queued(): readonly Segment[] {
+    return Array.from(this.#queue.values(), ({ segment }) => segment);
   }
 
   /** Bytes of encoded segments in the directory. */
@@ -71,8 +71,8 @@ export class Uploads {
 
   /** The first revision that is in no store. Undefined if every encoded segment is in a store. */
   get firstUnstored(): bigint | undefined {
-    const count = this.#setting.stores.length;
-    const missing = [...this.#owed.values()].filter(({ stores }) => stores.size === count).map(({ segment }) => segment.first);
+    const count = this.#options.stores.length;
+    const missing = [...this.#queue.values()].filter(({ stores }) => stores.size === count).map(({ segment }) => segment.first);
     return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
   }
 
@@ -92,15 +92,15 @@ export class Uploads {
    * @throws WardenError `disk-failed`
    */
   async recover(abandonedMs = 0): Promise<void> {
-    const { folder } = this.#setting;
-    const found = (await readdir(folder).catch((): string[] => [])).toSorted();
-    const names = abandonedMs === 0 ? found : await olderThan(abandonedMs, folder, found);
+    const { directory } = this.#options;
+    const found = (await readdir(directory).catch((): string[] => [])).toSorted();
+    const names = abandonedMs === 0 ? found : await findOlderThan(abandonedMs, directory, found);
     // A process that is still shutting down notices the removal, and leaves its local segment to this one.
-    for (const name of names.filter((each) => each.endsWith('.tmp'))) await rm(join(folder, name), { force: true });
-    for (const name of names.filter((each) => each.endsWith(TAPE))) await this.#sealOrSetAside(join(folder, name));
-    for (const name of (await readdir(folder).catch((): string[] => [])).toSorted()) {
-      if (this.#owed.has(name)) continue;
-      const bytes = await stat(join(folder, name)).then(
+    for (const name of names.filter((each) => each.endsWith('.tmp'))) await rm(join(directory, name), { force: true });
+    for (const name of names.filter((each) => each.endsWith(LOCAL_SEGMENT_SUFFIX))) await this.#encodeOrSetAside(join(directory, name));
+    for (const name of (await readdir(directory).catch((): string[] => [])).toSorted()) {
+      if (this.#queue.has(name)) continue;
+      const bytes = await stat(join(directory, name)).then(
         ({ size }) => size,
         () => 0,
       );
@@ -110,23 +110,23 @@ export class Uploads {
   }
 
   #add(name: string, segment: Segment): void {
-    this.#owed.set(name, { segment, stores: new Set(this.#setting.stores) });
+    this.#queue.set(name, { segment, stores: new Set(this.#options.stores) });
     this.#bytes += segment.bytes;
   }
 
   #remove(name: string): void {
-    this.#bytes -= this.#owed.get(name)?.segment.bytes ?? 0;
-    this.#owed.delete(name);
+    this.#bytes -= this.#queue.get(name)?.segment.bytes ?? 0;
+    this.#queue.delete(name);
   }
 
   /** A damaged file must not prevent new changes from being recorded. */
-  async #sealOrSetAside(path: string): Promise<void> {
+  async #encodeOrSetAside(path: string): Promise<void> {
     try {
-      const whole = await this.seal(path);
-      if (whole !== undefined) this.#leases.push(...unansweredLeases(whole));
+      const intact = await this.encode(path);
+      if (intact !== undefined) this.#leases.push(...unresolvedLeases(intact));
     } catch (thrown) {
       if (!(thrown instanceof WardenError && thrown.code === 'changes-damaged')) throw thrown;
-      this.#setting.logger.error({ path: `${path}.damaged`, error: thrown }, 'a change log segment in the local directory is damaged');
+      this.#options.logger.error({ path: `${path}.damaged`, error: thrown }, 'a change log segment in the local directory is damaged');
       await rename(path, `${path}.damaged`);
     }
   }
@@ -136,39 +136,39 @@ export class Uploads {
    * @param lineage replaces the lineage in the header, which was unknown when the segment was started
    * @returns the content of the local segment
    */
-  seal(path: string, lineage?: string): Promise<Buffer | undefined> {
-    return sealing.run(() => this.#seal(path, lineage), this.#setting.signal);
+  encode(path: string, lineage?: string): Promise<Buffer | undefined> {
+    return encodeSlots.run(() => this.#encode(path, lineage), this.#options.signal);
   }
 
-  async #seal(path: string, lineage: string | undefined): Promise<Buffer | undefined> {
-    const { cluster, folder, recipients, signal, keepPlain, signer } = this.#setting;
+  async #encode(path: string, lineage: string | undefined): Promise<Buffer | undefined> {
+    const { cluster, directory, recipients, signal, keepPlain, signer } = this.#options;
     const bytes = await readFile(path);
-    const whole = readPrefix(bytes);
-    if (whole === undefined) {
+    const intact = readPrefix(bytes);
+    if (intact === undefined) {
       await unlink(path);
       return undefined;
     }
-    const { last, records, length } = whole;
-    const header = { ...whole.header, lineage: lineage ?? whole.header.lineage };
+    const { last, records, length } = intact;
+    const header = { ...intact.header, lineage: lineage ?? intact.header.lineage };
     const encrypted = recipients.length > 0;
     const key = segmentKey(cluster, { lineage: header.lineage, first: BigInt(header.first), last, encrypted }, randomBytes);
     const name = key.replaceAll('/', '+');
-    const spoolPath = join(folder, `${name}.tmp`);
-    const sealer = await createSealer({ spoolPath, maxPlainBytes: length + 1024, recipients, signal });
+    const spoolPath = join(directory, `${name}.tmp`);
+    const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes: length + 1024, recipients, signal });
     let storedBytes: number;
     try {
-      const writer = new SegmentWriter(sealer, signer);
+      const writer = new SegmentWriter(archiveWriter, signer);
       await writer.write(encodeHeader(header));
       await writer.write(bytes.subarray(4 + bytes.readUInt32LE(0), length));
       await writer.end(last, records);
-      ({ storedBytes } = await sealer.finish());
-      await rename(spoolPath, join(folder, name));
+      ({ storedBytes } = await archiveWriter.finish());
+      await rename(spoolPath, join(directory, name));
     } catch (error) {
-      await sealer.abort(asError(error));
+      await archiveWriter.abort(asError(error));
       throw error;
     }
     this.#add(name, parseSegmentKey(key, { bytes: storedBytes })!);
-    if (keepPlain === true) await keepPlainCopy(folder, path, key);
+    if (keepPlain === true) await keepPlainCopy(directory, path, key);
     else await unlink(path);
     return bytes.subarray(0, length);
   }
@@ -176,7 +176,7 @@ export class Uploads {
   /** Uploads all queued segments, oldest first. A slow store does not delay the others. Never rejects. */
   async send(): Promise<void> {
     await Promise.all(
-      this.#setting.stores.map((store) => {
+      this.#options.stores.map((store) => {
         const running = this.#sending.get(store) ?? this.#sendTo(store).finally(() => this.#sending.delete(store));
         this.#sending.set(store, running);
         return running;
@@ -185,14 +185,17 @@ export class Uploads {
   }
 
   async #sendTo(store: Store): Promise<void> {
-    const { folder, logger, signal } = this.#setting;
+    const { directory, logger, signal } = this.#options;
     // The loop also visits segments that are added while it runs.
-    for (const [name, { segment, stores }] of this.#owed) {
+    for (const [name, { segment, stores }] of this.#queue) {
       if (signal.aborted) return;
       if (!stores.has(store)) continue;
-      const path = join(folder, name);
+      const path = join(directory, name);
       try {
-        await sending(`${store.kind} ${store.location}`).run(async () => putOnce(store, segment.key, await readFile(path), signal), signal);
+        await uploadSlots(`${store.kind} ${store.location}`).run(
+          async () => putOnce(store, segment.key, await readFile(path), signal),
+          signal,
+        );
         stores.delete(store);
         if (stores.size === 0) {
           await unlink(path);
@@ -219,8 +222,8 @@ export class Uploads {
   }
 }
 
-async function olderThan(ageMs: number, folder: string, names: readonly string[]): Promise<string[]> {
-  const changed = await Promise.all(names.map((name) => stat(join(folder, name)).catch(() => undefined)));
+async function findOlderThan(ageMs: number, directory: string, names: readonly string[]): Promise<string[]> {
+  const changed = await Promise.all(names.map((name) => stat(join(directory, name)).catch(() => undefined)));
   return names.filter((_, index) => Date.now() - (changed[index]?.mtimeMs ?? Infinity) > ageMs);
 }
 

@@ -4,19 +4,19 @@ import { upstreamMessage } from '../etcd/error-causes.ts';
 import { withMember } from '../etcd/member.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import type { Need } from './folder.ts';
+import type { BackupNeed } from './folder.ts';
 import type { NewestBackup } from './start.ts';
 
 /** Each query adds an entry to the raft log. */
-const EVERY_MS = 60_000;
+const POLL_INTERVAL_MS = 60_000;
 
-export class Users {
+export class AuthMonitor {
   readonly #access: ClusterAccess;
   readonly #tools: { readonly logger: Logger; readonly now: () => Date };
-  #askedMs = -Infinity;
+  #polledMs = -Infinity;
   /** The last auth revision, and when it was first observed. */
-  #seen: { readonly revision: bigint; readonly sinceMs: number } | undefined;
-  #isImpossible = false;
+  #observed: { readonly revision: bigint; readonly sinceMs: number } | undefined;
+  #isUnsupported = false;
 
   constructor(access: ClusterAccess, tools: { readonly logger: Logger; readonly now: () => Date }) {
     this.#access = access;
@@ -28,31 +28,31 @@ export class Users {
    * @param saved the auth revision that a backup holds
    * @returns a new auth revision that the backup holds, or why a new backup is needed. Never rejects.
    */
-  async look(saved: bigint | undefined, backup: NewestBackup | undefined, signal: AbortSignal): Promise<bigint | Need | undefined> {
-    if (!this.#isImpossible && performance.now() - this.#askedMs >= EVERY_MS) await this.#ask(signal);
-    if (this.#seen === undefined || this.#seen.revision === saved) return undefined;
-    const { revision, sinceMs } = this.#seen;
+  async poll(saved: bigint | undefined, backup: NewestBackup | undefined, signal: AbortSignal): Promise<bigint | BackupNeed | undefined> {
+    if (!this.#isUnsupported && performance.now() - this.#polledMs >= POLL_INTERVAL_MS) await this.#fetchAuthRevision(signal);
+    if (this.#observed === undefined || this.#observed.revision === saved) return undefined;
+    const { revision, sinceMs } = this.#observed;
     // Revision 1 means that there has never been a user.
     if ((saved === undefined && revision <= 1n) || (backup !== undefined && backup.timeMs >= sinceMs)) return revision;
     return { reason: 'users-changed', sinceMs, from: 0n };
   }
 
-  async #ask(signal: AbortSignal): Promise<void> {
+  async #fetchAuthRevision(signal: AbortSignal): Promise<void> {
     const { logger, now } = this.#tools;
-    this.#askedMs = performance.now();
+    this.#polledMs = performance.now();
     for (const endpoint of this.#access.endpoints) {
       try {
         const revision = await withMember(this.#access, endpoint, (client) => client.authRevision(signal));
-        if (revision !== this.#seen?.revision) this.#seen = { revision, sinceMs: now().getTime() };
+        if (revision !== this.#observed?.revision) this.#observed = { revision, sinceMs: now().getTime() };
         return;
       } catch (thrown) {
         if (signal.aborted) return;
         const error = asError(thrown);
         logger.debug({ endpoint, error }, 'cannot check whether etcd users have changed');
         // The user lacks the root role, or etcd is older than 3.5.
-        this.#isImpossible =
+        this.#isUnsupported =
           error instanceof WardenError && (error.code === 'permission-denied' || /unknown method/.test(upstreamMessage(error)));
-        if (this.#isImpossible) return;
+        if (this.#isUnsupported) return;
       }
     }
   }

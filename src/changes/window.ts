@@ -5,7 +5,7 @@
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { coverage, type RevisionRange, type Segment } from './segments.ts';
 
-export interface Moment {
+export interface RecoveryPoint {
   readonly lineage: string;
   readonly revision: bigint;
   /** The cluster had reached this revision by this time, in milliseconds since the epoch. */
@@ -20,14 +20,14 @@ export type GapReason = 'other-history' | 'compacted';
 
 /** Nothing between these two points in time can be restored. */
 export interface RecoveryGap {
-  readonly after: Moment;
-  readonly before: Moment;
+  readonly after: RecoveryPoint;
+  readonly before: RecoveryPoint;
   readonly reason: GapReason;
 }
 
 export interface RecoveryWindow {
-  readonly first: Moment;
-  readonly last: Moment;
+  readonly first: RecoveryPoint;
+  readonly last: RecoveryPoint;
   /** Oldest first. */
   readonly gaps: readonly RecoveryGap[];
 }
@@ -39,7 +39,7 @@ type ListedSegment = Pick<Segment, 'lineage' | 'first' | 'last' | 'storedMs'>;
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
   const all = generations.flatMap(({ lineage }) => {
     const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup));
-    return stretchesOf(
+    return restorableRangesOf(
       lineage,
       own,
       segments.filter((segment) => segment.lineage === lineage),
@@ -49,14 +49,14 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
   const begin = all.findIndex(({ recorded }) => recorded);
   const end = all.findLastIndex(({ recorded }) => recorded) + 1;
   // Recording restarts with a backup. If a second backup follows without the changes in between, recording has stopped.
-  const stretches = all.slice(begin, all.length === end + 1 ? end + 1 : end);
-  const [first] = stretches;
+  const ranges = all.slice(begin, all.length === end + 1 ? end + 1 : end);
+  const [first] = ranges;
   if (first?.recorded !== true) return undefined;
   return {
     first: first.dated,
-    last: stretches.at(-1)!.last,
-    gaps: stretches.slice(1).map((next, index): RecoveryGap => {
-      const { last: after } = stretches[index]!;
+    last: ranges.at(-1)!.last,
+    gaps: ranges.slice(1).map((next, index): RecoveryGap => {
+      const { last: after } = ranges[index]!;
       // In a different history, only the oldest backup has a known time.
       return after.lineage === next.first.lineage
         ? { after, before: next.first, reason: 'compacted' }
@@ -66,20 +66,20 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
 }
 
 /** A range in which every point from `first` to `last` can be restored. */
-interface Stretch {
-  readonly first: Moment;
+interface RestorableRange {
+  readonly first: RecoveryPoint;
   /** The oldest backup. Revisions before it are in its history, but their times are not known. */
-  readonly dated: Moment;
-  readonly last: Moment;
+  readonly dated: RecoveryPoint;
+  readonly last: RecoveryPoint;
   /** Whether the range includes part of the change log. */
   readonly recorded: boolean;
 }
 
-function stretchesOf(lineage: string, backups: readonly Backup[], segments: readonly ListedSegment[]): Stretch[] {
+function restorableRangesOf(lineage: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
   const bases = backups.filter(isBase).map(({ manifest }) => ({ revision: BigInt(manifest.revision), first: firstRevision(manifest) }));
-  const rows = coverage(segments);
+  const covered = coverage(segments);
   const reaches = bases.map(({ revision, first }) => {
-    const last = rows.find((row) => row.first <= revision + 1n && row.last > revision)?.last;
+    const last = covered.find((span) => span.first <= revision + 1n && span.last > revision)?.last;
     return { first, last: last ?? revision, revision, recorded: last !== undefined };
   });
   const clock = revisionClock(
@@ -89,11 +89,11 @@ function stretchesOf(lineage: string, backups: readonly Backup[], segments: read
   return coverage(reaches).map((range: RevisionRange) => {
     const inside = reaches.filter(({ revision }) => revision >= range.first && revision <= range.last);
     const oldest = inside.reduce((least, { revision }) => (revision < least ? revision : least), range.last);
-    const moment = (revision: bigint, timeMs: number): Moment => ({ lineage, revision, timeMs });
+    const point = (revision: bigint, timeMs: number): RecoveryPoint => ({ lineage, revision, timeMs });
     return {
-      first: moment(range.first, clock.reachedMs(range.first)),
-      dated: moment(oldest, clock.reachedMs(oldest)),
-      last: moment(range.last, clock.lastMs(range.last)),
+      first: point(range.first, clock.reachedMs(range.first)),
+      dated: point(oldest, clock.reachedMs(oldest)),
+      last: point(range.last, clock.lastMs(range.last)),
       recorded: inside.some(({ recorded }) => recorded),
     };
   });
@@ -159,14 +159,14 @@ function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision
 /** Converts revisions to strings, for JSON output and job results. */
 export function windowJson({ first, last, gaps }: RecoveryWindow) {
   return {
-    first: momentJson(first),
-    last: momentJson(last),
-    gaps: gaps.map(({ after, before, reason }) => ({ after: momentJson(after), before: momentJson(before), reason })),
+    first: recoveryPointJson(first),
+    last: recoveryPointJson(last),
+    gaps: gaps.map(({ after, before, reason }) => ({ after: recoveryPointJson(after), before: recoveryPointJson(before), reason })),
   };
 }
 
 export type RecoveryWindowJson = ReturnType<typeof windowJson>;
 
-function momentJson({ lineage, revision, timeMs }: Moment) {
+function recoveryPointJson({ lineage, revision, timeMs }: RecoveryPoint) {
   return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage };
 }

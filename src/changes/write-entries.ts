@@ -1,5 +1,5 @@
 /** Writes the entries of several segments as a single segment. */
-import type { Sealer } from '../archive/sealer.ts';
+import type { ArchiveWriter } from '../archive/sealer.ts';
 import { saltOf } from '../catalog/fingerprints.ts';
 import type { WardenError } from '../errors.ts';
 import type { Signer } from '../format/sshsig.ts';
@@ -28,12 +28,12 @@ interface Target {
 
 /** @throws WardenError `changes-damaged` if a revision is missing, or if the entries belong to two histories */
 export async function writeEntries(
-  sealer: Pick<Sealer, 'write'>,
+  archiveWriter: Pick<ArchiveWriter, 'write'>,
   entries: AsyncIterable<SegmentEntry>,
   { first, last, ...target }: Target,
   signer?: Signer,
 ): Promise<void> {
-  const writer = new SegmentWriter(sealer, signer);
+  const writer = new SegmentWriter(archiveWriter, signer);
   let records = 0;
   let before: Buffer = Buffer.alloc(0);
   let revision = first - 1n;
@@ -48,7 +48,7 @@ export async function writeEntries(
       const main = mainOf(entry.key);
       // Segments can overlap.
       if (Buffer.compare(entry.key, before) <= 0) {
-        if (subOf(entry.key) === 0n && tail.contradicts({ main, key: entry.key, value: entry.value })) throw twoHistories(target, main);
+        if (subOf(entry.key) === 0n && tail.contradicts({ main, key: entry.key, value: entry.value })) throw divergenceError(target, main);
         continue;
       }
       if (main > revision + 1n) throw damaged(target.cluster, `revisions ${revision + 1n} to ${main - 1n} are missing`);
@@ -58,7 +58,7 @@ export async function writeEntries(
       if (subOf(before) === 0n) tail.add([{ main, key: before, value: Buffer.from(entry.value) }]);
       await write(writer, encodeRecordStart(before, entry.value.length), entry.value);
     } else if (entry.kind === 'earlier' && tail.contradictsAny(entry.records)) {
-      throw twoHistories(target, revision);
+      throw divergenceError(target, revision);
     } else if (entry.kind === 'time' || entry.kind === 'lease' || entry.kind === 'hash' || entry.kind === 'earlier')
       await write(writer, encoded(entry));
   }
@@ -66,7 +66,7 @@ export async function writeEntries(
   await writer.end(last, records);
 }
 
-function twoHistories({ cluster }: Pick<Target, 'cluster'>, revision: bigint): WardenError {
+function divergenceError({ cluster }: Pick<Target, 'cluster'>, revision: bigint): WardenError {
   return damaged(cluster, `near revision ${revision}, segments have different changes for the same revision`);
 }
 

@@ -9,13 +9,13 @@ import { createMetrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';
 
 /** Counters are omitted, because they would reset on every run. */
-const KEPT =
+const EXPORTED_METRICS =
   /^etcd_warden_(?:build_info|leader|disk_full|backup_(?:last_success_timestamp_seconds|max_age_seconds|consecutive_failures|bytes|files_missing|last_revision|suspect|last_proved_timestamp_seconds))$/;
 const SUCCESS = 'etcd_warden_backup_last_success_timestamp_seconds';
 const PROVED = 'etcd_warden_backup_last_proved_timestamp_seconds';
 const MAX_AGE = 'etcd_warden_backup_max_age_seconds';
 const FAILURES = 'etcd_warden_backup_consecutive_failures';
-const MAX_LENGTH = 1024 * 1024;
+const MAX_FILE_LENGTH = 1024 * 1024;
 
 /** Keeps the timestamps of earlier successes, because a failure must not hide the age of the newest backup. */
 export async function writeBackupMetrics(
@@ -24,20 +24,20 @@ export async function writeBackupMetrics(
   result: BackupResult | Error,
   { nowMs, maxAgeMs }: { readonly nowMs: number; readonly maxAgeMs: number | undefined },
 ): Promise<void> {
-  const earlier = samplesOf(await readFile(path, 'utf8').catch(() => ''), cluster);
+  const previous = samplesOf(await readFile(path, 'utf8').catch(() => ''), cluster);
   const metrics = createMetrics();
   metrics.set('etcd_warden_build_info', { version, node: process.versions.node }, 1);
   metrics.set('etcd_warden_leader', { cluster }, 1);
   // The backup interval can only be derived during a backup, so the previous value is the fallback.
-  const known = backup.isAgeKnown ? undefined : earlier.find(({ metric }) => metric === MAX_AGE)?.value;
+  const known = backup.isAgeKnown ? undefined : previous.find(({ metric }) => metric === MAX_AGE)?.value;
   metrics.set(MAX_AGE, { cluster }, maxAgeMs === undefined ? (known ?? backup.maxAgeMs / 1000) : maxAgeMs / 1000);
-  for (const { metric, store, value } of earlier) {
+  for (const { metric, store, value } of previous) {
     if (metric === SUCCESS) metrics.set(SUCCESS, { cluster, store }, value);
     if (metric === PROVED) metrics.set(PROVED, { cluster }, value);
   }
   if (result instanceof Error) {
     const error = result instanceof WardenError ? result : new WardenError('failed', result.message);
-    recordFailure(metrics, cluster, error, 1 + (earlier.find(({ metric }) => metric === FAILURES)?.value ?? 0));
+    recordFailure(metrics, cluster, error, 1 + (previous.find(({ metric }) => metric === FAILURES)?.value ?? 0));
   } else {
     recordBackup(metrics, cluster, result);
     const takenAt = (nowMs - result.durationMs) / 1000;
@@ -47,7 +47,7 @@ export async function writeBackupMetrics(
   }
   const families = (await metrics.text())
     .split(/^(?=# HELP )/m)
-    .filter((family) => KEPT.test(family.split(' ')[2] ?? '') && /^[^#\s]/m.test(family));
+    .filter((family) => EXPORTED_METRICS.test(family.split(' ')[2] ?? '') && /^[^#\s]/m.test(family));
   try {
     // The textfile collector runs as a different user.
     await replaceFile(path, families.map((family) => `${family.trimEnd()}\n`).join(''), { synced: true, mode: 0o644 });
@@ -57,7 +57,7 @@ export async function writeBackupMetrics(
 }
 
 function samplesOf(text: string, wanted: string): { readonly metric: string; readonly store: string; readonly value: number }[] {
-  if (text.length > MAX_LENGTH) return [];
+  if (text.length > MAX_FILE_LENGTH) return [];
   return [...text.matchAll(/^(\w+)\{cluster="([^"\\]*)"(?:,store="([^"\\]*)")?\} ([\d.e+]+)$/gm)]
     .map(([, metric = '', cluster, store = '', value]) => ({ metric, cluster, store, value: Number(value) }))
     .filter(({ cluster, value }) => cluster === wanted && Number.isFinite(value));

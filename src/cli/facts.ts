@@ -2,7 +2,7 @@
 import type { FactContext, FactOutcome } from '../catalog/facts.ts';
 import { factContext as ofCluster, settingsOf, trustOf } from '../catalog/signing.ts';
 import { WardenError } from '../errors.ts';
-import type { Answer, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './verb.ts';
 
 export const FACT_EXIT_CODES = { 3: 'recorded, but not on all stores' };
 
@@ -23,7 +23,7 @@ export function signedFactContext(invocation: Invocation, cluster: string): Fact
 }
 
 /** A fact takes effect once one store has it. The other stores need it in case that store is lost. */
-export function factAnswer(json: object, text: string, outcomes: readonly FactOutcome[]): Answer {
+export function factResult(json: object, text: string, outcomes: readonly FactOutcome[]): CommandResult {
   const failed = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`not recorded on ${store}: ${error.message}`]));
   return {
     exitCode: failed.length === 0 ? 0 : 3,

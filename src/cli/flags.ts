@@ -17,7 +17,7 @@ export const FROM_WAL_DIR = [
   '--from-wal-dir <path>',
   'with a data directory: the WAL directory, if the member ran with --wal-dir',
 ] as const;
-export const APPLYING_ETCD = [
+export const WAL_REPLAY_ETCD = [
   '--etcd <path>',
   'with a data directory: etcd binary of the same release, used to replay the WAL (default: drill.etcd, else etcd on the PATH)',
 ] as const;

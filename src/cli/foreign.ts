@@ -7,7 +7,7 @@
 /** These etcdctl flags are accepted as aliases. */
 export const RENAMED_FLAGS: Readonly<Record<string, string>> = { 'command-timeout': 'request-timeout' };
 
-const LOGIN = 'authenticate with --user and --password-file, or with a client certificate (--cert and --key)';
+const AUTH_ADVICE = 'authenticate with --user and --password-file, or with a client certificate (--cert and --key)';
 const ENDPOINTS =
   'use --endpoints with the address of one member; etcd-warden discovers the other members, but does not read DNS SRV records';
 const UNNEEDED = 'omit this flag: etcd-warden chooses the value automatically';
@@ -17,9 +17,9 @@ const S3_KEYS =
   'use --s3-access-key-id-file and --s3-secret-access-key-file, or the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
 /** Advice for unsupported flags, keyed by name without dashes. */
-const FLAGS: Readonly<Record<string, string>> = {
+const FLAG_ADVICE: Readonly<Record<string, string>> = {
   password: 'use --password-file or the environment variable ETCDCTL_PASSWORD: other users on this host can read command lines',
-  'auth-jwt-token': `${LOGIN}; etcd-warden does not accept tokens`,
+  'auth-jwt-token': `${AUTH_ADVICE}; etcd-warden does not accept tokens`,
   'discovery-srv': ENDPOINTS,
   'discovery-srv-name': ENDPOINTS,
   'insecure-discovery': ENDPOINTS,
@@ -39,7 +39,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   // Flags of the v2 etcdctl and of the etcd server.
   endpoint: 'use --endpoints',
   peers: 'use --endpoints',
-  username: LOGIN,
+  username: AUTH_ADVICE,
   'ca-file': 'use --cacert',
   'trusted-ca-file': 'use --cacert',
   'cert-file': 'use --cert',
@@ -60,7 +60,7 @@ const FLAGS: Readonly<Record<string, string>> = {
 };
 
 /** Maps commands and subcommands of other tools to their etcd-warden equivalent. */
-const COMMANDS: Readonly<Record<string, string>> = {
+const COMMAND_EQUIVALENTS: Readonly<Record<string, string>> = {
   'snapshot save': 'etcd-warden backup --to DIRECTORY',
   'snapshot restore': 'etcd-warden restore FILE --data-dir PATH',
   'snapshot status': 'etcd-warden verify FILE',
@@ -83,14 +83,14 @@ const COMMANDS: Readonly<Record<string, string>> = {
 /** @param flag the flag, including its dashes */
 export function adviceForFlag(flag: string): string | undefined {
   const name = flag.replace(/^--?(?:etcd-)?/, '');
-  return Object.hasOwn(FLAGS, name) ? FLAGS[name] : undefined;
+  return Object.hasOwn(FLAG_ADVICE, name) ? FLAG_ADVICE[name] : undefined;
 }
 
 /** The unknown command may follow flags and their values. */
-export function adviceForCommand(words: readonly string[]): string | undefined {
-  const plain = words.filter((word) => !word.startsWith('-'));
-  const name = (words[0]?.startsWith('-') === true ? plain : plain.slice(0, 1))
-    .flatMap((word, index) => [`${word} ${plain[index + 1] ?? ''}`, word])
-    .find((candidate) => Object.hasOwn(COMMANDS, candidate));
-  return name === undefined ? undefined : COMMANDS[name];
+export function adviceForCommand(args: readonly string[]): string | undefined {
+  const positional = args.filter((arg) => !arg.startsWith('-'));
+  const name = (args[0]?.startsWith('-') === true ? positional : positional.slice(0, 1))
+    .flatMap((arg, index) => [`${arg} ${positional[index + 1] ?? ''}`, arg])
+    .find((candidate) => Object.hasOwn(COMMAND_EQUIVALENTS, candidate));
+  return name === undefined ? undefined : COMMAND_EQUIVALENTS[name];
 }

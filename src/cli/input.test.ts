@@ -24,7 +24,7 @@ test.each<readonly [command: string, read: (invocation: Invocation) => Promise<u
       context,
       output: recordedOutput(),
       json: false,
-      ask: undefined,
+      prompt: undefined,
     });
     stop.abort();
     await expect(reading).rejects.toThrow('aborted');

@@ -1,12 +1,12 @@
 /** Entry point of the command line. */
-import { awaitFarServers } from '../far-servers.ts';
-import { nameSources } from '../stack.ts';
-import { endQuietlyOnClosedPipe } from './output/terminal.ts';
+import { extendConnectTimeout } from '../far-servers.ts';
+import { enableSourceMaps } from '../stack.ts';
+import { exitQuietlyOnClosedPipe } from './output/terminal.ts';
 import { runCli } from './run.ts';
 
-nameSources();
-awaitFarServers();
-endQuietlyOnClosedPipe();
+enableSourceMaps();
+extendConnectTimeout();
+exitQuietlyOnClosedPipe();
 // The single executable is CommonJS, which has no top-level `await`.
 void runCli(process.argv.slice(2)).then((code) => {
   process.exitCode = code;

@@ -18,31 +18,31 @@ export function listOption({ options }: Options, name: string): readonly string[
 export function choiceOption<Choice extends string>(options: Options, name: string, choices: readonly Choice[]): Choice | undefined {
   const value = textOption(options, name);
   const found = choices.find((choice) => choice.toLowerCase() === value?.toLowerCase());
-  if (value !== undefined && found === undefined) throw wrong(name, value, `one of ${choices.join(', ')}`);
+  if (value !== undefined && found === undefined) throw invalidValue(name, value, `one of ${choices.join(', ')}`);
   return found;
 }
 
-export function numberOption(options: Options, name: string, least: number): number | undefined {
+export function numberOption(options: Options, name: string, min: number): number | undefined {
   const value = textOption(options, name);
   if (value === undefined) return undefined;
   const number = /^\d{1,15}$/u.test(value) ? Number(value) : -1;
-  if (number < least) throw wrong(name, value, `an integer of at least ${least}`);
+  if (number < min) throw invalidValue(name, value, `an integer of at least ${min}`);
   return number;
 }
 
 export function revisionOption(options: Options, name = 'revision'): bigint | undefined {
   const value = textOption(options, name);
   if (value === undefined) return undefined;
-  if (!/^[1-9]\d{0,17}$/u.test(value)) throw wrong(name, value, 'an integer of at least 1');
+  if (!/^[1-9]\d{0,17}$/u.test(value)) throw invalidValue(name, value, 'an integer of at least 1');
   return BigInt(value);
 }
 
 /** Returns the duration in milliseconds. */
-export function durationOption(options: Options, name: string, least = 0): number | undefined {
+export function durationOption(options: Options, name: string, min = 0): number | undefined {
   const value = textOption(options, name);
   if (value === undefined) return undefined;
   const ms = parseDuration(value);
-  if (ms === undefined || ms < least) throw wrong(name, value, 'a duration such as 90s or 10m');
+  if (ms === undefined || ms < min) throw invalidValue(name, value, 'a duration such as 90s or 10m');
   return ms;
 }
 
@@ -51,6 +51,6 @@ export function flagOf(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-function wrong(name: string, value: string, wanted: string): WardenError {
-  return usageError(`--${flagOf(name)} must be ${wanted}, not ${JSON.stringify(value)}`);
+function invalidValue(name: string, value: string, expected: string): WardenError {
+  return usageError(`--${flagOf(name)} must be ${expected}, not ${JSON.stringify(value)}`);
 }

@@ -3,14 +3,14 @@ import { Command, Option } from 'commander';
 import { version } from '../version.ts';
 import type { Output } from './output/terminal.ts';
 import { fields, render } from './output/text.ts';
-import type { Verb } from './verb.ts';
-import { VERBS } from './verbs.ts';
+import type { CommandDefinition } from './verb.ts';
+import { COMMANDS } from './verbs.ts';
 
-export interface NamedVerb extends Verb {
+export interface NamedCommand extends CommandDefinition {
   readonly name: string;
 }
 
-export type Dispatch = (verb: NamedVerb, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
+export type Dispatch = (definition: NamedCommand, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
 
 /** The general meaning of each exit code. */
 export const EXIT_CODES: Readonly<Record<number, string>> = {
@@ -27,8 +27,8 @@ export const EXIT_CODES: Readonly<Record<number, string>> = {
   130: 'interrupted',
 };
 
-/** @param words only the commands named in these arguments get their help and flags, because loading all commands is slow */
-export async function buildProgram(output: Output, dispatch: Dispatch, words: readonly string[]): Promise<Command> {
+/** @param argv only the commands named in these arguments get their help and flags, because loading all commands is slow */
+export async function buildProgram(output: Output, dispatch: Dispatch, argv: readonly string[]): Promise<Command> {
   const width = Number.isFinite(output.width) ? output.width : 100;
   const program = new Command('etcd-warden')
     .description('Backs up, restores and maintains etcd clusters.')
@@ -51,39 +51,39 @@ export async function buildProgram(output: Output, dispatch: Dispatch, words: re
       ];
       return `\n${exitCodesText(EXIT_CODES, width)}\n\nExamples without a configuration file:\n${examples.map((line) => `  ${line}`).join('\n')}`;
     });
-  for (const { name, arguments: args, summary, hidden, load } of VERBS) {
+  for (const { name, arguments: args, summary, hidden, load } of COMMANDS) {
     const command = program.command(`${name} ${args ?? ''}`.trim(), { hidden: hidden === true }).summary(summary);
-    if (!words.includes(name)) continue;
-    const { verb } = await load();
-    await addFlagsAndHelp(command, verb, width);
-    command.action(() => dispatch({ ...verb, name }, command.args, command.opts()));
+    if (!argv.includes(name)) continue;
+    const { definition } = await load();
+    await addFlagsAndHelp(command, definition, width);
+    command.action(() => dispatch({ ...definition, name }, command.args, command.opts()));
   }
   return program;
 }
 
-async function addFlagsAndHelp(command: Command, verb: Verb, width: number): Promise<void> {
-  if (verb.choices !== undefined) command.registeredArguments[0]!.choices(verb.choices);
-  const taken = new Set<string>();
+async function addFlagsAndHelp(command: Command, definition: CommandDefinition, width: number): Promise<void> {
+  if (definition.choices !== undefined) command.registeredArguments[0]!.choices(definition.choices);
+  const registered = new Set<string>();
   const add = (flags: string, description: string, repeatable: boolean, shown = true): void => {
     const option = new Option(flags, description);
     // The command's own flag takes precedence, as with `defrag --member`.
-    if (taken.has(option.attributeName())) return;
-    taken.add(option.attributeName());
-    if (repeatable) option.argParser((value: string, before: readonly string[] | undefined) => [...(before ?? []), value]);
+    if (registered.has(option.attributeName())) return;
+    registered.add(option.attributeName());
+    if (repeatable) option.argParser((value: string, previous: readonly string[] | undefined) => [...(previous ?? []), value]);
     command.addOption(shown ? option : option.hideHelp());
   };
-  for (const [flags, description, repeatable] of verb.options ?? []) add(flags, description, repeatable !== undefined);
+  for (const [flags, description, repeatable] of definition.options ?? []) add(flags, description, repeatable !== undefined);
   add('--json', 'print one JSON document (docs/json.md)', false);
   add('--quiet', 'do not print progress', false);
   const { flagOptions } = await import('../config/flags.ts');
   for (const scope of ['call', 'daemon', 'cluster', 'store'] as const)
     for (const { name, flags, description, repeatable } of flagOptions(scope))
-      add(flags, description, repeatable, scope === 'call' || verb.shows?.includes(name) === true);
+      add(flags, description, repeatable, scope === 'call' || definition.shows?.includes(name) === true);
   add('--insecure-transport', 'as in etcdctl: with =false, addresses without a scheme use https', false, false);
-  const examples = verb.examples.map(([line, comment]) => `  ${line}\n      ${comment}`).join('\n');
-  const exitCodes = verb.exitCodes === undefined ? '' : `${exitCodesText(verb.exitCodes, width)}\n\n`;
+  const examples = definition.examples.map(([line, comment]) => `  ${line}\n      ${comment}`).join('\n');
+  const exitCodes = definition.exitCodes === undefined ? '' : `${exitCodesText(definition.exitCodes, width)}\n\n`;
   command
-    .description(verb.description)
+    .description(definition.description)
     .addHelpText('after', `\nAll options are also available as flags; see etcd-warden config docs\n\n${exitCodes}Examples:\n${examples}`);
 }
 

@@ -1,34 +1,34 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
-import { plannedInput, plannedSource, WHOLE } from '../../test/support/restore-plans.ts';
+import { plannedInput, plannedSource, FULL_CONTENT } from '../../test/support/restore-plans.ts';
 import { OPTIONS } from '../config/options.ts';
 import { ERRORS } from '../errors.ts';
 import { planRestore } from '../restore/plan/plan.ts';
 import type { PlanInput } from '../restore/plan/types.ts';
 import { PLATFORMS } from '../platform/table.ts';
 import { buildProgram } from './program.ts';
-import { VERBS } from './verbs.ts';
+import { COMMANDS } from './verbs.ts';
 
 const pages = ['restore', 'platforms'].map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')).join('\n');
 
 /** Splits a line into quoted and unquoted arguments, the only shell syntax that plans use. */
-function wordsOf(line: string): string[] {
-  return [...line.matchAll(/(?:[^\s']+|'[^']*'|\\')+/gu)].map(([word]) => word.replaceAll(/'([^']*)'/gu, '$1'));
+function splitArgs(line: string): string[] {
+  return [...line.matchAll(/(?:[^\s']+|'[^']*'|\\')+/gu)].map(([arg]) => arg.replaceAll(/'([^']*)'/gu, '$1'));
 }
 
 /** Returns the name of the command that a command line dispatches to. */
-async function verbOf(line: string): Promise<string | undefined> {
+async function dispatchedCommand(line: string): Promise<string | undefined> {
   const dispatched: string[] = [];
-  const words = wordsOf(line).slice(1);
-  const program = await buildProgram(recordedOutput(), async ({ name }) => void dispatched.push(name), words);
-  await program.parseAsync(words, { from: 'user' });
+  const args = splitArgs(line).slice(1);
+  const program = await buildProgram(recordedOutput(), async ({ name }) => void dispatched.push(name), args);
+  await program.parseAsync(args, { from: 'user' });
   return dispatched.length === 1 ? dispatched[0] : undefined;
 }
 
 describe('the commands of a plan', () => {
   const content = {
-    ...WHOLE,
+    ...FULL_CONTENT,
     revision: 11n,
     only: [Buffer.from('/a'), Buffer.from('/b')],
     without: [Buffer.from('/a/c')],
@@ -40,13 +40,13 @@ describe('the commands of a plan', () => {
       platform,
       content: { ...content, bump: { by: 5n } },
       attempt: 2,
-      builderAsked: 'native',
+      requestedBuilder: 'native',
       owner: 'etcd',
       acceptSuspect: true,
     }),
     plannedInput({
       platform,
-      content: { ...WHOLE, bump: 'none' },
+      content: { ...FULL_CONTENT, bump: 'none' },
       tokenGiven: true,
       source: plannedSource({ kind: 'file', name: './a.db', stores: [] }),
     }),
@@ -64,14 +64,14 @@ describe('the commands of a plan', () => {
     );
     const run = [...own].filter((line) => /^etcd-warden (?:restore|export) /u.test(line));
     expect(run.length).toBeGreaterThan(10);
-    for (const line of run) expect([line, await verbOf(line)]).toEqual([line, line.split(' ')[1]]);
+    for (const line of run) expect([line, await dispatchedCommand(line)]).toEqual([line, line.split(' ')[1]]);
   });
 });
 
 describe('docs/restore.md and docs/platforms.md', () => {
   test('mention only flags that exist', async () => {
-    const verbs = await Promise.all(VERBS.map(async ({ load }) => (await load()).verb));
-    const own = new Set(verbs.flatMap(({ options = [] }) => options.flatMap(([flags]) => flags.match(/--[a-z-]+/gu) ?? [])));
+    const definitions = await Promise.all(COMMANDS.map(async ({ load }) => (await load()).definition));
+    const own = new Set(definitions.flatMap(({ options = [] }) => options.flatMap(([flags]) => flags.match(/--[a-z-]+/gu) ?? [])));
     const options = Object.values(OPTIONS).flatMap((all) =>
       all.flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`, `--no-${flag}`])),
     );

@@ -8,18 +8,18 @@ import { keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test
 import { LINEAGE_ONE, LINEAGE_TWO } from '../../test/support/manifests.ts';
 import type { MemoryStore } from '../../test/support/memory-store.ts';
 import { recordedOutput, type RecordedOutput } from '../../test/support/recorded-output.ts';
-import { seedFolder } from '../../test/support/seeded-folder.ts';
-import { ours } from '../../test/support/signing-keys.ts';
+import { seedDirectory } from '../../test/support/seeded-folder.ts';
+import { trustedSigner } from '../../test/support/signing-keys.ts';
 import { runCli } from './run.ts';
-import { VERBS } from './verbs.ts';
-import { verb as defrag } from './verbs/defrag.ts';
-import { verb as list } from './verbs/list.ts';
+import { COMMANDS } from './verbs.ts';
+import { definition as defrag } from './verbs/defrag.ts';
+import { definition as list } from './verbs/list.ts';
 
-let folder: string;
-beforeAll(() => (folder = mkdtempSync(join(tmpdir(), 'cli-'))));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+let directory: string;
+beforeAll(() => (directory = mkdtempSync(join(tmpdir(), 'cli-'))));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-interface Ran extends RecordedOutput {
+interface CliRun extends RecordedOutput {
   readonly code: number;
   readonly json: () => { error: { code: string; message: string; hint?: string; problems?: unknown[] } } & Record<string, unknown>;
 }
@@ -28,16 +28,16 @@ interface Ran extends RecordedOutput {
  * Runs the CLI isolated from the real environment, including any configuration file on this host: every call that reads
  * a configuration passes `--from` or `--config`.
  */
-async function call(words: readonly string[], env: NodeJS.ProcessEnv = {}, width = Infinity): Promise<Ran> {
+async function call(args: readonly string[], env: NodeJS.ProcessEnv = {}, width = Infinity): Promise<CliRun> {
   const output = recordedOutput({ width });
-  const code = await runCli(words, { env, output });
-  return { ...output, code, json: () => JSON.parse(output.printed.join('\n')) as ReturnType<Ran['json']> };
+  const code = await runCli(args, { env, output });
+  return { ...output, code, json: () => JSON.parse(output.printed.join('\n')) as ReturnType<CliRun['json']> };
 }
 
 let stores = 0;
 function seeded(seed: (stores: readonly MemoryStore[]) => void): string {
-  const path = join(folder, `store-${++stores}`);
-  seedFolder(path, seed);
+  const path = join(directory, `store-${++stores}`);
+  seedDirectory(path, seed);
   return path;
 }
 
@@ -55,8 +55,8 @@ test('a command clears the live line before it prints a message', async () => {
     return Promise.resolve({});
   });
   try {
-    expect(await runCli(['list', '--from', folder], { env: {}, output })).toBe(0);
-    expect(output.said).toEqual(['a table']);
+    expect(await runCli(['list', '--from', directory], { env: {}, output })).toBe(0);
+    expect(output.errLines).toEqual(['a table']);
   } finally {
     run.mockRestore();
     vi.useRealTimers();
@@ -66,17 +66,17 @@ test('a command clears the live line before it prints a message', async () => {
 test('a command reports progress between its plan or prompt and its first step', async () => {
   const output = recordedOutput();
   vi.useFakeTimers();
-  const run = vi.spyOn(list, 'run').mockImplementation(async ({ output: own, ask }) => {
+  const run = vi.spyOn(list, 'run').mockImplementation(async ({ output: own, prompt }) => {
     own.err('the plan');
     vi.advanceTimersByTime(10_000);
-    expect(await ask!('go on?')).toBe(true);
+    expect(await prompt!('go on?')).toBe(true);
     vi.advanceTimersByTime(10_000);
     return {};
   });
   try {
     const ask = (): Promise<boolean> => Promise.resolve(true);
-    expect(await runCli(['list', '--from', folder], { env: {}, output, ask })).toBe(0);
-    expect(output.said).toEqual(['the plan', 'querying the stores (10s)', 'querying the stores (10s)']);
+    expect(await runCli(['list', '--from', directory], { env: {}, output, prompt: ask })).toBe(0);
+    expect(output.errLines).toEqual(['the plan', 'querying the stores (10s)', 'querying the stores (10s)']);
   } finally {
     run.mockRestore();
     vi.useRealTimers();
@@ -84,7 +84,7 @@ test('a command reports progress between its plan or prompt and its first step',
 });
 
 test("a command's own flag does not set the configuration option of the same name", async () => {
-  const config = join(folder, 'own-flag.yaml');
+  const config = join(directory, 'own-flag.yaml');
   // Maintenance must work even if a store is misconfigured.
   writeFileSync(
     config,
@@ -100,7 +100,7 @@ test("a command's own flag does not set the configuration option of the same nam
       ['--config', config],
       ['--endpoints', '127.0.0.1:1'],
     ]) {
-      expect(await call(['defrag', '--member', 'm2', ...where, '--member', 'm3'])).toMatchObject({ code: 0, said: [] });
+      expect(await call(['defrag', '--member', 'm2', ...where, '--member', 'm3'])).toMatchObject({ code: 0, errLines: [] });
     }
     expect(given).toEqual([
       [['m2', 'm3'], 'leader'],
@@ -124,7 +124,7 @@ describe('invalid command lines', () => {
     ['--bogus member list', 'etcd-warden member --help'],
     ['membr list', 'etcd-warden --help'],
   ])('`%s` suggests `%s`', async (line, hint) => {
-    const { code, said } = await call(line.split(' '));
+    const { code, errLines: said } = await call(line.split(' '));
     expect([code, said.join('\n')]).toEqual([2, expect.stringContaining(`hint: ${hint}`)]);
   });
 
@@ -177,21 +177,21 @@ describe('invalid command lines', () => {
       '`member add` or `member promote`',
     ],
     ['copy without an ID', ['copy', '--from', '/x', '--to', '/y'], 'specify either a backup ID or --missing', 'etcd-warden copy latest'],
-  ])('%s: exit code 2, with a message on stderr, or with --json one document on stdout', async (_, words, sentence, hint) => {
-    const people = await call(words);
-    expect(people).toMatchObject({ code: 2, printed: [] });
-    expect(people.said.join('\n')).toContain(sentence);
-    const programs = await call([...words, '--json']);
+  ])('%s: exit code 2, with a message on stderr, or with --json one document on stdout', async (_, args, message, hint) => {
+    const plain = await call(args);
+    expect(plain).toMatchObject({ code: 2, printed: [] });
+    expect(plain.errLines.join('\n')).toContain(message);
+    const withJson = await call([...args, '--json']);
     // Commander would take `--json` as the value of the option.
-    if (words.at(-1) === '--from') return;
-    expect(programs).toMatchObject({ code: 2, said: [] });
-    expect(programs.json().error.code).toBe('usage');
-    expect(programs.json().error.message).toContain(sentence);
-    expect(programs.json().error.hint ?? '').toContain(hint);
+    if (args.at(-1) === '--from') return;
+    expect(withJson).toMatchObject({ code: 2, errLines: [] });
+    expect(withJson.json().error.code).toBe('usage');
+    expect(withJson.json().error.message).toContain(message);
+    expect(withJson.json().error.hint ?? '').toContain(hint);
   });
 
   test('without a command, prints the help and exits with code 2', async () => {
-    const { code, said, printed } = await call([]);
+    const { code, errLines: said, printed } = await call([]);
     expect({ code, printed }).toEqual({ code: 2, printed: [] });
     expect(said.join('\n')).toContain('Usage: etcd-warden');
   });
@@ -199,12 +199,12 @@ describe('invalid command lines', () => {
   test.each([['--password=hunter2'], ['--s3-secret-access-key=hunter2'], ['--token=hunter2\nhunter2']])(
     'does not print the value of an unknown flag, which could be a secret: %s',
     async (flag) => {
-      for (const words of [
+      for (const args of [
         ['backup', flag],
         ['backup', flag, '--json'],
         [flag, 'backup'],
       ]) {
-        const { code, said, printed } = await call(words);
+        const { code, errLines: said, printed } = await call(args);
         expect(code).toBe(2);
         expect([...said, ...printed].join('\n')).not.toContain('hunter2');
       }
@@ -213,20 +213,20 @@ describe('invalid command lines', () => {
 });
 
 describe('help', () => {
-  test.each(VERBS.map(({ name, load }) => [name, load] as const))('%s: has a description and examples', async (name, load) => {
-    const { verb } = await load();
+  test.each(COMMANDS.map(({ name, load }) => [name, load] as const))('%s: has a description and examples', async (name, load) => {
+    const { definition } = await load();
     const { code, printed } = await call([name, '--help']);
     expect(code).toBe(0);
-    expect(verb.examples.length).toBeGreaterThan(0);
-    for (const [line] of verb.examples) {
+    expect(definition.examples.length).toBeGreaterThan(0);
+    for (const [line] of definition.examples) {
       expect(line.startsWith(`etcd-warden ${name}`)).toBe(true);
       expect(printed.join('\n')).toContain(line);
     }
   });
 
   test('is wrapped at 40 columns, except for the examples', async () => {
-    for (const words of [['--help'], ...VERBS.map(({ name }) => [name, '--help'])]) {
-      const { printed } = await call(words, {}, 40);
+    for (const args of [['--help'], ...COMMANDS.map(({ name }) => [name, '--help'])]) {
+      const { printed } = await call(args, {}, 40);
       const described = printed.join('\n').split('\nExamples')[0]!;
       const wide = described.split('\n').filter((line) => line.length > 40);
       // Flag names are never wrapped.
@@ -241,19 +241,19 @@ describe('help', () => {
 
 describe('the configuration', () => {
   const file = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text, { mode: 0o600 });
-    return join(folder, name);
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
   };
   const broken = 'clusters:\n  main:\n    endpints: [a]\n    backup: {maxAge: 1D}\nstores:\n  disk: {type: local}\n';
   const two = (): string =>
     file(
       'two.yaml',
-      `clusters: {a: {endpoints: ['127.0.0.1:1']}, b: {endpoints: ['127.0.0.1:1']}}\nstores: {disk: {type: local, path: ${folder}/disk}}\n`,
+      `clusters: {a: {endpoints: ['127.0.0.1:1']}, b: {endpoints: ['127.0.0.1:1']}}\nstores: {disk: {type: local, path: ${directory}/disk}}\n`,
     );
 
   test('reports all errors at once, with path, value, expectation and suggestion', async () => {
     const path = file('broken.yaml', broken);
-    const { code, said, printed } = await call(['config', 'check', '--config', path]);
+    const { code, errLines: said, printed } = await call(['config', 'check', '--config', path]);
     expect({ code, printed }).toEqual({ code: 2, printed: [] });
     const text = said.join('\n');
     expect(text).toContain('did you mean endpoints?');
@@ -267,7 +267,7 @@ describe('the configuration', () => {
   });
 
   test('with `watch`, `config check` reports the watched clusters, and --connect warns about an empty location', async () => {
-    const text = `watch: true\nstateDir: ${folder}/state\nstores: {disk: {type: local, path: ${folder}/mistyped}}\n`;
+    const text = `watch: true\nstateDir: ${directory}/state\nstores: {disk: {type: local, path: ${directory}/mistyped}}\n`;
     const { code, printed } = await call(['config', 'check', '--connect', '--config', file('watch.yaml', text)]);
     expect(code).toBe(0);
     expect(printed[0]).toContain('; clusters: all in the stores;');
@@ -279,27 +279,32 @@ describe('the configuration', () => {
   });
 
   test('`dismiss` and `changes --summary --since` require a store', async () => {
-    expect(await call(['dismiss', 'shop'])).toMatchObject({ code: 2, said: [expect.stringMatching(/no store was specified[^]*--from/)] });
-    expect((await call(['changes', '--summary', '--since', '1h'])).said.join('\n')).toMatch(/no store was (?:given|specified)[^]*--from/);
+    expect(await call(['dismiss', 'shop'])).toMatchObject({
+      code: 2,
+      errLines: [expect.stringMatching(/no store was specified[^]*--from/)],
+    });
+    expect((await call(['changes', '--summary', '--since', '1h'])).errLines.join('\n')).toMatch(
+      /no store was (?:given|specified)[^]*--from/,
+    );
   });
 
   test('`changes --summary` does not announce a scan of live keys for a cluster without endpoints', async () => {
-    seedFolder(join(folder, 'watched'), (stores) => void seedBackup(stores, { cluster: 'shop' }));
-    const text = `watch: true\nstateDir: ${folder}/state\nstores: {disk: {type: local, path: ${folder}/watched}}\n`;
-    const { code, said } = await call(['changes', '--summary', '--cluster', 'shop', '--config', file('watch.yaml', text)]);
+    seedDirectory(join(directory, 'watched'), (stores) => void seedBackup(stores, { cluster: 'shop' }));
+    const text = `watch: true\nstateDir: ${directory}/state\nstores: {disk: {type: local, path: ${directory}/watched}}\n`;
+    const { code, errLines: said } = await call(['changes', '--summary', '--cluster', 'shop', '--config', file('watch.yaml', text)]);
     expect(code).toBe(2);
     expect(said[0]).toContain('shop is only watched');
   });
 
   test('prevents commands from starting if it has errors', async () => {
-    const path = file('nothing.yaml', broken.replace('{type: local}', `{type: local, path: ${folder}/never}`));
-    for (const verb of ['backup', 'run', 'list', 'prune']) expect((await call([verb, '--config', path])).code).toBe(2);
-    expect(existsSync(join(folder, 'never'))).toBe(false);
+    const path = file('nothing.yaml', broken.replace('{type: local}', `{type: local, path: ${directory}/never}`));
+    for (const commandName of ['backup', 'run', 'list', 'prune']) expect((await call([commandName, '--config', path])).code).toBe(2);
+    expect(existsSync(join(directory, 'never'))).toBe(false);
   });
 
   test('is not read by `config docs`', async () => {
-    for (const words of [['--config', file('broken.yaml', broken)], ['--config', '/nonexistent/x.yaml'], []]) {
-      const { code, printed, said } = await call(['config', 'docs', ...words], { ETCD_WARDEN_CONFIG: '/nonexistent/y.yaml' });
+    for (const args of [['--config', file('broken.yaml', broken)], ['--config', '/nonexistent/x.yaml'], []]) {
+      const { code, printed, errLines: said } = await call(['config', 'docs', ...args], { ETCD_WARDEN_CONFIG: '/nonexistent/y.yaml' });
       expect({ code, said }).toEqual({ code: 0, said: [] });
       expect(printed[0]).toContain('## Top level');
     }
@@ -327,7 +332,7 @@ describe('the configuration', () => {
     const zoned = (zone: string): string =>
       file(
         'zoned.yaml',
-        `clusters: {main: {endpoints: ['${endpoint}'], requestTimeout: 200ms, retention: {keepLast: 1}, backup: {retries: 0, schedule: 0 2 * * *, timeZone: ${zone}}}}\nstores: {disk: {type: local, path: ${folder}/disk}}\n`,
+        `clusters: {main: {endpoints: ['${endpoint}'], requestTimeout: 200ms, retention: {keepLast: 1}, backup: {retries: 0, schedule: 0 2 * * *, timeZone: ${zone}}}}\nstores: {disk: {type: local, path: ${directory}/disk}}\n`,
       );
 
     test.each([
@@ -335,7 +340,7 @@ describe('the configuration', () => {
       ['UTC', '2026-12-19 02:00 and 2026-12-20 02:00 UTC'],
     ])('%s: `config check` and `status` show the next backups', async (zone, runs) => {
       const checked = await call(['config', 'check', '--config', zoned(zone)]);
-      expect(checked).toMatchObject({ code: 0, said: [] });
+      expect(checked).toMatchObject({ code: 0, errLines: [] });
       expect(checked.printed[0]).toContain(`\nmain: next backups: ${runs}`);
       expect((await call(['status', '--config', zoned(zone)])).printed[0]).toContain(`\nnext backups: ${runs}`);
     });
@@ -343,52 +348,54 @@ describe('the configuration', () => {
     test.each([
       ['CST', 'means America/Chicago; write the full name of your zone: Asia/Shanghai,', '2026-12-19T08:00:00.000Z'],
       ['Etc/GMT+8', 'is UTC-8,', '2026-12-19T10:00:00.000Z'],
-    ])('%s works, but every command warns', async (zone, doubt, time) => {
+    ])('%s works, but every command warns', async (zone, warning, time) => {
       const path = zoned(zone);
-      const { code, json, said } = await call(['config', 'check', '--config', path, '--json']);
+      const { code, json, errLines: said } = await call(['config', 'check', '--config', path, '--json']);
       expect(code).toBe(0);
-      expect(said).toEqual([expect.stringContaining(`clusters.main.backup.timeZone: ${zone} ${doubt}`)]);
+      expect(said).toEqual([expect.stringContaining(`clusters.main.backup.timeZone: ${zone} ${warning}`)]);
       expect(json()).toMatchObject({ schedules: [{ cluster: 'main', timeZone: zone, next: [{ time }, {}] }] });
-      for (const words of [
+      for (const args of [
         ['status', '--config', path],
         ['backup', '--config', path],
-        ['list', '--from', folder, '--time-zone', zone],
+        ['list', '--from', directory, '--time-zone', zone],
       ]) {
-        const other = await call(words);
+        const other = await call(args);
         expect(other.code).not.toBe(2);
-        expect(other.said[0], words[0]).toContain(`: ${zone} ${doubt}`);
+        expect(other.errLines[0], args[0]).toContain(`: ${zone} ${warning}`);
       }
     });
 
     test('Asia/Beijing is unknown, and the error suggests Asia/Shanghai', async () => {
-      const { code, said } = await call(['config', 'check', '--config', zoned('Asia/Beijing')]);
+      const { code, errLines: said } = await call(['config', 'check', '--config', zoned('Asia/Beijing')]);
       expect(code).toBe(2);
       expect(said[0]).toContain('got "Asia/Beijing"; did you mean Asia/Shanghai?');
     });
   });
 
   test('--endpoints does not work with a file', async () => {
-    const { code, said } = await call(['status', '--config', two(), '--endpoints', '127.0.0.1:2379', '--cluster', 'a']);
+    const { code, errLines: said } = await call(['status', '--config', two(), '--endpoints', '127.0.0.1:2379', '--cluster', 'a']);
     expect(code).toBe(2);
     expect(said.join('\n')).toMatch(/--endpoints.*with a configuration file/);
   });
 
   test('with a file, maintenance flags apply only to maintenance commands and to the selected cluster', async () => {
-    for (const verb of ['compact', 'defrag', 'disarm']) {
+    for (const commandName of ['compact', 'defrag', 'disarm']) {
       const flags = ['--no-coordinate', '--quota', '12 parsecs', '--config', two(), '--cluster', 'b'];
-      const { code, said } = await call([verb, ...flags]);
+      const { code, errLines: said } = await call([commandName, ...flags]);
       expect(code).toBe(2);
       expect(said.join('\n')).toMatch(/--quota: expected a size/);
       expect(said.join('\n')).not.toMatch(/with a configuration file|coordinate/);
-      expect((await call([verb, '--user', 'x', '--config', two()])).said.join('\n')).toMatch(/--user.*with a configuration file/);
+      expect((await call([commandName, '--user', 'x', '--config', two()])).errLines.join('\n')).toMatch(
+        /--user.*with a configuration file/,
+      );
     }
-    const { said } = await call(['status', '--no-coordinate', '--config', two(), '--cluster', 'b']);
+    const { errLines: said } = await call(['status', '--no-coordinate', '--config', two(), '--cluster', 'b']);
     expect(said.join('\n')).toMatch(/no --coordinate with a configuration file/);
   });
 
   test('with several clusters, requires --cluster', async () => {
-    for (const verb of ['backup', 'list', 'status', 'prune', 'accept-cluster']) {
-      const { code, said } = await call([verb, '--config', two()]);
+    for (const commandName of ['backup', 'list', 'status', 'prune', 'accept-cluster']) {
+      const { code, errLines: said } = await call([commandName, '--config', two()]);
       expect(code).toBe(2);
       expect(said.join('\n')).toMatch(/several clusters.*a, b\nhint: choose one with --cluster/);
     }
@@ -403,21 +410,21 @@ describe('the configuration', () => {
 
   test('etcdctl environment variables apply only without a file', async () => {
     const env = { ETCDCTL_ENDPOINTS: 'http://10.1.2.3:2379', ETCDCTL_USER: 'root:hunter2' };
-    const without = await call(['config', 'print', '--to', join(folder, 'x')], env);
+    const without = await call(['config', 'print', '--to', join(directory, 'x')], env);
     expect(without.printed[0]).toMatch(/endpoints: .*10\.1\.2\.3.*# environment ETCDCTL_ENDPOINTS/);
     expect(without.printed[0]).not.toContain('hunter2');
     expect((await call(['config', 'print', '--config', two()], env)).printed[0]).not.toContain('10.1.2.3');
   });
 
   test('without a file, --cluster names the cluster; otherwise its name is `default`', async () => {
-    const names = async (words: string[]): Promise<unknown> =>
-      (await call(['config', 'check', '--to', join(folder, 'x'), '--json', ...words])).json()['clusters'];
+    const names = async (args: string[]): Promise<unknown> =>
+      (await call(['config', 'check', '--to', join(directory, 'x'), '--json', ...args])).json()['clusters'];
     expect(await names([])).toEqual(['default']);
     expect(await names(['--cluster', 'prod'])).toEqual(['prod']);
   });
 
   test('rejects a backup without a store before querying any member', async () => {
-    const { code, said } = await call(['backup', '--endpoints', 'http://127.0.0.1:1']);
+    const { code, errLines: said } = await call(['backup', '--endpoints', 'http://127.0.0.1:1']);
     expect(code).toBe(2);
     expect(said.join('\n')).toMatch(/no store was specified\nhint: add --to/);
   });
@@ -425,15 +432,15 @@ describe('the configuration', () => {
 
 describe('commands that read backups', () => {
   test('exit with code 10 and a hint if there are no backups', async () => {
-    for (const words of [['list'], ['show', 'latest'], ['verify'], ['prune'], ['delete', 'x'], ['hold', 'x'], ['accept-cluster']]) {
-      const { code, json } = await call([...words, '--from', join(folder, 'empty'), '--json']);
-      expect({ words, code }).toEqual({ words, code: 10 });
+    for (const args of [['list'], ['show', 'latest'], ['verify'], ['prune'], ['delete', 'x'], ['hold', 'x'], ['accept-cluster']]) {
+      const { code, json } = await call([...args, '--from', join(directory, 'empty'), '--json']);
+      expect({ words: args, code }).toEqual({ words: args, code: 10 });
       expect(json().error).toMatchObject({ code: 'nothing-found', hint: expect.stringContaining('--from') as string });
     }
   });
 
   test('an invalid restore record exits with code 2 and is not reported as a wrong cluster', async () => {
-    const path = join(folder, 'not-a-record.json');
+    const path = join(directory, 'not-a-record.json');
     writeFileSync(path, '{"schema":1}');
     const { code, json } = await call(['restore', '--check', 'http://127.0.0.1:1', '--record', path, '--json']);
     expect(code).toBe(2);
@@ -447,7 +454,7 @@ describe('commands that read backups', () => {
       seedBackup(store, { time: at(1) });
       seedBackup(store, { time: at(1), cluster: 'test' });
     });
-    const { code, said } = await call(['list', '--from', both]);
+    const { code, errLines: said } = await call(['list', '--from', both]);
     expect({ code, said }).toEqual({
       code: 2,
       said: ['error: there are backups of several clusters: prod, test\nhint: choose one with --cluster'],
@@ -463,7 +470,7 @@ describe('commands that read backups', () => {
     expect((await call(['show', '20261120T02', '--from', path])).code).toBe(0);
     const several = await call(['show', '20261120T', '--from', path]);
     expect(several.code).toBe(2);
-    expect(several.said[0]).toMatch(
+    expect(several.errLines[0]).toMatch(
       /2 backup IDs of prod start with "20261120T"\nhint: specify one of 20261120T010000000Z-\w+, 20261120T020000000Z-/,
     );
     expect((await call(['show', '2025', '--from', path])).code).toBe(10);
@@ -500,8 +507,8 @@ describe('commands that read backups', () => {
       seedAcceptance(store);
     });
     for (const width of [40, 80]) {
-      for (const words of [['list'], ['prune', '--dry-run', '--keep-last', '1'], ['verify', '--all', '--level', 'stored']]) {
-        const { printed } = await call([...words, '--from', path], {}, width);
+      for (const args of [['list'], ['prune', '--dry-run', '--keep-last', '1'], ['verify', '--all', '--level', 'stored']]) {
+        const { printed } = await call([...args, '--from', path], {}, width);
         const table = printed[0]!.split('\n').filter((line) => !line.startsWith('note:'));
         expect(table.filter((line) => line.length > width)).toEqual([]);
       }
@@ -538,7 +545,7 @@ describe('commands that change stores', () => {
 
   test('delete refuses the last verified backup with exit code 14', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
-    const { code, said } = await call(['delete', 'latest', '--from', path]);
+    const { code, errLines: said } = await call(['delete', 'latest', '--from', path]);
     expect(code).toBe(14);
     expect(said[0]).toMatch(/cannot delete \S+ from local: .*\nhint: `prune` would keep it for the same reason/);
     expect(manifests(path)).toHaveLength(1);
@@ -546,13 +553,13 @@ describe('commands that change stores', () => {
 
   test('delete refuses while the change log cannot be listed, because the change log may need the backup', async () => {
     const path = seedThree();
-    const nas = join(folder, 'a-file-instead-of-the-share');
+    const nas = join(directory, 'a-file-instead-of-the-share');
     writeFileSync(nas, '');
-    const config = join(folder, 'changes-apart.yaml');
+    const config = join(directory, 'changes-apart.yaml');
     const cluster = 'endpoints: ["127.0.0.1:1"], retention: {keepLast: 1}, backup: {stores: [disk]}, changes: {keep: 7d, stores: [nas]}';
-    const places = `disk: {type: local, path: ${path}}, nas: {type: local, path: ${nas}}`;
-    writeFileSync(config, `stateDir: ${folder}/state\nclusters: {prod: {${cluster}}}\nstores: {${places}}\n`);
-    const { code, said } = await call(['delete', '20261120T01', '--config', config]);
+    const storeEntries = `disk: {type: local, path: ${path}}, nas: {type: local, path: ${nas}}`;
+    writeFileSync(config, `stateDir: ${directory}/state\nclusters: {prod: {${cluster}}}\nstores: {${storeEntries}}\n`);
+    const { code, errLines: said } = await call(['delete', '20261120T01', '--config', config]);
     expect(code).toBe(14);
     expect(said[0]).toContain('cannot list the change log on nas');
     expect(manifests(path)).toHaveLength(3);
@@ -564,16 +571,19 @@ describe('commands that change stores', () => {
       const key = `prod/changes/${LINEAGE_ONE}/${'21'.padStart(19, '0')}-${'30'.padStart(19, '0')}-k3f9qa.zst`;
       store!.objects.set(key, { body: Buffer.from('x'), modified: new Date(at(1)) });
     });
-    const config = join(folder, 'watched.yaml');
-    writeFileSync(config, `watch: true\nstateDir: ${folder}/state\nstores: {disk: {type: local, path: ${path}}}\n`);
-    const remove = (id: string): Promise<Ran> => call(['delete', id, '--cluster', 'prod', '--config', config]);
-    expect(await remove('20261120T01')).toMatchObject({ code: 14, said: [expect.stringContaining('needed by changes since 2026-11-20')] });
+    const config = join(directory, 'watched.yaml');
+    writeFileSync(config, `watch: true\nstateDir: ${directory}/state\nstores: {disk: {type: local, path: ${path}}}\n`);
+    const remove = (id: string): Promise<CliRun> => call(['delete', id, '--cluster', 'prod', '--config', config]);
+    expect(await remove('20261120T01')).toMatchObject({
+      code: 14,
+      errLines: [expect.stringContaining('needed by changes since 2026-11-20')],
+    });
     expect((await remove('20261120T02')).code).toBe(0);
   });
 
   test('delete rejects an unknown store', async () => {
     const path = seedThree();
-    expect((await call(['delete', 'latest', '--store', 'nope', '--from', path])).said[0]).toContain('there is no store named nope');
+    expect((await call(['delete', 'latest', '--store', 'nope', '--from', path])).errLines[0]).toContain('there is no store named nope');
   });
 
   test('prune removes nothing without a rule or with --dry-run, and then exactly what --dry-run showed', async () => {
@@ -613,11 +623,11 @@ describe('commands that change stores', () => {
 
   test('verify reports that a named backup has no trusted signature', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
-    const words = ['verify', '20261120T01', '--level', 'stored', '--from', path];
-    expect((await call([...words, '--signing-trusted', ours.publicKey])).printed[0]).toMatch(
+    const args = ['verify', '20261120T01', '--level', 'stored', '--from', path];
+    expect((await call([...args, '--signing-trusted', trustedSigner.publicKey])).printed[0]).toMatch(
       /note: the data of .* no trusted key has signed/,
     );
-    expect((await call(words)).printed[0]).not.toContain('signed');
+    expect((await call(args)).printed[0]).not.toContain('signed');
   });
 
   test('hold, release and delete exit with code 10 for an unknown ID, and 2 for an ambiguous one', async () => {
@@ -658,7 +668,7 @@ describe('status and healthcheck', () => {
       '--endpoints',
       'http://127.0.0.1:1',
       '--from',
-      join(folder, 'empty'),
+      join(directory, 'empty'),
       '--cluster',
       'x',
     ]);
@@ -671,14 +681,14 @@ describe('status and healthcheck', () => {
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
     const output = recordedOutput({ live: true });
-    const words = ['member', 'list', '--endpoints', `http://127.0.0.1:${port}`, '--dial-timeout', '1300ms', '--request-timeout', '1300ms'];
-    expect(await runCli([...words, '--state-dir', folder], { env: {}, output })).not.toBe(0);
+    const args = ['member', 'list', '--endpoints', `http://127.0.0.1:${port}`, '--dial-timeout', '1300ms', '--request-timeout', '1300ms'];
+    expect(await runCli([...args, '--state-dir', directory], { env: {}, output })).not.toBe(0);
     server.close();
     expect(output.drawn[0]).toMatch(/^querying the members/);
   });
 
   test('healthcheck reports that the daemon does not respond', async () => {
-    const { code, said } = await call(['healthcheck', '--http-listen', '127.0.0.1:1']);
+    const { code, errLines: said } = await call(['healthcheck', '--http-listen', '127.0.0.1:1']);
     expect(code).toBe(1);
     expect(said[0]).toMatch(/the daemon does not respond at http:\/\/127\.0\.0\.1:1\/healthz \(.*\)\nhint: /);
   });

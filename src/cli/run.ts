@@ -5,49 +5,49 @@ import { closest } from '../config/suggest.ts';
 import { asError, WardenError, usageError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
 import { adviceForCommand, adviceForFlag } from './foreign.ts';
-import { askAtTerminal } from './output/ask.ts';
+import { terminalPrompt } from './output/ask.ts';
 import { describeFailure, printFailure } from './output/failure.ts';
 import { jsonText } from './output/json.ts';
 import { progressLine } from './output/progress.ts';
-import { keepWorkingWithoutReader, type Output, printNote, terminalOutput } from './output/terminal.ts';
+import { keepRunningOnClosedPipe, type Output, printNote, terminalOutput } from './output/terminal.ts';
 import { type Edit, render } from './output/text.ts';
-import { buildProgram, type NamedVerb } from './program.ts';
-import type { Answer, Invocation } from './verb.ts';
-import { VERBS } from './verbs.ts';
-import type { Adapted } from './words.ts';
+import { buildProgram, type NamedCommand } from './program.ts';
+import type { CommandResult, Invocation } from './verb.ts';
+import { COMMANDS } from './verbs.ts';
+import type { AdaptedArgs } from './words.ts';
 
 export interface CliEnvironment {
   readonly env: NodeJS.ProcessEnv;
   readonly output: Output;
   /** Replaces the interactive confirmation prompt. */
-  readonly ask?: Invocation['ask'];
+  readonly prompt?: Invocation['prompt'];
 }
 
 /** @returns the exit code (docs/errors.md) */
 export async function runCli(
-  words: readonly string[],
+  argv: readonly string[],
   environment: CliEnvironment = { env: process.env, output: terminalOutput() },
 ): Promise<number> {
   const { output } = environment;
-  let json = words.includes('--json');
+  let json = argv.includes('--json');
   let code = 0;
-  let adapted: Adapted = { words, switched: {} };
+  let adapted: AdaptedArgs = { args: argv, switched: {} };
   try {
-    const run = async (verb: NamedVerb, args: readonly string[], options: Options): Promise<void> => {
-      code = await runVerb(verb, args, { ...options, ...withoutOwnFlags(verb, adapted.switched) }, environment);
+    const run = async (definition: NamedCommand, args: readonly string[], options: Options): Promise<void> => {
+      code = await runCommand(definition, args, { ...options, ...withoutOwnFlags(definition, adapted.switched) }, environment);
     };
-    const program = await buildProgram(output, run, words);
+    const program = await buildProgram(output, run, argv);
     // Skipped for `--help`, because this import takes as long as everything else together.
-    if (firstCommandIn(words) !== undefined) adapted = (await import('./words.ts')).adaptWords(words, program);
-    json = adapted.words.includes('--json');
-    await program.parseAsync(adapted.words, { from: 'user' });
+    if (firstCommandIn(argv) !== undefined) adapted = (await import('./words.ts')).adaptArgs(argv, program);
+    json = adapted.args.includes('--json');
+    await program.parseAsync(adapted.args, { from: 'user' });
     return code;
   } catch (error) {
     // Commander also throws after it has printed a help text or the version.
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
-    const failure = describeFailure(error instanceof CommanderError ? wrongWords(error, words, adapted.words) : error);
+    const failure = describeFailure(error instanceof CommanderError ? commandLineError(error, argv, adapted.args) : error);
     // Without arguments, commander has already printed the help.
-    if (json || words.length > 0) printFailure(failure, output, json);
+    if (json || argv.length > 0) printFailure(failure, output, json);
     return failure.exitCode;
   }
 }
@@ -56,47 +56,47 @@ type Options = Readonly<Record<string, unknown>>;
 
 /** Later arguments can also be command names, as in `member list`. */
 function firstCommandIn(args: readonly string[]): string | undefined {
-  return args.find((arg) => VERBS.some(({ name }) => name === arg));
+  return args.find((arg) => COMMANDS.some(({ name }) => name === arg));
 }
 
 /**
  * Turns commander's message into a usage error. Flag values are removed, because they could be secrets.
  * @param parsedArgs the arguments that commander parsed, with the command moved before its flags and their values
  */
-function wrongWords(error: CommanderError, words: readonly string[], parsedArgs: readonly string[]): WardenError {
+function commandLineError(error: CommanderError, argv: readonly string[], parsedArgs: readonly string[]): WardenError {
   const command = error.code === 'commander.unknownCommand' ? undefined : firstCommandIn(parsedArgs);
-  const sentence = error.message.replace(/^error: /, '').replace(/^unknown option '(--?[^=']*)=[^]*?'(?=$|\n)/, "unknown option '$1'");
+  const message = error.message.replace(/^error: /, '').replace(/^unknown option '(--?[^=']*)=[^]*?'(?=$|\n)/, "unknown option '$1'");
   return usageError(
-    words.length === 0 ? 'no command was given' : withSuggestion(sentence.replaceAll('\n', ' ')),
-    adviceFor(error, words) ?? ['etcd-warden', command, '--help'].filter(Boolean).join(' '),
+    argv.length === 0 ? 'no command was given' : withSuggestion(message.replaceAll('\n', ' ')),
+    adviceFor(error, argv) ?? ['etcd-warden', command, '--help'].filter(Boolean).join(' '),
   );
 }
 
 /** Commander only suggests commands with nearly the same spelling, and is case-sensitive. */
-function withSuggestion(sentence: string): string {
-  const known = /^unknown command '([^']*)'$/.exec(sentence);
+function withSuggestion(message: string): string {
+  const known = /^unknown command '([^']*)'$/.exec(message);
   if (known !== null)
-    return `${sentence}${didYouMean(
+    return `${message}${didYouMean(
       known[1]!,
-      VERBS.map(({ name }) => name),
+      COMMANDS.map(({ name }) => name),
     )}`;
-  const choice = /^command-argument value '([^']*)' is invalid for argument '([^']*)'\. (Allowed choices are (.*)\.)$/.exec(sentence);
-  if (choice === null) return sentence;
-  const [, word = '', argument = '', allowed = '', choices = ''] = choice;
-  return `unknown ${argument} '${word}'${didYouMean(word, choices.split(', '))}. ${allowed}`;
+  const choice = /^command-argument value '([^']*)' is invalid for argument '([^']*)'\. (Allowed choices are (.*)\.)$/.exec(message);
+  if (choice === null) return message;
+  const [, value = '', argument = '', allowed = '', choices = ''] = choice;
+  return `unknown ${argument} '${value}'${didYouMean(value, choices.split(', '))}. ${allowed}`;
 }
 
-function didYouMean(word: string, known: readonly string[]): string {
-  const near = closest(word, known);
+function didYouMean(value: string, known: readonly string[]): string {
+  const near = closest(value, known);
   return near === undefined ? '' : ` (Did you mean ${near}?)`;
 }
 
 /** Returns advice for commands and flags of other tools. */
-function adviceFor({ code, message }: CommanderError, words: readonly string[]): string | undefined {
-  if (code === 'commander.unknownCommand') return adviceForCommand(words);
+function adviceFor({ code, message }: CommanderError, argv: readonly string[]): string | undefined {
+  if (code === 'commander.unknownCommand') return adviceForCommand(argv);
   if (code === 'commander.unknownOption') {
     const flag = /'(--[^'=]*|-[^-])/.exec(message)?.[1] ?? '';
-    return (words[0]?.startsWith('-') === true ? adviceForCommand(words) : undefined) ?? adviceForFlag(flag);
+    return (argv[0]?.startsWith('-') === true ? adviceForCommand(argv) : undefined) ?? adviceForFlag(flag);
   }
   if (code === 'commander.optionMissingArgument' && message.includes("'--cluster "))
     return '--cluster takes the name of a configured cluster; `status` always queries every member, and `defrag --all` defragments all members';
@@ -104,7 +104,7 @@ function adviceFor({ code, message }: CommanderError, words: readonly string[]):
 }
 
 /** A command's own flag, such as `defrag --member`, can have the same name as a configuration option. */
-function withoutOwnFlags({ options: own = [] }: NamedVerb, options: Options): Options {
+function withoutOwnFlags({ options: own = [] }: NamedCommand, options: Options): Options {
   const names = new Set(own.map(([flags]) => new Option(flags).attributeName()));
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.has(name)));
 }
@@ -114,66 +114,75 @@ const WAITS_FOR = [
   ['stores', 'the stores'],
 ] as const;
 
-async function runVerb(verb: NamedVerb, args: readonly string[], options: Options, environment: CliEnvironment): Promise<number> {
+async function runCommand(
+  definition: NamedCommand,
+  args: readonly string[],
+  options: Options,
+  environment: CliEnvironment,
+): Promise<number> {
   const { output, env } = environment;
   const json = options['json'] === true;
-  const withoutConfig = verb.withoutConfig?.[args[0] ?? ''];
+  const withoutConfig = definition.withoutConfig?.[args[0] ?? ''];
   if (withoutConfig !== undefined) return print(await withoutConfig(), output, json);
-  const daemon = verb.name === 'run';
+  const isDaemon = definition.name === 'run';
   const [{ loadConfig }, { realFiles }, { DEFAULT_FILE }] = await Promise.all([
     import('../config/load.ts'),
     import('../config/files.ts'),
     import('../config/choose-file.ts'),
   ]);
   let loaded: LoadedConfig;
-  const alone = verb.needsNoConfigWith?.some((flag) => options[flag] !== undefined) === true;
+  const skipsConfig = definition.needsNoConfigWith?.some((flag) => options[flag] !== undefined) === true;
   try {
     loaded = loadConfig({
-      ...(alone ? { files: { ...realFiles, stat: () => undefined } } : {}),
-      flags: alone ? {} : withoutOwnFlags(verb, options),
-      env: alone ? {} : env,
-      copy: verb.name === 'copy',
-      maintenanceFlags: verb.maintenanceFlags === true,
-      ...(verb.uses === undefined ? {} : { uses: verb.uses }),
+      ...(skipsConfig ? { files: { ...realFiles, stat: () => undefined } } : {}),
+      flags: skipsConfig ? {} : withoutOwnFlags(definition, options),
+      env: skipsConfig ? {} : env,
+      copy: definition.name === 'copy',
+      maintenanceFlags: definition.maintenanceFlags === true,
+      ...(definition.uses === undefined ? {} : { uses: definition.uses }),
     });
   } catch (error) {
     // The log format set in the file is unknown, because the file failed to load.
     const format = options['logFormat'] ?? env['ETCD_WARDEN_LOG_FORMAT'];
-    if (!daemon || json || format !== 'json') throw error;
+    if (!isDaemon || json || format !== 'json') throw error;
     const { createLogger } = await import('../telemetry/pino.ts');
     const { problems } = error as { problems?: unknown };
     createLogger({ level: 'error', format }).error({ error: asError(error), problems }, 'invalid configuration');
     return describeFailure(error).exitCode;
   }
-  const logger = await loggerFor(daemon, loaded);
+  const logger = await loadLogger(isDaemon, loaded);
   const { file } = loaded.config;
   // The daemon prints only log lines, because other output would break JSON log parsers.
   for (const warning of loaded.warnings) {
-    if (daemon) logger.warn({}, warning);
+    if (isDaemon) logger.warn({}, warning);
     else printNote(output, warning, 'warning');
   }
-  if (verb.changes === true) keepWorkingWithoutReader();
+  if (definition.changes === true) keepRunningOnClosedPipe();
   // The log already reports the progress, and its lines would break the live line.
   const progress = progressLine(output, { quiet: options['quiet'] === true || logger !== silentLogger });
   const stop = stopOnSignals((name) => {
-    if (!daemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to exit immediately`);
+    if (!isDaemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to exit immediately`);
   });
-  const ask = environment.ask ?? askAtTerminal(stop.signal);
+  const ask = environment.prompt ?? terminalPrompt(stop.signal);
   const { flagsOf, withFlags } = await import('./suggested.ts');
-  const flagsFor = flagsOf({ options, config: loaded.config, cluster: loaded.selected.cluster, folder: process.cwd() });
-  const whole = (text: string): string => withFlags(text, flagsFor);
+  const flagsFor = flagsOf({ options, config: loaded.config, cluster: loaded.selected.cluster, directory: process.cwd() });
+  const completeCommands = (text: string): string => withFlags(text, flagsFor);
   // Unresponsive members and stores can take many seconds, so show immediately what the command is waiting for.
-  const waitsFor = WAITS_FOR.filter(([use]) => verb.uses?.includes(use) === true && !alone).map(([, what]) => what);
+  const waitsFor = WAITS_FOR.filter(([use]) => definition.uses?.includes(use) === true && !skipsConfig).map(([, what]) => what);
   if (waitsFor.length > 0) progress.update({ step: 'ask', message: `querying ${waitsFor.join(' and ')}` });
   try {
-    const answer = await verb.run({
+    const result = await definition.run({
       arguments: args,
       // Another shell may lack the environment variable that selected the file, so suggested commands name the file.
       options: file === undefined || file === DEFAULT_FILE ? options : { config: file, ...options },
       loaded,
-      output: { ...output, write: (piece) => (progress.pause(), output.write(piece)), err: (text) => progress.note(whole(text)) },
+      output: {
+        ...output,
+        write: (piece) => (progress.pause(), output.write(piece)),
+        err: (text) => progress.note(completeCommands(text)),
+      },
       json,
-      ask:
+      prompt:
         ask &&
         ((question) => {
           const resume = progress.pause();
@@ -185,19 +194,19 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
         signal: stop.signal,
         progress: (event) => progress.update(event),
         now: () => new Date(),
-        ...(daemon ? {} : { flagsFor }),
+        ...(isDaemon ? {} : { flagsFor }),
       },
     });
     progress.end();
-    return print(answer, output, json, whole);
+    return print(result, output, json, completeCommands);
   } catch (error) {
     progress.end();
     // If the command reports the interruption itself, its message is more specific than the signal's.
     const reported = error instanceof WardenError && error.code === 'interrupted';
     const reason: unknown = stop.signal.aborted && !reported ? stop.signal.reason : error;
     const failure = describeFailure(reason);
-    if (daemon && !json) logger.error({ error: asError(reason) }, 'the daemon cannot continue');
-    else printFailure({ ...failure, text: whole(failure.text) }, output, json);
+    if (isDaemon && !json) logger.error({ error: asError(reason) }, 'the daemon cannot continue');
+    else printFailure({ ...failure, text: completeCommands(failure.text) }, output, json);
     return failure.exitCode;
   } finally {
     stop.remove();
@@ -205,13 +214,13 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
 }
 
 /** Commands other than `run` log only if `--log-level` is given, because their output is sufficient. */
-async function loggerFor(daemon: boolean, { config, origins }: LoadedConfig): Promise<Logger> {
-  if (!daemon && !['flag', 'environment'].includes(origins['log.level']?.kind ?? '')) return silentLogger;
+async function loadLogger(isDaemon: boolean, { config, origins }: LoadedConfig): Promise<Logger> {
+  if (!isDaemon && !['flag', 'environment'].includes(origins['log.level']?.kind ?? '')) return silentLogger;
   const { createLogger } = await import('../telemetry/pino.ts');
-  return createLogger({ level: config.log.level, format: config.log.format, purpose: daemon ? 'daemon' : 'command' });
+  return createLogger({ level: config.log.level, format: config.log.format, purpose: isDaemon ? 'daemon' : 'command' });
 }
 
-function print({ exitCode = 0, json: document, text }: Answer, output: Output, json: boolean, edit?: Edit): number {
+function print({ exitCode = 0, json: document, text }: CommandResult, output: Output, json: boolean, edit?: Edit): number {
   if (json && document !== undefined) output.out(jsonText(document));
   if (!json && text !== undefined) output.out(render(text, output.width, edit).trimEnd());
   return exitCode;

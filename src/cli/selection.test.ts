@@ -8,38 +8,38 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { chosenCluster, clusterSettings, requireStore, storesNamed, withBackups, withCopyStores } from './selection.ts';
-import type { Answer, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './verb.ts';
 
-let folder: string;
+let directory: string;
 let file: string;
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'selection-'));
-  file = join(folder, 'config.yaml');
+  directory = mkdtempSync(join(tmpdir(), 'selection-'));
+  file = join(directory, 'config.yaml');
   writeFileSync(
     file,
     `clusters:
   a: {endpoints: ['127.0.0.1:1'], backup: {stores: [one]}, retention: {keepLast: 1}}
   b: {endpoints: ['127.0.0.1:1']}
 stores:
-  one: {type: local, path: ${folder}/one}
-  two: {type: local, path: ${folder}/two}
+  one: {type: local, path: ${directory}/one}
+  two: {type: local, path: ${directory}/two}
 `,
     { mode: 0o600 },
   );
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 function load(flags: Record<string, unknown>, copy = false): LoadedConfig {
-  return loadConfig({ flags, env: {}, cwd: folder, copy });
+  return loadConfig({ flags, env: {}, cwd: directory, copy });
 }
 
 function invocation(loaded: LoadedConfig): Invocation {
   const { signal } = new AbortController();
   const context = { config: loaded.config, logger: silentLogger, signal, progress: () => undefined, now: () => new Date() };
-  return { arguments: [], options: {}, loaded, context, output: recordedOutput(), json: false, ask: undefined };
+  return { arguments: [], options: {}, loaded, context, output: recordedOutput(), json: false, prompt: undefined };
 }
 
-const names = (stores: readonly Store[]): Answer => ({ json: stores.map(({ name }) => name), text: '' });
+const names = (stores: readonly Store[]): CommandResult => ({ json: stores.map(({ name }) => name), text: '' });
 const read = async (flags: Record<string, unknown>): Promise<unknown> =>
   (await withBackups(invocation(load(flags)), async ({ stores }) => names(stores))).json;
 const copy = async (flags: Record<string, unknown>): Promise<unknown> =>

@@ -5,11 +5,11 @@ import type { LoadedConfig } from '../config/load.ts';
 import { closest, didYouMean } from '../config/suggest.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
-import { beginsLikeId } from '../format/ids.ts';
+import { isIdPrefix } from '../format/ids.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import { textOption } from './options.ts';
-import type { Answer, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './verb.ts';
 
 /** Returns the cluster for a command that connects to etcd. */
 export function chosenCluster(loaded: LoadedConfig): string {
@@ -35,18 +35,18 @@ export function settingsForFile(loaded: LoadedConfig): ClusterConfig | undefined
 }
 
 /** The stores and the cluster from which a command reads backups. */
-export interface BackupsRead {
+export interface BackupSource {
   /** The stores of `--from` or `--to`, otherwise those of the selected cluster, otherwise all stores. */
   readonly stores: readonly Store[];
   readonly cluster: string;
   readonly settings: ClusterConfig | undefined;
 }
 
-export async function withBackups(invocation: Invocation, work: (read: BackupsRead) => Promise<Answer>): Promise<Answer> {
+export async function withBackups(invocation: Invocation, work: (read: BackupSource) => Promise<CommandResult>): Promise<CommandResult> {
   const { loaded, context } = invocation;
   const { from } = loaded.selected;
   return withStores(loaded.config, from.length > 0 ? from : requiredStores(configuredStores(loaded)), context.logger, async (stores) => {
-    const cluster = await clusterIn(invocation, stores);
+    const cluster = await resolveCluster(invocation, stores);
     return work({ stores, cluster, settings: clusterSettings(loaded, cluster) });
   });
 }
@@ -61,14 +61,14 @@ export interface CatalogOptions {
 /** Like {@link withBackups}, but also loads the catalog. */
 export async function withCatalog(
   invocation: Invocation,
-  work: (read: BackupsRead & { readonly catalog: Catalog }) => Promise<Answer>,
+  work: (read: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
   { quick = false, signed = false }: CatalogOptions = {},
-): Promise<Answer> {
+): Promise<CommandResult> {
   return withBackups(invocation, async (read) => {
-    const { loadCatalog, PATIENCE_MS } = await import('../catalog/load.ts');
+    const { loadCatalog, SLOW_STORE_TIMEOUT_MS } = await import('../catalog/load.ts');
     // Inspecting a backup that the user names explicitly is harmless.
-    const except = signed ? exceptedBackup(invocation) : invocation.arguments;
-    const options = { except, patienceMs: quick ? PATIENCE_MS : undefined };
+    const except = signed ? exemptedBackup(invocation) : invocation.arguments;
+    const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
     return work({ ...read, catalog: await loadCatalog(read.stores, read.cluster, invocation.context, options) });
   });
 }
@@ -77,9 +77,9 @@ export async function withCatalog(
  * Returns the backup that --accept-unsigned exempts.
  * @throws WardenError `usage` without an ID, because `latest` could be any backup
  */
-export function exceptedBackup({ options, arguments: [reference = ''] }: Pick<Invocation, 'options' | 'arguments'>): readonly string[] {
+export function exemptedBackup({ options, arguments: [reference = ''] }: Pick<Invocation, 'options' | 'arguments'>): readonly string[] {
   if (options['acceptUnsigned'] !== true) return [];
-  if (beginsLikeId(reference)) return [reference];
+  if (isIdPrefix(reference)) return [reference];
   throw usageError(
     '--accept-unsigned needs the ID of a specific backup',
     '`etcd-warden list` shows the backups without a trusted signature',
@@ -92,8 +92,8 @@ export function exceptedBackup({ options, arguments: [reference = ''] }: Pick<In
  */
 export async function withCopyStores(
   { loaded, context }: Invocation,
-  work: (sources: readonly Store[], destinations: readonly Store[], named: boolean) => Promise<Answer>,
-): Promise<Answer> {
+  work: (sources: readonly Store[], destinations: readonly Store[], named: boolean) => Promise<CommandResult>,
+): Promise<CommandResult> {
   const { from, to } = loaded.selected;
   const configured = configuredStores(loaded);
   const destinations = requiredStores(to.length > 0 ? to : configured);
@@ -119,9 +119,9 @@ export function storesNamed(invocation: Pick<Invocation, 'options'>, stores: rea
 }
 
 /** Determines the cluster whose backups are read. */
-export async function clusterIn({ loaded, context }: Invocation, stores: readonly Store[]): Promise<string> {
-  const { clusterToRead } = await import('../catalog/load.ts');
-  return clusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal);
+export async function resolveCluster({ loaded, context }: Invocation, stores: readonly Store[]): Promise<string> {
+  const { resolveClusterToRead } = await import('../catalog/load.ts');
+  return resolveClusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal);
 }
 
 /** Returns a hint for a cluster name that has no backups in the stores. */

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { flagsOf, withFlags, type Called } from './suggested.ts';
-import { VERBS } from './verbs.ts';
+import { flagsOf, withFlags, type CurrentCommand } from './suggested.ts';
+import { COMMANDS } from './verbs.ts';
 
 const FILELESS = {
   options: { from: ['/mnt/my backups'], endpoints: 'https://10.0.0.1:2379', cacert: 'ca.crt', json: false },
   config: { file: undefined, clusters: {}, stores: {} },
   cluster: undefined,
-  folder: '/srv',
-} satisfies Called;
+  directory: '/srv',
+} satisfies CurrentCommand;
 const STORES = "--from '/mnt/my backups'";
 const ETCD = '--endpoints https://10.0.0.1:2379 --cacert /srv/ca.crt';
 
@@ -26,7 +26,7 @@ test.each([
 });
 
 test('a suggested command names the configuration file and the cluster, even if environment variables selected them', () => {
-  const clusters = { a: undefined, b: undefined } as unknown as Called['config']['clusters'];
+  const clusters = { a: undefined, b: undefined } as unknown as CurrentCommand['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, options: {}, config: { file: '/srv/warden.yaml', clusters, stores: {} }, cluster: 'b' });
   expect(withFlags('`etcd-warden disarm`', flagsFor)).toBe('`etcd-warden disarm --config /srv/warden.yaml --cluster b`');
   expect(withFlags('`etcd-warden disarm --cluster b`', flagsFor)).toBe('`etcd-warden disarm --cluster b --config /srv/warden.yaml`');
@@ -36,7 +36,7 @@ test('a suggested command names the configuration file and the cluster, even if 
 
 test('etcdctl gets the endpoints and certificates of the cluster, unless it is only mentioned', () => {
   const main = { endpoints: ['https://10.0.0.1:2379'], tls: { caFile: '/my ca.crt' }, user: 'root' };
-  const clusters = { main } as unknown as Called['config']['clusters'];
+  const clusters = { main } as unknown as CurrentCommand['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, config: { file: undefined, clusters, stores: {} } });
   const flags = "--endpoints=https://10.0.0.1:2379 --cacert '/my ca.crt' --user root";
   expect(withFlags('`etcdctl alarm disarm` removes it', flagsFor)).toBe(`\`etcdctl alarm disarm ${flags}\` removes it`);
@@ -47,7 +47,7 @@ test('etcdctl gets the endpoints and certificates of the cluster, unless it is o
 
 test('user and role commands run as root, because the current user may lack the permission', () => {
   const main = { endpoints: ['http://10.0.0.1:2379'], tls: {}, user: 'ops' };
-  const clusters = { main } as unknown as Called['config']['clusters'];
+  const clusters = { main } as unknown as CurrentCommand['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, config: { file: undefined, clusters, stores: {} } });
   const flags = '--endpoints=http://10.0.0.1:2379 --user';
   expect(withFlags('no\nhint: etcdctl user grant-role ops root', flagsFor)).toBe(
@@ -59,8 +59,8 @@ test('user and role commands run as root, because the current user may lack the 
 
 test('each command gets only the etcd and store flags that it uses', async () => {
   const flagsFor = flagsOf(FILELESS);
-  for (const { name, load } of VERBS) {
-    const { uses } = (await load()).verb;
+  for (const { name, load } of COMMANDS) {
+    const { uses } = (await load()).definition;
     // `restore` can also query the old members, and `changes` the live keys.
     if (uses === undefined || name === 'restore' || name === 'changes') continue;
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);

@@ -5,8 +5,8 @@
 import { DEFAULT_FILE } from '../config/choose-file.ts';
 import { flagOptions } from '../config/flags.ts';
 import type { Config } from '../config/types.ts';
-import { completed, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
-import { etcdctlFlags, withoutVariables } from '../etcd/etcdctl.ts';
+import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
+import { etcdctlFlags, unsetConflictingEnv } from '../etcd/etcdctl.ts';
 import { quote } from '../quote.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
@@ -17,25 +17,24 @@ const STORES_ONLY =
     ' ',
   );
 
-const REACH_ETCD = 'endpoints discover cacert cert key tls-server-name insecure-skip-tls-verify user password-file metrics-url quota'.split(
-  ' ',
-);
+const ETCD_CONNECTION_FLAGS =
+  'endpoints discover cacert cert key tls-server-name insecure-skip-tls-verify user password-file metrics-url quota'.split(' ');
 const ETCDCTL = 'etcdctl';
 /** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
 const ETCDCTL_AS_ROOT = 'etcdctl as root';
-const READ_BACKUPS = ['identity-file', 'signing-trusted'];
+const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
-const REACH_STORES = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
+const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 
-export interface Called {
+export interface CurrentCommand {
   readonly options: Readonly<Record<string, unknown>>;
   readonly config: Pick<Config, 'file' | 'clusters' | 'stores'>;
   /** The cluster selected by a flag or an environment variable. */
   readonly cluster: string | undefined;
-  readonly folder: string;
+  readonly directory: string;
 }
 
-export function flagsOf({ options, config, cluster, folder }: Called): FlagsFor {
+export function flagsOf({ options, config, cluster, directory }: CurrentCommand): FlagsFor {
   const { file, clusters } = config;
   const stores = Object.values(config.stores).map((store) => ({
     name: store.name,
@@ -49,31 +48,31 @@ export function flagsOf({ options, config, cluster, folder }: Called): FlagsFor 
     ...(file !== undefined && cluster !== undefined && Object.keys(clusters).length > 1 ? { cluster } : {}),
   };
   const given = (scope: 'call' | 'store' | 'cluster', names?: readonly string[]): string[] =>
-    givenFlags(own, scope, names, { folder, stores });
-  const asked = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
-  return (verb) => {
-    if (verb === ETCDCTL) return asked === undefined ? [] : etcdctlFlags(asked);
-    if (verb === ETCDCTL_AS_ROOT) return asked === undefined ? [] : etcdctlFlags({ ...asked, user: 'root' });
-    const usesStores = !ETCD_ONLY.has(verb);
-    const usesEtcd = !STORES_ONLY.includes(verb);
+    givenFlags(own, scope, names, { directory, stores });
+  const selected = cluster === undefined && Object.keys(clusters).length === 1 ? Object.values(clusters)[0] : clusters[cluster ?? ''];
+  return (commandName) => {
+    if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
+    if (commandName === ETCDCTL_AS_ROOT) return selected === undefined ? [] : etcdctlFlags({ ...selected, user: 'root' });
+    const usesStores = !ETCD_ONLY.has(commandName);
+    const usesEtcd = !STORES_ONLY.includes(commandName);
     return [
       ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
-      ...(usesStores ? [...given('store', REACH_STORES), ...given('cluster', READ_BACKUPS)] : []),
-      ...(usesEtcd ? given('cluster', REACH_ETCD) : []),
+      ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
+      ...(usesEtcd ? given('cluster', ETCD_CONNECTION_FLAGS) : []),
     ];
   };
 }
 
 /** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
-const OF_ETCDCTL = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
+const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
 
 /** Adds the missing flags to each command in backticks. */
 export function withFlags(text: string, flagsFor: FlagsFor): string {
   return text
-    .replaceAll(/`(etcd-warden [^`]+)`/g, (_, line: string) => `\`${completed(line, flagsFor)}\``)
-    .replaceAll(OF_ETCDCTL, (line) => {
+    .replaceAll(/`(etcd-warden [^`]+)`/g, (_, line: string) => `\`${completeCommand(line, flagsFor)}\``)
+    .replaceAll(ETCDCTL_COMMAND, (line) => {
       if (line.includes(' --endpoints=')) return line;
       const flags = flagsFor(/^etcdctl (?:role|user) /.test(line) ? ETCDCTL_AS_ROOT : ETCDCTL);
-      return withoutVariables([line, ...flags.map(quote)].join(' '));
+      return unsetConflictingEnv([line, ...flags.map(quote)].join(' '));
     });
 }

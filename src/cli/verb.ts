@@ -8,7 +8,7 @@ import type { Text } from './output/text.ts';
  * The help, flags and implementation of a command. Its module must load quickly, because `--help` loads it too, so
  * `run` imports the implementation lazily.
  */
-export interface Verb {
+export interface CommandDefinition {
   /** Paragraphs, separated by line breaks. */
   readonly description: string;
   /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
@@ -26,11 +26,11 @@ export interface Verb {
   readonly maintenanceFlags?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly changes?: true;
-  run(invocation: Invocation): Promise<Answer>;
+  run(invocation: Invocation): Promise<CommandResult>;
   /** With any of these flags, the configuration is not loaded, so an invalid one does not matter. */
   readonly needsNoConfigWith?: readonly string[];
   /** Handlers for first arguments that work even if the configuration is invalid. */
-  readonly withoutConfig?: Readonly<Record<string, () => Promise<Answer>>>;
+  readonly withoutConfig?: Readonly<Record<string, () => Promise<CommandResult>>>;
 }
 
 export interface Invocation {
@@ -41,11 +41,11 @@ export interface Invocation {
   readonly output: Output;
   readonly json: boolean;
   /** Prompts for confirmation. Undefined without a terminal. */
-  readonly ask: ((question: string) => Promise<boolean>) | undefined;
+  readonly prompt: ((question: string) => Promise<boolean>) | undefined;
 }
 
 /** A command that has printed its own output returns neither `json` nor `text`. */
-export interface Answer {
+export interface CommandResult {
   readonly exitCode?: number;
   /** The document described in docs/json.md. 64-bit numbers are strings. */
   readonly json?: unknown;

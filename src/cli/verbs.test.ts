@@ -8,17 +8,17 @@ import { loadConfig } from '../config/load.ts';
 import { realFiles, type FileAccess } from '../config/files.ts';
 import { ERRORS } from '../errors.ts';
 import { buildProgram, EXIT_CODES } from './program.ts';
-import { VERBS } from './verbs.ts';
+import { COMMANDS } from './verbs.ts';
 
 const DOCUMENT = new URL('../../docs/cli.md', import.meta.url);
 const ROOT = new URL('../../', import.meta.url);
 
-const verbs = await Promise.all(VERBS.map(async ({ load, ...listed }) => ({ ...listed, ...(await load()).verb })));
-const program = async (dispatched: string[], words: readonly string[]): Promise<Command> =>
-  buildProgram(recordedOutput(), async (verb) => void dispatched.push(verb.name), words);
+const definitions = await Promise.all(COMMANDS.map(async ({ load, ...listed }) => ({ ...listed, ...(await load()).definition })));
+const program = async (dispatched: string[], args: readonly string[]): Promise<Command> =>
+  buildProgram(recordedOutput(), async (definition) => void dispatched.push(definition.name), args);
 const everything = await program(
   [],
-  verbs.map(({ name }) => name),
+  definitions.map(({ name }) => name),
 );
 
 function documented(): string {
@@ -47,12 +47,12 @@ function documented(): string {
     '',
     '| command | |',
     '|---|---|',
-    ...VERBS.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
+    ...COMMANDS.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
     '',
     'These exit codes apply to all commands. Codes with a special meaning are listed under each command; [errors.md](errors.md) lists all error codes.',
     '',
     ...exitCodes(EXIT_CODES),
-    ...verbs.flatMap(({ name, arguments: argument, description, examples, exitCodes: own }) => [
+    ...definitions.flatMap(({ name, arguments: argument, description, examples, exitCodes: own }) => [
       `## ${name}`,
       '',
       `    etcd-warden ${[name, argument].filter(Boolean).join(' ')}`,
@@ -79,8 +79,8 @@ interface Shown {
 /** The options that every command accepts. */
 const COMMON: ReadonlySet<string> = new Set(['json', 'quiet', 'config', 'cluster', 'to', 'from']);
 
-function optionsOf(verb: string): Shown[] {
-  const command = everything.commands.find((candidate) => candidate.name() === verb)!;
+function optionsOf(commandName: string): Shown[] {
+  const command = everything.commands.find((candidate) => candidate.name() === commandName)!;
   return command.options
     .filter((option: Option) => !option.hidden)
     .map((option) => ({ flags: option.flags, description: option.description, attributeName: option.attributeName() }));
@@ -96,7 +96,7 @@ function exitCodes(codes: Readonly<Record<number, string>>): string[] {
 }
 
 /** Splits a command line as a shell does: handles quotes, and drops a trailing comment or piped command. */
-function words(line: string): string[] {
+function splitArgs(line: string): string[] {
   return [...line.replace(/\s+[#|].*$/, '').matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
     ([, single, double, plain]) => single ?? double ?? plain ?? '',
   );
@@ -109,7 +109,9 @@ function words(line: string): string[] {
 function commandLines(text: string): string[][] {
   const blocks = text.split('\n').flatMap((line) => /^(?: {4,}|(?: {4,})?\$ )(etcd-warden .*)/.exec(line)?.[1] ?? []);
   const inline = [...text.matchAll(/`(etcd-warden [^`]+)`/g)].map(([, line]) => line!);
-  return [...blocks, ...inline].map((line) => words(line.trim()).slice(1)).filter(([verb]) => VERBS.some(({ name }) => name === verb));
+  return [...blocks, ...inline]
+    .map((line) => splitArgs(line.trim()).slice(1))
+    .filter(([commandName]) => COMMANDS.some(({ name }) => name === commandName));
 }
 
 async function parses(line: readonly string[]): Promise<boolean> {
@@ -126,23 +128,23 @@ describe('the commands', () => {
 
   test('match the files in src/cli/commands', () => {
     const files = readdirSync(new URL('verbs/', import.meta.url)).filter((name) => !name.endsWith('.test.ts'));
-    expect(files.toSorted()).toEqual(verbs.map(({ name }) => `${name}.ts`).toSorted());
+    expect(files.toSorted()).toEqual(definitions.map(({ name }) => `${name}.ts`).toSorted());
   });
 
   test('have examples that work', async () => {
-    for (const [line] of verbs.flatMap(({ examples }) => examples))
-      expect([line, await parses(words(line).slice(1))]).toEqual([line, true]);
+    for (const [line] of definitions.flatMap(({ examples }) => examples))
+      expect([line, await parses(splitArgs(line).slice(1))]).toEqual([line, true]);
   });
 
   test('show only configuration flags that exist', () => {
-    for (const { name, shows = [] } of verbs) {
+    for (const { name, shows = [] } of definitions) {
       const flags = optionsOf(name).map((option) => option.flags);
       expect(shows.filter((flag) => !flags.some((one) => one.startsWith(`--${flag} `) || one === `--no-${flag}`))).toEqual([]);
     }
   });
 
   test('that accept flags together with a configuration file are named in the configuration reference', () => {
-    const accepting = verbs.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
+    const accepting = definitions.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
     const [, names = ''] = /Only (.*) accept `--no-coordinate`/.exec(docsMarkdown()) ?? [];
     expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name)).toEqual(accepting);
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
@@ -162,7 +164,7 @@ describe('the commands', () => {
   test('use only exit codes from the error table', () => {
     const codes = new Set<number>([0, ...Object.values(ERRORS).map(({ exit }) => exit)]);
     expect(Object.keys(EXIT_CODES).map(Number)).toEqual([...codes].toSorted((a, b) => a - b));
-    for (const { exitCodes: own = {} } of verbs) expect(Object.keys(own).filter((code) => !codes.has(Number(code)))).toEqual([]);
+    for (const { exitCodes: own = {} } of definitions) expect(Object.keys(own).filter((code) => !codes.has(Number(code)))).toEqual([]);
   });
 });
 

@@ -1,16 +1,16 @@
-import type { Verb } from './verb.ts';
+import type { CommandDefinition } from './verb.ts';
 
-export interface ListedVerb {
+export interface CommandEntry {
   readonly name: string;
   /** Positional arguments in commander's notation: `<id> [key]`. */
   readonly arguments?: string;
   readonly summary: string;
   readonly hidden?: true;
-  readonly load: () => Promise<{ readonly verb: Verb }>;
+  readonly load: () => Promise<{ readonly definition: CommandDefinition }>;
 }
 
 /** All commands, in the order of `etcd-warden --help`. To add a command, create its module and list it here. */
-export const VERBS: readonly ListedVerb[] = [
+export const COMMANDS: readonly CommandEntry[] = [
   { name: 'run', summary: 'run the daemon: scheduled backups and maintenance, with leader election', load: () => import('./verbs/run.ts') },
   { name: 'backup', summary: 'take a backup now', load: () => import('./verbs/backup.ts') },
   { name: 'list', summary: 'list backups', load: () => import('./verbs/list.ts') },

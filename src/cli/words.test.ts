@@ -1,28 +1,28 @@
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
-import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { runCli } from './run.ts';
 
-let folder: string;
-beforeAll(() => (folder = temporaryFolder('words')));
-afterAll(() => removeFolder(folder));
+let directory: string;
+beforeAll(() => (directory = temporaryDirectory('words')));
+afterAll(() => removeDirectory(directory));
 
 interface Printed {
   readonly values: { readonly clusters: { readonly default: Record<string, unknown> } };
 }
 
 /** Returns the cluster configuration that results from these arguments before and after `config print`. */
-async function cluster(before: readonly string[], behind: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<unknown> {
+async function cluster(before: readonly string[], after: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<unknown> {
   const output = recordedOutput();
-  const code = await runCli([...before, 'config', 'print', '--to', folder, '--json', ...behind], { env, output });
+  const code = await runCli([...before, 'config', 'print', '--to', directory, '--json', ...after], { env, output });
   expect([code, output.printed[0]]).toEqual([0, expect.stringContaining('"values"')]);
   return (JSON.parse(output.printed[0]!) as Printed).values.clusters.default;
 }
 
-async function refused(words: readonly string[]): Promise<{ code: number; text: string }> {
+async function runRejected(args: readonly string[]): Promise<{ code: number; text: string }> {
   const output = recordedOutput();
-  const code = await runCli(words, { env: {}, output });
-  return { code, text: output.said.join('\n') };
+  const code = await runCli(args, { env: {}, output });
+  return { code, text: output.errLines.join('\n') };
 }
 
 describe('an etcdctl-style command line', () => {
@@ -38,25 +38,25 @@ describe('an etcdctl-style command line', () => {
     expect(await cluster([], ['--insecure-skip-tls-verify=true'])).toMatchObject(tls(true));
     const env = { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true' };
     expect(await cluster([], ['--insecure-skip-tls-verify=F'], env)).toMatchObject(tls(false));
-    for (const [word, discover] of [
+    for (const [arg, discover] of [
       ['--discover=false', false],
       ['--no-discover', false],
       ['--no-discover=true', false],
       ['--no-discover=false', true],
       ['--discover', true],
     ] as const)
-      expect(await cluster([], [word], { ETCD_WARDEN_DISCOVER: String(!discover) }), word).toMatchObject({ discover });
+      expect(await cluster([], [arg], { ETCD_WARDEN_DISCOVER: String(!discover) }), arg).toMatchObject({ discover });
   });
 
   test("can also turn off a command's own flags", async () => {
-    const remove = ['member', 'remove', 'm1', '--voter=false', '--no-wait=false', '--to', folder];
-    const { text } = await refused([...remove, '--cluster', 'X']);
+    const remove = ['member', 'remove', 'm1', '--voter=false', '--no-wait=false', '--to', directory];
+    const { text } = await runRejected([...remove, '--cluster', 'X']);
     expect(text).toContain('--cluster: expected a name');
     expect(text).not.toMatch(/voter|no-wait/);
   });
 
   test('names the flag whose value is missing', async () => {
-    const { code, text } = await refused(['doctor', '--upgrade', '--endpoints', 'http://127.0.0.1:1']);
+    const { code, text } = await runRejected(['doctor', '--upgrade', '--endpoints', 'http://127.0.0.1:1']);
     expect([code, text]).toEqual([
       2,
       expect.stringMatching(/--upgrade needs a value, but is followed by --endpoints[^]*--upgrade <minor>/),
@@ -66,7 +66,7 @@ describe('an etcdctl-style command line', () => {
   test('keeps values that look like flags, and arguments after --', async () => {
     expect(await cluster([], ['--tls-server-name', '--json=false'])).toMatchObject({ tls: { serverName: '--json=false' } });
     // The error quotes the argument, which shows that it was neither parsed as a flag nor rewritten.
-    for (const arg of ['--json=x', '--json=true']) expect((await refused(['config', '--', arg])).text).toContain(`action '${arg}'`);
+    for (const arg of ['--json=x', '--json=true']) expect((await runRejected(['config', '--', arg])).text).toContain(`action '${arg}'`);
   });
 
   test.each([
@@ -83,7 +83,7 @@ describe('an etcdctl-style command line', () => {
     ['etcd snapshot-save --name x', 'etcd-warden backup --to DIRECTORY'],
     ['backup --s3-bucket x', '--to s3://BUCKET/PREFIX'],
   ])('%s is rejected with a hint', async (line, hint) => {
-    const { code, text } = await refused(line.split(' '));
+    const { code, text } = await runRejected(line.split(' '));
     expect(code).toBe(2);
     expect(text).toContain(hint);
     expect(text).not.toContain('hunter2');

@@ -4,32 +4,32 @@ import { goBoolean } from '../config/given.ts';
 import { usageError } from '../errors.ts';
 import { RENAMED_FLAGS } from './foreign.ts';
 
-export interface Adapted {
-  readonly words: readonly string[];
+export interface AdaptedArgs {
+  readonly args: readonly string[];
   /** Flags that were explicitly set to their default. They override environment variables, but commander ignores them. */
   readonly switched: Readonly<Record<string, boolean | string>>;
 }
 
 /** Rewrites the arguments for commander. */
-export function adaptWords(words: readonly string[], program: Command): Adapted {
-  const at = verbIndex(words, program);
-  const command = program.commands.find((one) => one.name() === words[at]);
-  if (command === undefined) return { words, switched: {} };
+export function adaptArgs(args: readonly string[], program: Command): AdaptedArgs {
+  const at = commandIndex(args, program);
+  const command = program.commands.find((one) => one.name() === args[at]);
+  if (command === undefined) return { args, switched: {} };
   const adapted = [command.name()];
   const switched: Record<string, boolean | string> = {};
-  const rest = words.toSpliced(at, 1);
+  const rest = args.toSpliced(at, 1);
   for (let index = 0; index < rest.length; index += 1) {
-    const word = rest[index]!;
-    if (word === '--') return { words: [...adapted, ...rest.slice(index)], switched };
-    const { name, value } = partsOf(word);
+    const arg = rest[index]!;
+    if (arg === '--') return { args: [...adapted, ...rest.slice(index)], switched };
+    const { name, value } = parseFlag(arg);
     const option = name === undefined ? undefined : optionOf(command, name);
-    if (option === undefined) adapted.push(word);
+    if (option === undefined) adapted.push(arg);
     else if (option.required || option.optional) {
       adapted.push(`--${name}${value === undefined ? '' : `=${value}`}`);
       // The next argument is the value even if it looks like a flag, unless it is a flag of this command.
       if (value === undefined && option.required && index + 1 < rest.length) {
         const next = rest[++index]!;
-        const { name: follows, value: given } = partsOf(next);
+        const { name: follows, value: given } = parseFlag(next);
         if (follows !== undefined && given === undefined && optionOf(command, follows) !== undefined)
           throw usageError(`--${name} needs a value, but is followed by ${next}`, `usage: ${option.flags}`);
         adapted.push(next);
@@ -43,15 +43,15 @@ export function adaptWords(words: readonly string[], program: Command): Adapted 
       else switched[option.attributeName()] = wanted ? 'true' : false;
     }
   }
-  return { words: adapted, switched };
+  return { args: adapted, switched };
 }
 
 /** Returns the index of the command: the first argument, or the first one after flags and their values. */
-function verbIndex(words: readonly string[], program: Command): number {
-  const commands = program.commands.filter((command) => words.includes(command.name()));
+function commandIndex(args: readonly string[], program: Command): number {
+  const commands = program.commands.filter((command) => args.includes(command.name()));
   let at = 0;
-  while (words[at]?.startsWith('-') === true) {
-    const { name, value } = partsOf(words[at]!);
+  while (args[at]?.startsWith('-') === true) {
+    const { name, value } = parseFlag(args[at]!);
     const option = name === undefined ? undefined : commands.map((command) => optionOf(command, name)).find((one) => one !== undefined);
     // Commander handles flags without a command, such as --help, and reports unknown flags.
     if (option === undefined) return 0;
@@ -60,8 +60,8 @@ function verbIndex(words: readonly string[], program: Command): number {
   return at;
 }
 
-function partsOf(word: string): { name?: string; value?: string } {
-  const [, name, value] = /^--([a-z][a-z0-9-]*)(?:=(.*))?$/s.exec(word) ?? [];
+function parseFlag(arg: string): { name?: string; value?: string } {
+  const [, name, value] = /^--([a-z][a-z0-9-]*)(?:=(.*))?$/s.exec(arg) ?? [];
   return name === undefined ? {} : { name: RENAMED_FLAGS[name] ?? name, ...(value === undefined ? {} : { value }) };
 }
 

@@ -20,13 +20,13 @@ export const NAME_EXPECTED = 'a name of 1 to 40 lower-case letters, digits and h
 export const STORE_ADDRESSES = 'a path, s3://bucket/prefix or azure://container/prefix';
 
 /** An object key has at most 1024 bytes. The cluster name, backup ID and file name need up to 130 of them. */
-const LONGEST_PREFIX = 800;
+const MAX_PREFIX_BYTES = 800;
 
 /**
- * @param folder the base directory for relative paths
+ * @param directory the base directory for relative paths
  * @returns a name for a single word such as `offsite`. If no store has this name, the word is a directory.
  */
-export function parseStoreAddress(text: string, folder: string): StoreAddress | BadAddress {
+export function parseStoreAddress(text: string, directory: string): StoreAddress | BadAddress {
   if (hasControlCharacters(text)) return bad('an address without control characters');
   if (/^s3:/i.test(text)) return parseS3(text);
   if (/^azure:/i.test(text)) return parseAzure(text);
@@ -36,7 +36,7 @@ export function parseStoreAddress(text: string, folder: string): StoreAddress | 
   if (text.startsWith('~'))
     return bad('a path without ~, which only a shell expands', 'use the full path, or ./~ for a directory of that name');
   if (NAME.test(text)) return { kind: 'name', name: text };
-  return { kind: 'local', path: resolve(folder, text) };
+  return { kind: 'local', path: resolve(directory, text) };
 }
 
 const ACCESS_POINT = /^arn:[\w-]+:s3[\w-]*:[\w-]*:\d{12}:accesspoint[:/][\w-]+$/;
@@ -50,17 +50,17 @@ export function checkBucket(bucket: string): string | undefined {
   if (bucket.endsWith('--x-s3')) return 'a bucket that is not an S3 Express directory bucket (--x-s3), because those list objects unsorted';
   if (ACCESS_POINT.test(bucket)) return undefined;
   const valid = /^(?:[\w.-]+:)?[A-Za-z0-9][\w.-]{1,253}\w$/.test(bucket) && !bucket.includes('..') && !/^\d+\.\d+\.\d+\.\d+$/.test(bucket);
-  return valid ? undefined : AMAZON;
+  return valid ? undefined : AMAZON_BUCKET_EXPECTED;
 }
 
-const AMAZON = 'a bucket name of 3 to 63 lower-case letters, digits, dots and hyphens';
+const AMAZON_BUCKET_EXPECTED = 'a bucket name of 3 to 63 lower-case letters, digits, dots and hyphens';
 
 /**
  * Checks the bucket naming rules of Amazon S3.
  * @returns what was expected instead
  */
 export function checkAmazonBucket(bucket: string): string | undefined {
-  return ACCESS_POINT.test(bucket) || /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(bucket) ? undefined : AMAZON;
+  return ACCESS_POINT.test(bucket) || /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(bucket) ? undefined : AMAZON_BUCKET_EXPECTED;
 }
 
 /** Removes leading, trailing and double slashes. */
@@ -70,7 +70,7 @@ export function normalizePrefix(prefix: string): { readonly prefix: string } | B
   // Servers and proxies may resolve `..`, so the object could end up outside of the prefix.
   if (segments.includes('..') || segments.includes('.')) return bad('a prefix without . or .. path segments');
   const normalized = segments.join('/');
-  return Buffer.byteLength(normalized) > LONGEST_PREFIX ? bad(`a prefix of at most ${LONGEST_PREFIX} bytes`) : { prefix: normalized };
+  return Buffer.byteLength(normalized) > MAX_PREFIX_BYTES ? bad(`a prefix of at most ${MAX_PREFIX_BYTES} bytes`) : { prefix: normalized };
 }
 
 /** As in the AWS CLI, `%`, `?` and `#` have no special meaning. */
@@ -78,9 +78,9 @@ function parseS3(text: string): StoreAddress | BadAddress {
   const match = /^s3:\/\/([^/]*)(?:\/(.*))?$/su.exec(text);
   if (match === null) return bad('s3://bucket/prefix', `did you mean s3://${text.replace(/^s3:\/*/i, '')}?`);
   const bucket = match[1]!;
-  const wrong = checkBucket(bucket);
-  if (wrong !== undefined)
-    return bad(`s3://bucket/prefix with ${wrong}`, bucket === '' ? 'put the bucket name directly after s3://' : undefined);
+  const problem = checkBucket(bucket);
+  if (problem !== undefined)
+    return bad(`s3://bucket/prefix with ${problem}`, bucket === '' ? 'put the bucket name directly after s3://' : undefined);
   const prefix = normalizePrefix(match[2] ?? '');
   return 'kind' in prefix ? prefix : { kind: 's3', bucket, prefix: prefix.prefix };
 }
@@ -99,11 +99,14 @@ function parseAzure(text: string): StoreAddress | BadAddress {
 }
 
 function azureAddress(container: string, path: string, endpoint?: string): StoreAddress | BadAddress {
-  const wrong = checkContainer(container);
-  if (wrong !== undefined) {
+  const problem = checkContainer(container);
+  if (problem !== undefined) {
     const lower = container.toLowerCase();
-    const meant = checkContainer(lower) === undefined ? `did you mean ${lower}?` : undefined;
-    return bad(`azure://container/prefix with ${wrong}`, container === '' ? 'put the container name directly after azure://' : meant);
+    const suggestion = checkContainer(lower) === undefined ? `did you mean ${lower}?` : undefined;
+    return bad(
+      `azure://container/prefix with ${problem}`,
+      container === '' ? 'put the container name directly after azure://' : suggestion,
+    );
   }
   const prefix = normalizePrefix(path);
   if ('kind' in prefix) return prefix;

@@ -23,16 +23,16 @@ export function buildCluster(name: string, section: Section) {
   section.entries.set('endpoints', { ...section.entry('endpoints'), value: endpoints });
   const stores = storesOf('backup.stores', context.stores, section);
   for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, stores, section);
-  for (const path of ['backup.timeZone', 'retention.timeZone']) warnOfZone(path, section);
+  for (const path of ['backup.timeZone', 'retention.timeZone']) warnAboutTimeZone(path, section);
   section.setDefault('retention.timeZone', get('backup.timeZone'));
   const isAgeKnown = checkAge(section);
   const values = section.values(CLUSTER_OPTIONS, (path) => path !== 'password' || get('user') !== undefined);
   section.checkPair('tls.certFile', 'tls.keyFile');
-  checkLogin(name, section, endpoints);
+  checkAuthentication(name, section, endpoints);
   checkRetention(section);
-  const idle = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
-  if (values.changes.keepMs === undefined && idle !== undefined)
-    section.warn(`changes.${idle}`, 'has no effect without changes.keep, which enables the change log');
+  const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
+  if (values.changes.keepMs === undefined && ineffective !== undefined)
+    section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
   if (values.tls.insecureSkipVerify)
     section.warn('tls.insecureSkipVerify', 'certificates are not verified, so an attacker on the network can read everything');
   if ((values.backup.files ?? []).length > 0 && (values.encryption.recipients ?? []).length === 0)
@@ -114,7 +114,7 @@ function memberChoice(section: Section, endpoints: readonly string[], secure: bo
   return endpoint;
 }
 
-function checkLogin(name: string, section: Section, endpoints: readonly string[]): void {
+function checkAuthentication(name: string, section: Section, endpoints: readonly string[]): void {
   const { warnings } = section.context;
   const secrets = ['password', 'passwordFile'].filter((path) => section.get(path) !== undefined);
   if (section.get('user') === undefined) {
@@ -131,12 +131,12 @@ function checkLogin(name: string, section: Section, endpoints: readonly string[]
     const suggestion = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
     section.problem('user', 'passwordFile as well', { suggestion });
   }
-  const open = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
-  if (open.length > 0) section.warn('user', `the password will be sent unencrypted to ${open.join(', ')}`);
+  const unencrypted = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
+  if (unencrypted.length > 0) section.warn('user', `the password will be sent unencrypted to ${unencrypted.join(', ')}`);
 }
 
 /** This is only a warning, because an error would stop the backups of configurations that used to work. */
-function warnOfZone(path: string, section: Section): void {
+function warnAboutTimeZone(path: string, section: Section): void {
   const { path: fullPath, origin, value } = section.entry(path);
   const warning = typeof value === 'string' ? ambiguousZone(value) : undefined;
   if (warning !== undefined) section.context.warnings.push(`${origin.kind === 'flag' ? `--${origin.name}` : fullPath}: ${warning}`);

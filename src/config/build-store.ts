@@ -43,8 +43,8 @@ function buildS3Store(name: string, section: Section) {
 function buildAzureStore(name: string, section: Section) {
   const store = { ...section.values(AZURE_STORE_OPTIONS), type: 'azure' as const, name };
   // `accountKey`, `sasToken` and `connectionString` are mutually exclusive.
-  const logins = (['accountKey', 'sasToken', 'connectionString'] as const).filter((path) => store[path] !== undefined);
-  if (logins.length > 1) section.problem(logins[1]!, `only one of ${logins.join(' and ')}`);
+  const credentials = (['accountKey', 'sasToken', 'connectionString'] as const).filter((path) => store[path] !== undefined);
+  if (credentials.length > 1) section.problem(credentials[1]!, `only one of ${credentials.join(' and ')}`);
   const { env } = section.context;
   const isNamed = [
     store.account,

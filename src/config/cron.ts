@@ -105,7 +105,7 @@ interface Gap {
 }
 
 /** The daemon queries the same times repeatedly, for each cluster. */
-const KNOWN_GAPS = 4;
+const CACHED_GAPS = 4;
 
 export function runsOf(expression: string, timeZone: string): Runs {
   const known: Gap[] = [];
@@ -119,7 +119,7 @@ export function runsOf(expression: string, timeZone: string): Runs {
       toMs: pattern.nextRun(new Date(ms))?.getTime() ?? Infinity,
     };
     known.unshift(gap);
-    known.splice(KNOWN_GAPS);
+    known.splice(CACHED_GAPS);
     return gap;
   };
   const finite = (ms: number): number | undefined => (Number.isFinite(ms) ? ms : undefined);

@@ -15,7 +15,7 @@ import type { FileContent } from './yaml-file.ts';
 
 const OBJECT_STORES = ['s3', 'azure'] as const;
 
-interface Loading {
+interface LoadContext {
   readonly flags: Flags;
   readonly overFile: readonly Option[];
   readonly env: Environment;
@@ -25,7 +25,7 @@ interface Loading {
 }
 
 export function checkWithFile(
-  loading: Loading,
+  loading: LoadContext,
   content: FileContent,
   file: ChosenFile,
   { clusters, stores, watched }: Pick<Config, 'clusters' | 'stores' | 'watched'>,
@@ -34,8 +34,8 @@ export function checkWithFile(
   const { problems, flags, env, warnings } = loading;
   const origin: Origin = { kind: 'file', path: file.path, line: 0 };
   // An earlier error in the same part already explains the problem.
-  const isFaulty = (part: RegExp): boolean => problems.some(({ path }) => part.test(path));
-  if (content.clusters.size === 0 && watched === undefined && !isFaulty(/^(clusters?|watch)\b/i))
+  const hasProblem = (part: RegExp): boolean => problems.some(({ path }) => part.test(path));
+  if (content.clusters.size === 0 && watched === undefined && !hasProblem(/^(clusters?|watch)\b/i))
     problems.push({
       path: 'clusters',
       origin,
@@ -45,7 +45,7 @@ export function checkWithFile(
   const [unused] = [...content.daemon.given].filter(([path]) => path.startsWith(WATCHED));
   if (unused !== undefined && watched === undefined)
     problems.push({ path: unused[0], origin: unused[1].origin, expected: '`watch: true` as well' });
-  if (content.stores.size === 0 && Object.keys(stores).length === 0 && !isFaulty(/^stores?\b/i))
+  if (content.stores.size === 0 && Object.keys(stores).length === 0 && !hasProblem(/^stores?\b/i))
     problems.push({ path: 'stores', origin, expected: 'at least one store, such as "local: {type: local, path: /var/backups/etcd}"' });
   // Watched clusters are not named in the configuration.
   if (cluster !== undefined && !Object.hasOwn(clusters, cluster.name) && watched === undefined) {
@@ -58,7 +58,7 @@ export function checkWithFile(
       suggestion: didYouMean(closest(cluster.name, names)),
     });
   }
-  checkPlaces(content, stores, problems);
+  checkStoreLocations(content, stores, problems);
   const refuse = (name: string, suggestion: string): void => {
     const expected = `no --${name} with a configuration file (${file.path})`;
     problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected, suggestion });
@@ -80,7 +80,7 @@ export function checkWithFile(
 }
 
 /** Reports object store flags that are given without such a store. */
-export function checkWithoutFile(loading: Loading, stores: Config['stores']): void {
+export function checkWithoutFile(loading: LoadContext, stores: Config['stores']): void {
   for (const type of OBJECT_STORES) {
     if (Object.values(stores).some((store) => store.type === type)) continue;
     const expected = `--to ${type === 's3' ? 's3://bucket' : 'azure://container'}/prefix as well`;
@@ -90,18 +90,18 @@ export function checkWithoutFile(loading: Loading, stores: Config['stores']): vo
 }
 
 /** The state directory may be deleted at any time, but the change log may not have been uploaded yet. */
-export function warnOfPlaces({ warnings }: Loading, clusters: Config['clusters'], stateDir: string): void {
+export function warnAboutChangesDirectory({ warnings }: LoadContext, clusters: Config['clusters'], stateDir: string): void {
   for (const { name, changes } of Object.values(clusters))
     if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
       warnings.push(`clusters.${name}.changes.folder: choose a directory outside of stateDir, which is only a cache`);
 }
 
 /** With two names for one location, one copy would count as two. */
-function checkPlaces(content: FileContent, stores: Config['stores'], problems: ConfigProblem[]): void {
+function checkStoreLocations(content: FileContent, stores: Config['stores'], problems: ConfigProblem[]): void {
   const seen = new Map<string, string>();
   for (const store of Object.values(stores)) {
-    const place = placeOf(store);
-    const other = seen.get(place);
+    const location = locationOf(store);
+    const other = seen.get(location);
     const section = content.stores.get(store.name);
     if (other !== undefined && section !== undefined)
       problems.push({
@@ -109,11 +109,11 @@ function checkPlaces(content: FileContent, stores: Config['stores'], problems: C
         origin: section.origin,
         expected: `a location that differs from that of stores.${other}`,
       });
-    seen.set(place, store.name);
+    seen.set(location, store.name);
   }
 }
 
-function placeOf(store: StoreConfig): string {
+function locationOf(store: StoreConfig): string {
   if (store.type === 'local') return store.path;
   if (store.type === 's3') return `${store.endpoint ?? ''} ${store.bucket}/${store.prefix}`;
   // Stores in two accounts may differ only in their secret connection strings.
@@ -122,9 +122,9 @@ function placeOf(store: StoreConfig): string {
 }
 
 /** Reports a configuration file that contains secrets and is world-readable. */
-export function checkFileAccess(loading: Loading, path: string, secrets: readonly Entry[]): void {
-  const facts = loading.files.stat(path);
-  if (facts === undefined || (facts.mode & 0o004) === 0) return;
+export function checkFileAccess(loading: LoadContext, path: string, secrets: readonly Entry[]): void {
+  const fileInfo = loading.files.stat(path);
+  if (fileInfo === undefined || (fileInfo.mode & 0o004) === 0) return;
   const names = secrets.map((entry) => entry.path).join(', ');
   loading.problems.push({
     path: '',
@@ -141,22 +141,23 @@ const ETCDCTL_VARIABLES =
     .map((name) => `ETCDCTL_${name}`);
 
 /** Warns about misspelled environment variables, which would have no effect. */
-export function warnOfTypos(loading: Loading, fileless: boolean): void {
+export function warnAboutTypos(loading: LoadContext, fileless: boolean): void {
   const ours = [
     ...Object.values(OPTIONS).flatMap((options) => options.flatMap((option) => envName(option) ?? [])),
     ...['config', 'cluster', 'to', 'from'].map(envNameOfFlag),
   ];
-  warnOfNear(loading, envNameOfFlag(''), ours);
-  if (fileless) warnOfNear(loading, 'ETCDCTL_', [...OPTIONS.cluster.flatMap(({ etcdctl }) => etcdctl ?? []), ...ETCDCTL_VARIABLES]);
+  warnAboutSimilarNames(loading, envNameOfFlag(''), ours);
+  if (fileless)
+    warnAboutSimilarNames(loading, 'ETCDCTL_', [...OPTIONS.cluster.flatMap(({ etcdctl }) => etcdctl ?? []), ...ETCDCTL_VARIABLES]);
 }
 
 /** Ignores names that resemble no known name, because other tools of this project have their own environment variables. */
-function warnOfNear(loading: Loading, prefix: string, names: readonly string[]): void {
+function warnAboutSimilarNames(loading: LoadContext, prefix: string, names: readonly string[]): void {
   const known = new Set(names);
-  const words = [...known].map((name) => name.slice(prefix.length));
+  const suffixes = [...known].map((name) => name.slice(prefix.length));
   for (const name of Object.keys(loading.env)) {
     if (!name.startsWith(prefix) || known.has(name)) continue;
-    const meant = closest(name.slice(prefix.length), words);
-    if (meant !== undefined) loading.warnings.push(`${name} is unknown; did you mean ${prefix}${meant}?`);
+    const suggestion = closest(name.slice(prefix.length), suffixes);
+    if (suggestion !== undefined) loading.warnings.push(`${name} is unknown; did you mean ${prefix}${suggestion}?`);
   }
 }

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { FORMATS } from './formats.ts';
-import { readEndpoint } from './endpoint.ts';
+import { tryParseEndpoint } from './endpoint.ts';
 import { CLUSTER_OPTIONS } from './options-cluster.ts';
 
 const option = CLUSTER_OPTIONS.find(({ path }) => path === 'endpoints')!;
-const context = { now: new Date(0), folder: '/', credentials: '/' };
+const context = { now: new Date(0), directory: '/', credentials: '/' };
 const check = (...addresses: string[]): unknown => FORMATS.endpoints.check(addresses, option, context);
 
 describe('client addresses', () => {
@@ -36,7 +36,7 @@ describe('client addresses', () => {
           } catch {
             continue;
           }
-          expect(readEndpoint(String(accepted), false), address).toHaveProperty('url');
+          expect(tryParseEndpoint(String(accepted), false), address).toHaveProperty('url');
         }
   });
 

@@ -13,17 +13,18 @@ export interface Endpoint {
 export interface BadEndpoint {
   /** Completes a sentence that starts with "the address". Never contains a user name or password. */
   readonly wrong: string;
-  readonly meant?: string;
+  readonly suggestion?: string;
 }
 
 const DEFAULT_PORT = 2379;
 const SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
 
 /** @param secureByDefault whether an address without a scheme is https */
-export function readEndpoint(address: string, secureByDefault: boolean): Endpoint | BadEndpoint {
+export function tryParseEndpoint(address: string, secureByDefault: boolean): Endpoint | BadEndpoint {
   const trimmed = address.trim();
   const scheme = SCHEME.exec(trimmed)?.[1]?.toLowerCase();
-  if (/[\u2018-\u201f]/u.test(trimmed)) return { wrong: 'contains typographic quotes', meant: trimmed.replaceAll(/[\u2018-\u201f]/gu, '') };
+  if (/[\u2018-\u201f]/u.test(trimmed))
+    return { wrong: 'contains typographic quotes', suggestion: trimmed.replaceAll(/[\u2018-\u201f]/gu, '') };
   if (/^unixs?:/i.test(trimmed)) return { wrong: "is a Unix socket; use the member's TCP address" };
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
     return { wrong: `has the scheme ${scheme}://, not http:// or https://` };
@@ -33,9 +34,9 @@ export function readEndpoint(address: string, secureByDefault: boolean): Endpoin
   // kubeadm used to write IPv4 addresses in brackets, which URL does not accept.
   const plain = rest.replace(/^\[(\d+\.\d+\.\d+\.\d+)\]/, '$1').replace(/\/+$/, '');
   // `::1:2379` is a valid address too, but its last part is meant as the port.
-  const [, bare = '', itsPort = ''] = /^(.+):(\d{5}|2379)$/.exec(plain) ?? [];
-  const meant = isIPv6(bare) ? `[${bare}]:${itsPort}` : isIPv6(plain) ? `[${plain}]:${DEFAULT_PORT}` : undefined;
-  if (meant !== undefined) return { wrong: 'is an IPv6 address without brackets', meant: `${prefix(scheme)}${meant}` };
+  const [, bare = '', trailingPort = ''] = /^(.+):(\d{5}|2379)$/.exec(plain) ?? [];
+  const meant = isIPv6(bare) ? `[${bare}]:${trailingPort}` : isIPv6(plain) ? `[${plain}]:${DEFAULT_PORT}` : undefined;
+  if (meant !== undefined) return { wrong: 'is an IPv6 address without brackets', suggestion: `${prefix(scheme)}${meant}` };
   if (/^\[[^\]]*%/.test(plain)) return { wrong: 'contains a zone (%), which is not supported; use an address that is not link-local' };
   const url = URL.parse(`${scheme ?? (secureByDefault ? 'https' : 'http')}://${plain}`);
   if (url === null || url.hostname === '') return { wrong: plain === '' ? 'has no host' : 'has no valid host and port' };
@@ -44,7 +45,7 @@ export function readEndpoint(address: string, secureByDefault: boolean): Endpoin
   const port = url.port !== '' ? Number(url.port) : /^[^/?#]*:0*(?:80|443)(?![^/?#])/.test(plain) ? (secure ? 443 : 80) : DEFAULT_PORT;
   if (port === 0) return { wrong: 'has port 0' };
   if ((url.pathname !== '/' && url.pathname !== '') || url.search !== '' || url.hash !== '')
-    return { wrong: 'must end after the port', meant: `${prefix(scheme)}${url.hostname}:${port}` };
+    return { wrong: 'must end after the port', suggestion: `${prefix(scheme)}${url.hostname}:${port}` };
   return { url: `${url.protocol}//${url.hostname}:${port}`, secure, host: url.hostname.replace(/^\[|\]$/g, ''), port };
 }
 

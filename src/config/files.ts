@@ -6,10 +6,10 @@ export interface FileAccess {
   /** @throws the node:fs error */
   read(path: string): string;
   /** Undefined if the path does not exist or is not accessible. */
-  stat(path: string): FileFacts | undefined;
+  stat(path: string): FileInfo | undefined;
 }
 
-export interface FileFacts {
+export interface FileInfo {
   /** `stream`: a pipe or device, which can be read only once, such as `<(pass show etcd)` in a shell. */
   readonly kind: 'file' | 'folder' | 'stream';
   /** Permission bits. */
@@ -17,12 +17,12 @@ export interface FileFacts {
 }
 
 /** A larger file is certainly the wrong one. */
-const LONGEST_FILE = 1024 * 1024;
+const MAX_FILE_BYTES = 1024 * 1024;
 
 export const realFiles: FileAccess = {
   read(path) {
     const { size } = statSync(path);
-    if (size > LONGEST_FILE) throw new Error(`the file has ${size} bytes, which is too large for a configuration or a secret`);
+    if (size > MAX_FILE_BYTES) throw new Error(`the file has ${size} bytes, which is too large for a configuration or a secret`);
     return toUtf8(readFileSync(path)).toString();
   },
   stat(path) {
@@ -53,8 +53,8 @@ export function toUtf8(bytes: Buffer): Buffer {
   const littleEndian = first === 0xff && second === 0xfe;
   if (!littleEndian && !(first === 0xfe && second === 0xff)) return bytes;
   // A trailing odd byte is dropped. swap16 works in place, so it gets a copy.
-  const letters = Buffer.from(bytes.subarray(2, bytes.length - (bytes.length % 2)));
-  return Buffer.from((littleEndian ? letters : letters.swap16()).toString('utf16le'));
+  const codeUnits = Buffer.from(bytes.subarray(2, bytes.length - (bytes.length % 2)));
+  return Buffer.from((littleEndian ? codeUnits : codeUnits.swap16()).toString('utf16le'));
 }
 
 /**

@@ -2,7 +2,7 @@
 import { join, resolve } from 'node:path';
 import { checkBucket, checkContainer, isBlobAddress, NAME, NAME_EXPECTED, normalizePrefix } from './address.ts';
 import { checkCron, isTimeZone } from './cron.ts';
-import { hasPort, hasScheme, readEndpoint } from './endpoint.ts';
+import { hasPort, hasScheme, tryParseEndpoint } from './endpoint.ts';
 import { FILE_SETS } from './file-sets.ts';
 import type { FormatName, Option, Origin } from './option.ts';
 import { isRecipient } from './recipient.ts';
@@ -38,7 +38,7 @@ export class BadValue extends Error {
 export interface FormatContext {
   readonly now: Date;
   /** The base directory for relative paths. */
-  readonly folder: string;
+  readonly directory: string;
   /** The systemd credentials directory. */
   readonly credentials: string;
   readonly origin?: Origin;
@@ -60,7 +60,7 @@ export interface Format {
 
 const MEMBERS = ['leader', 'follower', 'learner'];
 const HISTORY = 'a number of revisions such as 10000, or a duration such as 10m';
-const MEMBERS_OF_CLUSTER = 'members such as m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380';
+const INITIAL_CLUSTER = 'members such as m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380';
 const ENDPOINTS = 'client addresses such as https://10.0.0.1:2379';
 const PUBLIC_KEYS = 'a list of ed25519 public keys (ssh-ed25519 AAAA…) or public key files';
 const PATHS = `a list of paths such as /etc/kubernetes/pki, or the presets ${Object.keys(FILE_SETS).join(', ')}`;
@@ -68,8 +68,8 @@ const PATHS = `a list of paths such as /etc/kubernetes/pki, or the presets ${Obj
 const CRON = textFormat('a cron expression of five fields (minute hour day month weekday), or off', (given, { now }) => {
   if (given === 'off') return given;
   const text = fromNickname(given) ?? given;
-  const wrong = checkCron(text, 'UTC', now);
-  if (wrong !== undefined) throw new BadValue(wrong, suggestCron(text, now));
+  const problem = checkCron(text, 'UTC', now);
+  if (problem !== undefined) throw new BadValue(problem, suggestCron(text, now));
   return text.trim().split(/\s+/).join(' ');
 });
 
@@ -172,21 +172,24 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     check: (value, _option, context) => [...new Set(checkItems(value, PATHS, (item) => checkFiles(item, context), 0))],
   },
   'initial-cluster': {
-    expected: MEMBERS_OF_CLUSTER,
+    expected: INITIAL_CLUSTER,
     coerce: splitList,
-    check: (value) => checkItems(value, MEMBERS_OF_CLUSTER, (item) => item, 1).join(','),
+    check: (value) => checkItems(value, INITIAL_CLUSTER, (item) => item, 1).join(','),
   },
   bucket: textFormat('a bucket name', (text) => {
-    const wrong = checkBucket(text);
-    if (wrong === undefined) return text;
-    throw new BadValue(wrong, text.startsWith('s3://') ? 'set `bucket` and `prefix` separately' : undefined);
+    const problem = checkBucket(text);
+    if (problem === undefined) return text;
+    throw new BadValue(problem, text.startsWith('s3://') ? 'set `bucket` and `prefix` separately' : undefined);
   }),
   container: textFormat('a container name', (text) => {
-    const wrong = checkContainer(text);
-    if (wrong === undefined) return text;
+    const problem = checkContainer(text);
+    if (problem === undefined) return text;
     if (isBlobAddress(text) || /^azure:/i.test(text))
-      throw new BadValue(wrong, 'set `container`, `prefix` and `account` separately, and put a SAS token in its own file (`sasTokenFile`)');
-    throw new BadValue(wrong, checkContainer(text.toLowerCase()) === undefined ? didYouMean(text.toLowerCase()) : undefined);
+      throw new BadValue(
+        problem,
+        'set `container`, `prefix` and `account` separately, and put a SAS token in its own file (`sasTokenFile`)',
+      );
+    throw new BadValue(problem, checkContainer(text.toLowerCase()) === undefined ? didYouMean(text.toLowerCase()) : undefined);
   }),
   prefix: {
     expected: 'a prefix',
@@ -289,8 +292,8 @@ function checkItems(value: unknown, expected: string, check: (item: string) => s
 
 /** @returns the address in its canonical form, without a scheme if `text` has none */
 function checkEndpoint(text: string): string {
-  const endpoint = readEndpoint(text, false);
-  if ('wrong' in endpoint) throw new BadValue(ENDPOINTS, didYouMean(endpoint.meant) ?? `the address ${endpoint.wrong}`);
+  const endpoint = tryParseEndpoint(text, false);
+  if ('wrong' in endpoint) throw new BadValue(ENDPOINTS, didYouMean(endpoint.suggestion) ?? `the address ${endpoint.wrong}`);
   const spelled = hasScheme(text) ? endpoint.url : endpoint.url.replace(/^http:\/\//, '');
   if (!hasPort(text)) throw new BadValue(ENDPOINTS, didYouMean(spelled));
   return spelled;
@@ -337,15 +340,15 @@ function checkPublicKey(text: string, context: FormatContext): string {
 
 /** A value without a slash is more likely a misspelled preset than a path. */
 function checkFiles(text: string, context: FormatContext): string {
-  const word = text.toLowerCase();
-  if (Object.hasOwn(FILE_SETS, word)) return word;
-  if (!text.includes('/')) throw new BadValue(PATHS, didYouMean(closest(word, Object.keys(FILE_SETS))) ?? `for a path, write ./${text}`);
+  const preset = text.toLowerCase();
+  if (Object.hasOwn(FILE_SETS, preset)) return preset;
+  if (!text.includes('/')) throw new BadValue(PATHS, didYouMean(closest(preset, Object.keys(FILE_SETS))) ?? `for a path, write ./${text}`);
   return checkPath(text, PATHS, context);
 }
 
-function checkPath(text: string, expected: string, { folder }: FormatContext): string {
+function checkPath(text: string, expected: string, { directory }: FormatContext): string {
   if (/\p{Cc}/u.test(text)) throw new BadValue(`${expected} without control characters`);
   if (text.startsWith('~')) throw new BadValue(`${expected} without ~, which only a shell expands`);
   if (/^[a-z0-9]+:\/\//i.test(text)) throw new BadValue(`${expected}, not a URL`);
-  return resolve(folder, text);
+  return resolve(directory, text);
 }

@@ -276,9 +276,9 @@ stores:
     ['clusters:\n\u3000main: {}\n', 'a space (U+3000)'],
     ['clusters:\n  main: {}\n  other：{}\n', 'a colon (U+FF1A)'],
     ['\u200bclusters: {}\n', 'nothing (U+200B)'],
-  ])('a pasted look-alike character is reported: %j', (text, looks) => {
+  ])('a pasted look-alike character is reported: %j', (text, lookAlike) => {
     expect(problemsOf(text)[0]).toMatchObject({
-      expected: `no character that only looks like ${looks}`,
+      expected: `no character that only looks like ${lookAlike}`,
       suggestion: 'retype this line',
     });
   });
@@ -402,14 +402,14 @@ stores:
   });
 
   test('random changes to a file lead to a configuration or a ConfigError, and show no secret', () => {
-    const whole = withLines(
+    const original = withLines(
       'user: root',
       'password: "hunter2 *&!@%"',
       'tls: {caFile: /ca}',
       'backup: {schedule: "*/5 * * * *", stores: [local]}',
     );
     const edit = fc.record({
-      at: fc.nat(whole.length),
+      at: fc.nat(original.length),
       cut: fc.nat(12),
       put: fc.oneof(
         fc.string({ maxLength: 4 }),
@@ -434,7 +434,7 @@ stores:
     });
     fc.assert(
       fc.property(fc.array(edit, { minLength: 1, maxLength: 4 }), (edits) => {
-        let text = whole;
+        let text = original;
         for (const { at, cut, put } of edits) text = text.slice(0, at) + put + text.slice(at + cut);
         try {
           loadText(text, { files: files({ [FILE]: { text, mode: 0o644 }, '/ca': '' }) });

@@ -5,7 +5,7 @@ import { buildCluster } from './build-cluster.ts';
 import { buildDaemon } from './build-daemon.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, DEFAULT_FILE } from './choose-file.ts';
-import { checkFileAccess, checkWithFile, checkWithoutFile, warnOfPlaces, warnOfTypos } from './cross-checks.ts';
+import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
 import { realFiles, type FileAccess } from './files.ts';
 import type { FormatContext } from './formats.ts';
 import { etcdctlForcesTls, etcdctlGiven, mergeGiven, type Environment, type Flags } from './given.ts';
@@ -56,7 +56,7 @@ export interface LoadedConfig {
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
 
 /** State that the loading steps share. */
-interface Loading {
+interface LoadContext {
   readonly flags: Flags;
   /** Cluster options whose flags override the file. */
   readonly overFile: readonly Option[];
@@ -72,7 +72,7 @@ interface Loading {
 
 /** @throws ConfigError with all errors */
 export function loadConfig(input: LoadInput = {}): LoadedConfig {
-  const loading: Loading = {
+  const loading: LoadContext = {
     flags: input.flags ?? {},
     overFile: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
     env: input.env ?? process.env,
@@ -102,8 +102,8 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   const chosen = !copy && from.length > 0 ? { value: from, origin: choices.from[0]!.origin } : undefined;
   const clusters = loadClusters(loading, content, cluster?.name, chosen, names);
   const watched = daemon.watch ? loadWatched(loading, content, Object.keys(stores)) : undefined;
-  warnOfTypos(loading, content === undefined);
-  warnOfPlaces(loading, clusters, daemon.stateDir);
+  warnAboutTypos(loading, content === undefined);
+  warnAboutChangesDirectory(loading, clusters, daemon.stateDir);
   if (content === undefined) checkWithoutFile(loading, stores);
   else checkWithFile(loading, content, file!, { clusters, stores, watched }, cluster);
   const plain = loading.entries.filter(isPlain);
@@ -119,7 +119,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 }
 
-function loadDaemon(loading: Loading, content: FileContent | undefined, uid: number): ReturnType<typeof buildDaemon> {
+function loadDaemon(loading: LoadContext, content: FileContent | undefined, uid: number): ReturnType<typeof buildDaemon> {
   const { env, flags } = loading;
   const given = mergeGiven(OPTIONS.daemon, { ...(content === undefined ? {} : { file: content.daemon.given }), env, flags });
   // systemd sets this environment variable for StateDirectory=.
@@ -135,7 +135,7 @@ function loadDaemon(loading: Loading, content: FileContent | undefined, uid: num
 }
 
 /** Loads the settings for all clusters that are known only from the stores. */
-function loadWatched(loading: Loading, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
+function loadWatched(loading: LoadContext, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
   const given = watchedGiven(content?.daemon.given ?? new Map());
   const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
   return { ...buildCluster('watched', section), endpoints: [] };
@@ -143,11 +143,11 @@ function loadWatched(loading: Loading, content: FileContent | undefined, stores:
 
 /** An empty or relative `XDG_STATE_HOME` counts as unset (XDG Base Directory Specification). */
 function defaultStateDir({ XDG_STATE_HOME: state = '', HOME: home = '' }: Environment, uid: number): string {
-  const folder = [state, home && join(home, '.local/state')].find(isAbsolute);
-  return uid === 0 || folder === undefined ? '/var/lib/etcd-warden' : join(folder, 'etcd-warden');
+  const directory = [state, home && join(home, '.local/state')].find(isAbsolute);
+  return uid === 0 || directory === undefined ? '/var/lib/etcd-warden' : join(directory, 'etcd-warden');
 }
 
-function loadStores(loading: Loading, content: FileContent | undefined): Record<string, StoreConfig> {
+function loadStores(loading: LoadContext, content: FileContent | undefined): Record<string, StoreConfig> {
   const stores: Record<string, StoreConfig> = {};
   for (const [name, { scope, given }] of content?.stores ?? []) {
     if (scope === 'local' || scope === 's3' || scope === 'azure') stores[name] = loadStore(loading, name, scope, given, false);
@@ -155,7 +155,7 @@ function loadStores(loading: Loading, content: FileContent | undefined): Record<
   return stores;
 }
 
-function loadStore(loading: Loading, name: string, scope: StoreConfig['type'], given: Given, fileless: boolean): StoreConfig {
+function loadStore(loading: LoadContext, name: string, scope: StoreConfig['type'], given: Given, fileless: boolean): StoreConfig {
   const section = openSection(loading, scope, name, given, { use: 'stores', fileless, stores: [] });
   const store = buildStore(name, scope, section);
   loading.entries.push(...section.entries.values());
@@ -164,7 +164,7 @@ function loadStore(loading: Loading, name: string, scope: StoreConfig['type'], g
 
 /** Returns the name of a selected store. A store that is not configured is added to `stores`. */
 function chosenStore(
-  loading: Loading,
+  loading: LoadContext,
   { address, origin }: StoreChoice,
   stores: Record<string, StoreConfig>,
   content: FileContent | undefined,
@@ -173,15 +173,15 @@ function chosenStore(
   const known = storeAt(address, stores);
   if (known !== undefined) return known.name;
   const name = nameFor(address, { ...stores, ...Object.fromEntries(content?.stores ?? []) });
-  const { kind, ...place } = address;
-  const file = new Map<string, GivenValue>(Object.entries({ type: kind, ...place }).map(([path, value]) => [path, { value, origin }]));
+  const { kind, ...location } = address;
+  const file = new Map<string, GivenValue>(Object.entries({ type: kind, ...location }).map(([path, value]) => [path, { value, origin }]));
   const given = kind === 'local' ? file : mergeGiven(OPTIONS[kind], { file, env: loading.env, flags: loading.flags });
   stores[name] = loadStore(loading, name, kind, given, true);
   return name;
 }
 
 function loadClusters(
-  loading: Loading,
+  loading: LoadContext,
   content: FileContent | undefined,
   named: string | undefined,
   chosen: { value: readonly string[]; origin: Origin } | undefined,
@@ -190,20 +190,20 @@ function loadClusters(
   const clusters: Record<string, ClusterConfig> = {};
   const fileless = content === undefined;
   // The destination of `copy` is not a backup store.
-  const usual = chosen?.value ?? (fileless ? stores : [...content.stores.keys()]);
+  const defaultStores = chosen?.value ?? (fileless ? stores : [...content.stores.keys()]);
   for (const [name, section] of content?.clusters ?? [[named ?? 'default', filelessCluster(loading)]]) {
     const given = new Map(section.given);
     if (chosen !== undefined) given.set('backup.stores', chosen);
     const selected = !fileless && (name === named || content.clusters.size === 1);
     if (selected) for (const [path, value] of mergeGiven(loading.overFile, { env: {}, flags: loading.flags })) given.set(path, value);
-    const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: usual });
+    const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
     clusters[name] = buildCluster(name, opened);
     loading.entries.push(...opened.entries.values());
   }
   return clusters;
 }
 
-function filelessCluster(loading: Loading): FileSection {
+function filelessCluster(loading: LoadContext): FileSection {
   const { env, flags, problems } = loading;
   const etcdctl = etcdctlGiven(OPTIONS.cluster, env, {
     problems: flags['endpoints'] === undefined ? problems : [],
@@ -214,7 +214,7 @@ function filelessCluster(loading: Loading): FileSection {
   return { scope: 'cluster', given, origin: { kind: 'default' } };
 }
 
-function clusterName(loading: Loading): { name: string; origin: Origin } | undefined {
+function clusterName(loading: LoadContext): { name: string; origin: Origin } | undefined {
   const variable = envNameOfFlag('cluster');
   const flag = loading.flags['cluster'];
   const name = typeof flag === 'string' ? flag : (loading.env[variable] ?? '');
@@ -226,7 +226,7 @@ function clusterName(loading: Loading): { name: string; origin: Origin } | undef
 }
 
 function openSection(
-  loading: Loading,
+  loading: LoadContext,
   scope: keyof typeof OPTIONS,
   name: string | undefined,
   given: Given,
@@ -240,7 +240,7 @@ function openSection(
   const { env, files, problems, warnings, now, uses } = loading;
   const context = (origin: Origin): FormatContext => ({
     now,
-    folder: origin.kind === 'file' ? dirname(origin.path) : loading.cwd,
+    directory: origin.kind === 'file' ? dirname(origin.path) : loading.cwd,
     credentials: env['CREDENTIALS_DIRECTORY'] ?? UNIT_CREDENTIALS,
     origin,
   });

@@ -1,4 +1,4 @@
-import type { Judge } from './judges.ts';
+import type { SecretValidator } from './judges.ts';
 
 export type FormatName =
   | 'text'
@@ -97,7 +97,7 @@ export interface Option {
   /** A missing file is not a configuration error: the code that reads the file reports it. */
   readonly mayBeMissing?: true;
   /** Validates the content of a secret. */
-  readonly judge?: Judge;
+  readonly validate?: SecretValidator;
   /** The name of the secret's systemd credential. Default: the flag name. */
   readonly credential?: string;
   /** The part of the configuration that needs the secret. Default: that of its section. */

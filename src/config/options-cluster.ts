@@ -1,13 +1,13 @@
 /** Cluster options: connection, backups, proofs, verification, encryption and retention. */
 import type { Option } from './option.ts';
 import { CHANGES_OPTIONS } from './options-changes.ts';
-import { judgeIdentity, judgeUrl } from './judges.ts';
+import { validateIdentity, validateUrl } from './judges.ts';
 import { MAINTENANCE_OPTIONS } from './options-maintenance.ts';
 import { RESTORE_OPTIONS } from './options-restore.ts';
 import { SIGNING_OPTIONS } from './options-signing.ts';
 
 /** Node.js timers are limited to 2^31 - 1 ms, which is 24.8 days. */
-const LONGEST_TIMER = '24d';
+const MAX_TIMER = '24d';
 
 export const CLUSTER_OPTIONS = [
   {
@@ -181,7 +181,7 @@ export const CLUSTER_OPTIONS = [
     format: 'duration',
     default: '30s',
     min: '10ms',
-    max: LONGEST_TIMER,
+    max: MAX_TIMER,
     doc: 'Delay before the first retry. The delay doubles with each further retry.',
     flag: 'retry-delay',
   },
@@ -204,7 +204,7 @@ export const CLUSTER_OPTIONS = [
     format: 'duration',
     default: '6h',
     min: '1s',
-    max: LONGEST_TIMER,
+    max: MAX_TIMER,
     doc: 'Timeout for one backup.',
     flag: 'backup-timeout',
   },
@@ -219,7 +219,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.heartbeatUrl',
     format: 'secret',
-    judge: judgeUrl,
+    validate: validateUrl,
     use: 'daemon',
     doc: 'URL to request (GET) after each complete backup that is not suspect. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
     flag: 'heartbeat-url',
@@ -320,7 +320,7 @@ export const CLUSTER_OPTIONS = [
     format: 'duration',
     default: '1h',
     min: '1m',
-    max: LONGEST_TIMER,
+    max: MAX_TIMER,
     doc: 'Length of `proof.window`.',
     flag: 'proof-window-length',
   },
@@ -371,7 +371,7 @@ export const CLUSTER_OPTIONS = [
     path: 'encryption.identity',
     format: 'secret',
     credential: 'age-identity',
-    judge: judgeIdentity,
+    validate: validateIdentity,
     use: 'stores',
     doc: 'Private age key (`AGE-SECRET-KEY-1…`) for verifying and restoring encrypted backups. Taking backups does not require it, so keep it on a different host if possible.',
     flag: 'identity',

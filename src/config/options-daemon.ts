@@ -1,5 +1,5 @@
 /** Top-level options: the daemon itself, and the receivers of its notifications. */
-import { judgeToken, judgeUrl } from './judges.ts';
+import { validateToken, validateUrl } from './judges.ts';
 import type { Option } from './option.ts';
 
 export const DAEMON_OPTIONS = [
@@ -57,7 +57,7 @@ export const DAEMON_OPTIONS = [
   {
     path: 'api.token',
     format: 'secret',
-    judge: judgeToken,
+    validate: validateToken,
     doc: 'Bearer token for the API, at least 16 characters long.',
     flag: 'api-token',
   },
@@ -107,7 +107,7 @@ export const DAEMON_OPTIONS = [
   {
     path: 'notify.webhookUrl',
     format: 'secret',
-    judge: judgeUrl,
+    validate: validateUrl,
     doc: 'Webhook URL that receives a JSON notification for each problem (docs/messages.md).',
     flag: 'notify-webhook-url',
   },
@@ -115,22 +115,34 @@ export const DAEMON_OPTIONS = [
   {
     path: 'notify.alertmanagerUrl',
     format: 'secret',
-    judge: judgeUrl,
+    validate: validateUrl,
     doc: 'Alertmanager URL, such as `http://alertmanager:9093`. It may contain a user name and password.',
     flag: 'notify-alertmanager-url',
   },
   {
     path: 'notify.slackUrl',
     format: 'secret',
-    judge: judgeUrl,
+    validate: validateUrl,
     doc: 'Incoming webhook URL of Slack or a compatible service.',
     flag: 'notify-slack-url',
   },
-  { path: 'notify.dingtalkUrl', format: 'secret', judge: judgeUrl, doc: 'Webhook URL of a DingTalk bot.', flag: 'notify-dingtalk-url' },
+  {
+    path: 'notify.dingtalkUrl',
+    format: 'secret',
+    validate: validateUrl,
+    doc: 'Webhook URL of a DingTalk bot.',
+    flag: 'notify-dingtalk-url',
+  },
   { path: 'notify.dingtalkSecret', format: 'secret', doc: 'Signing secret of the DingTalk bot (`SEC…`).', flag: 'notify-dingtalk-secret' },
-  { path: 'notify.feishuUrl', format: 'secret', judge: judgeUrl, doc: 'Webhook URL of a Feishu or Lark bot.', flag: 'notify-feishu-url' },
+  {
+    path: 'notify.feishuUrl',
+    format: 'secret',
+    validate: validateUrl,
+    doc: 'Webhook URL of a Feishu or Lark bot.',
+    flag: 'notify-feishu-url',
+  },
   { path: 'notify.feishuSecret', format: 'secret', doc: 'Signing secret of the Feishu or Lark bot.', flag: 'notify-feishu-secret' },
-  { path: 'notify.wecomUrl', format: 'secret', judge: judgeUrl, doc: 'Webhook URL of a WeCom bot.', flag: 'notify-wecom-url' },
+  { path: 'notify.wecomUrl', format: 'secret', validate: validateUrl, doc: 'Webhook URL of a WeCom bot.', flag: 'notify-wecom-url' },
   {
     path: 'notify.after',
     format: 'duration',

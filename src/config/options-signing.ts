@@ -1,12 +1,12 @@
 /** Cluster options for signing. */
-import { judgeSigningKey } from './judges.ts';
+import { validateSigningKey } from './judges.ts';
 import type { Option } from './option.ts';
 
 export const SIGNING_OPTIONS = [
   {
     path: 'signing.key',
     format: 'secret',
-    judge: judgeSigningKey,
+    validate: validateSigningKey,
     use: 'daemon',
     doc: 'Private ed25519 key that signs each backup, generated with `ssh-keygen -t ed25519 -N ""` or in PEM format (docs/signing.md). Only hosts that take backups need it.',
     flag: 'signing-key',

@@ -1,5 +1,5 @@
 /** Store options. */
-import { judgeAccountKey, judgeConnectionString, judgeCustomerKey, judgeSas } from './judges.ts';
+import { validateAccountKey, validateConnectionString, validateCustomerKey, validateSas } from './judges.ts';
 import type { Option } from './option.ts';
 
 export const STORE_TYPES = ['local', 's3', 'azure'] as const;
@@ -18,7 +18,7 @@ export const LOCAL_STORE_OPTIONS = [
 ] as const satisfies readonly Option[];
 
 /** Connection options that all object stores share. */
-function reachOptions(type: 's3' | 'azure') {
+function connectionOptions(type: 's3' | 'azure') {
   return [
     {
       path: 'caFile',
@@ -96,7 +96,7 @@ export const S3_STORE_OPTIONS = [
     doc: 'Use path-style addressing: put the bucket name in the path instead of the host name. If the service rejects one style, etcd-warden tries the other.',
     flag: 's3-path-style',
   },
-  ...reachOptions('s3'),
+  ...connectionOptions('s3'),
   {
     path: 'storageClass',
     format: 'text',
@@ -125,7 +125,7 @@ export const S3_STORE_OPTIONS = [
   {
     path: 'customerKey',
     format: 'secret',
-    judge: judgeCustomerKey,
+    validate: validateCustomerKey,
     doc: 'Customer-provided key for `sse-c`: 32 bytes in base64.',
     flag: 's3-customer-key',
   },
@@ -187,7 +187,7 @@ export const AZURE_STORE_OPTIONS = [
     example: 'https://myaccount.blob.core.usgovcloudapi.net',
     flag: 'azure-endpoint',
   },
-  ...reachOptions('azure'),
+  ...connectionOptions('azure'),
   {
     path: 'accessTier',
     format: 'choice',
@@ -200,17 +200,23 @@ export const AZURE_STORE_OPTIONS = [
   {
     path: 'accountKey',
     format: 'secret',
-    judge: judgeAccountKey,
+    validate: validateAccountKey,
     computed:
       'without a key, SAS token or connection string: the Azure CLI environment variables, else an [identity](stores.md#log-in-to-azure)',
     doc: 'Access key of the storage account.',
     flag: 'azure-account-key',
   },
-  { path: 'sasToken', format: 'secret', judge: judgeSas, doc: 'Shared access signature (SAS) for the container.', flag: 'azure-sas-token' },
+  {
+    path: 'sasToken',
+    format: 'secret',
+    validate: validateSas,
+    doc: 'Shared access signature (SAS) for the container.',
+    flag: 'azure-sas-token',
+  },
   {
     path: 'connectionString',
     format: 'secret',
-    judge: judgeConnectionString,
+    validate: validateConnectionString,
     doc: 'Connection string of the storage account, with a key or a SAS token.',
     flag: 'azure-connection-string',
   },

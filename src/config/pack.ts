@@ -27,12 +27,12 @@ function packed(secret: Secret): Packed {
 export function unpackConfig(packed: string): Config {
   return JSON.parse(packed, (_key, value: unknown) => {
     const secret = (value as Record<string, Packed> | null)?.[MARK];
-    return typeof value === 'object' && secret !== undefined ? frozenSecret(secret) : value;
+    return typeof value === 'object' && secret !== undefined ? unpackedSecret(secret) : value;
   }) as Config;
 }
 
 /** A closure keeps the value out of logs and JSON. */
-function frozenSecret(secret: Packed): Secret {
+function unpackedSecret(secret: Packed): Secret {
   const { origin, file } = secret;
   return {
     origin,

@@ -8,7 +8,7 @@ import { packConfig, unpackConfig } from './pack.ts';
 import { printConfig, printedConfig } from './print.ts';
 import type { StoreConfig } from './types.ts';
 
-let folder: string;
+let directory: string;
 let file: string;
 
 const TEXT = `
@@ -29,13 +29,13 @@ stores:
 `;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'print-'));
-  file = join(folder, 'config.yaml');
+  directory = mkdtempSync(join(tmpdir(), 'print-'));
+  file = join(directory, 'config.yaml');
   writeFileSync(file, TEXT, { mode: 0o600 });
-  writeFileSync(join(folder, 'key'), 'hunter2', { mode: 0o600 });
+  writeFileSync(join(directory, 'key'), 'hunter2', { mode: 0o600 });
 });
 afterEach(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 const ENV = { KEY_ID: 'hunter2', ETCD_WARDEN_LOG_LEVEL: 'debug' };
@@ -43,7 +43,7 @@ const ENV = { KEY_ID: 'hunter2', ETCD_WARDEN_LOG_LEVEL: 'debug' };
 describe('config print', () => {
   test('shows each value as a user would write it, with its origin', () => {
     const text = printConfig(loadConfig({ flags: { config: file, logFormat: 'json' }, env: ENV, uid: 0 }));
-    const lines = text.split('\n').map((line) => line.replaceAll(/ {2,}# /g, '  # ').replaceAll(folder, ''));
+    const lines = text.split('\n').map((line) => line.replaceAll(/ {2,}# /g, '  # ').replaceAll(directory, ''));
     for (const line of [
       '# /config.yaml',
       'stateDir: /var/lib/etcd-warden  # default',

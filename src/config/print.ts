@@ -32,7 +32,7 @@ export function printedConfig(loaded: LoadedConfig): PrintedConfig {
 export function printConfig(loaded: LoadedConfig): string {
   const printed = printedConfig(loaded);
   // If set explicitly, these defaults would bind the daemon under NOSPACE, so they are printed as comments.
-  const yielding = new Set(
+  const commentedOut = new Set(
     loaded.entries.filter(({ option, origin }) => option.givesWay && origin.kind === 'default').map(({ path }) => path),
   );
   const head = printed.file === null ? '# no configuration file' : `# ${printed.file}`;
@@ -50,7 +50,7 @@ export function printConfig(loaded: LoadedConfig): string {
         lines.push({ text: `${indent}${key}:` });
         write(value as Record<string, unknown>, `${path}.`, depth + 1);
       } else {
-        lines.push({ text: `${indent}${yielding.has(path) ? '# ' : ''}${key}: ${scalar(value)}`, origin });
+        lines.push({ text: `${indent}${commentedOut.has(path) ? '# ' : ''}${key}: ${scalar(value)}`, origin });
       }
     }
   }
@@ -59,8 +59,9 @@ export function printConfig(loaded: LoadedConfig): string {
 function printedValue(entry: Entry): unknown {
   const { value, option, origin } = entry;
   if (option.format === 'secret') {
-    const place = origin.kind === 'file' || origin.kind === 'credential' ? /^(env|file|credential):.+$/s.test(value as string) : false;
-    return place ? value : MASK;
+    const isReference =
+      origin.kind === 'file' || origin.kind === 'credential' ? /^(env|file|credential):.+$/s.test(value as string) : false;
+    return isReference ? value : MASK;
   }
   const printed = FORMATS[option.format].print?.(value) ?? value;
   return typeof printed === 'string' ? maskText(printed) : printed;

@@ -19,7 +19,7 @@ export class ConfigError extends WardenError {
 
   /** @param file the configuration file, if it is not the default one */
   constructor(problems: readonly ConfigProblem[], file?: string) {
-    const isOfVariables = problems.every((problem) => problem.origin.kind === 'environment');
+    const isFromEnvironment = problems.every((problem) => problem.origin.kind === 'environment');
     const usage = problems.every((problem) => problem.origin.kind === 'flag');
     const subject = usage ? 'the command line' : 'the configuration';
     const lines = problems.map(describeProblem);
@@ -31,7 +31,7 @@ export class ConfigError extends WardenError {
     super(usage ? 'usage' : 'config-invalid', message, {
       hint: usage
         ? '--help lists the options of the command'
-        : isOfVariables
+        : isFromEnvironment
           ? '`etcd-warden config docs` describes every option and environment variable'
           : `\`etcd-warden config docs\` describes every option, and \`${check}\` checks the corrected file`,
     });
@@ -41,8 +41,8 @@ export class ConfigError extends WardenError {
 }
 
 function describeProblem(problem: ConfigProblem): string {
-  const place = describeOrigin(problem.origin);
-  const where = problem.path === '' ? place : place === problem.path ? place : `${problem.path} (${place})`;
+  const location = describeOrigin(problem.origin);
+  const where = problem.path === '' ? location : location === problem.path ? location : `${problem.path} (${location})`;
   const found = problem.value === undefined ? '' : `, got ${problem.value}`;
   const suggestion = problem.suggestion === undefined ? '' : `; ${problem.suggestion}`;
   return `${where}: expected ${problem.expected}${found}${suggestion}`;

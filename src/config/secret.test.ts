@@ -8,17 +8,17 @@ import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
 import { ConfigError } from './problems.ts';
 
 const KEY = `AGE-SECRET-KEY-1${'Q'.repeat(58)}`;
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'secret-'));
+  directory = mkdtempSync(join(tmpdir(), 'secret-'));
 });
 afterEach(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function write(name: string, text: string, mode = 0o600): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, text);
   chmodSync(path, mode);
   return path;
@@ -41,7 +41,7 @@ function load(
       '    user: root',
       '    retention: {keepLast: 1}',
       ...lines.map((line) => `    ${line}`),
-      `stores: {local: {type: local, path: ${folder}}}`,
+      `stores: {local: {type: local, path: ${directory}}}`,
     ].join('\n'),
   );
   return loadConfig({ flags: { config: file }, env, ...more });
@@ -101,7 +101,7 @@ describe('a secret', () => {
   test('or a configuration may be UTF-16 with a byte order mark, as PowerShell writes it', () => {
     const config = [
       'clusters: {main: {endpoints: [https://10.0.0.1:2379], user: root, passwordFile: pw, retention: {keepLast: 1}}}',
-      `stores: {local: {type: local, path: ${folder}}}`,
+      `stores: {local: {type: local, path: ${directory}}}`,
     ].join('\r\n');
     const little = (text: string): Buffer => Buffer.from(`\uFEFF${text}\r\n`, 'utf16le');
     for (const encode of [little, (text: string) => little(text).swap16()]) {
@@ -109,12 +109,12 @@ describe('a secret', () => {
         ['utf16.yaml', config],
         ['pw', 'hünter2'],
       ] as const)
-        writeFileSync(join(folder, name), encode(text), { mode: 0o600 });
-      const { clusters } = loadConfig({ flags: { config: join(folder, 'utf16.yaml') }, env: {} }).config;
+        writeFileSync(join(directory, name), encode(text), { mode: 0o600 });
+      const { clusters } = loadConfig({ flags: { config: join(directory, 'utf16.yaml') }, env: {} }).config;
       expect(clusters['main']!.password!.read()).toBe('hünter2');
     }
-    writeFileSync(join(folder, 'utf16.yaml'), Buffer.from(config, 'utf16le'));
-    expect(() => loadConfig({ flags: { config: join(folder, 'utf16.yaml') }, env: {} })).toThrow(
+    writeFileSync(join(directory, 'utf16.yaml'), Buffer.from(config, 'utf16le'));
+    expect(() => loadConfig({ flags: { config: join(directory, 'utf16.yaml') }, env: {} })).toThrow(
       /UTF-8, or in UTF-16 with a byte order mark/,
     );
   });
@@ -123,13 +123,13 @@ describe('a secret', () => {
     write('pw', 'from a file');
     expect(password(['password: env:ETCD_PW'], { ETCD_PW: 'from a variable' })).toBe('from a variable');
     expect(password(['password: file:pw'])).toBe('from a file');
-    expect(password(['password: credential:pw'], { CREDENTIALS_DIRECTORY: folder })).toBe('from a file');
+    expect(password(['password: credential:pw'], { CREDENTIALS_DIRECTORY: directory })).toBe('from a file');
     expect(password(['password: plain'])).toBe('plain');
   });
 
   test('comes from the credential store of the host while the service is stopped', () => {
     write('etcd-warden.etcd-password', 'stored');
-    const here = (path: string): string => path.replace('/etc/credstore', folder);
+    const here = (path: string): string => path.replace('/etc/credstore', directory);
     const files = { read: (path: string) => realFiles.read(here(path)), stat: (path: string) => realFiles.stat(here(path)) };
     const cluster = load([], {}, [], { files }).config.clusters['main']!;
     expect(cluster.password!.read()).toBe('stored');
@@ -145,12 +145,12 @@ describe('a secret', () => {
 
   test('is found among the systemd credentials, first under the name of the cluster', () => {
     write('etcd-password', 'for all');
-    const loaded = load([], { CREDENTIALS_DIRECTORY: folder });
+    const loaded = load([], { CREDENTIALS_DIRECTORY: directory });
     expect(loaded.config.clusters['main']!.password!.read()).toBe('for all');
     expect(loaded.origins['clusters.main.password']).toEqual({ kind: 'credential', name: 'etcd-password' });
     write('main.etcd-password', 'for one');
-    expect(password([], { CREDENTIALS_DIRECTORY: folder })).toBe('for one');
-    expect(password(['password: plain'], { CREDENTIALS_DIRECTORY: folder })).toBe('plain');
+    expect(password([], { CREDENTIALS_DIRECTORY: directory })).toBe('for one');
+    expect(password(['password: plain'], { CREDENTIALS_DIRECTORY: directory })).toBe('plain');
   });
 
   test('may come from an environment variable or a secret file when there is no configuration file', () => {
@@ -199,7 +199,7 @@ describe('a secret', () => {
   });
 
   test('that can be read only once, as from <(pass show etcd), stays in memory', () => {
-    const path = join(folder, 'pipe');
+    const path = join(directory, 'pipe');
     execFileSync('sh', ['-c', `mkfifo ${path}`]);
     const writer = spawn('sh', ['-c', `echo once > ${path}`]);
     const secret = loadConfig({ flags: { endpoints: 'a:1', user: 'root', passwordFile: path }, env: {} }).config.clusters['default']!
@@ -212,9 +212,9 @@ describe('a secret', () => {
     write('etcd-key', '');
     write('etcd-cert', '');
     const loaded = load(['password: x', 'tls: {certFile: "credential:etcd-cert", keyFile: "credential:etcd-key"}'], {
-      CREDENTIALS_DIRECTORY: folder,
+      CREDENTIALS_DIRECTORY: directory,
     });
-    expect(loaded.config.clusters['main']!.tls.keyFile).toBe(join(folder, 'etcd-key'));
+    expect(loaded.config.clusters['main']!.tls.keyFile).toBe(join(directory, 'etcd-key'));
     expect(() => load(['password: x', 'tls: {caFile: "credential:../x"}'])).toThrow(/name of a file in the credentials directory/);
     expect(() => load(['password: x', 'tls: {caFile: "credential:ca"}'])).toThrow(/etcd-warden\.service\/ca/);
   });

@@ -6,7 +6,7 @@ import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
 import { readFailure, type FileAccess } from './files.ts';
-import type { Judge } from './judges.ts';
+import type { SecretValidator } from './judges.ts';
 import type { Origin } from './option.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
@@ -28,9 +28,9 @@ export interface SecretRequest {
   readonly path: string;
   /** Names of systemd credentials to try if the option is unset. */
   readonly credentials: readonly string[];
-  readonly judge: Judge | undefined;
+  readonly validate: SecretValidator | undefined;
   /** Whether to trim spaces at both ends. */
-  readonly spaceless: boolean;
+  readonly trimSpaces: boolean;
 }
 
 /** The secret was read, but its content is invalid. */
@@ -63,20 +63,20 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
 }
 
 /** Editors and `echo` add line breaks, and Windows adds a byte order mark. */
-const AROUND = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
-const AROUND_SPACELESS = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
+const SURROUNDING_LINE_BREAKS = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
+const SURROUNDING_WHITESPACE = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
 
-function checked(secret: Secret, { judge, spaceless }: SecretRequest): Secret {
+function checked(secret: Secret, { validate, trimSpaces }: SecretRequest): Secret {
   const { origin, file } = secret;
   return {
     origin,
     file,
     read() {
-      const text = secret.read().replaceAll(spaceless ? AROUND_SPACELESS : AROUND, '');
+      const text = secret.read().replaceAll(trimSpaces ? SURROUNDING_WHITESPACE : SURROUNDING_LINE_BREAKS, '');
       if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
       // Bytes that are not UTF-8 become U+FFFD. UTF-16 without a byte order mark contains zeros.
       if (/[\0\uFFFD]/.test(text)) throw new UnusableSecret('UTF-8 text', origin);
-      const expected = judge?.(text);
+      const expected = validate?.(text);
       if (expected !== undefined) throw new UnusableSecret(expected, origin);
       return text;
     },
@@ -141,19 +141,19 @@ export function isPlain(entry: Entry): boolean {
 
 function fileSecret(path: string, files: FileAccess, credentialOrigin?: string): Secret {
   const origin = credentialOrigin ?? `file ${path}`;
-  let once: string | undefined;
+  let cached: string | undefined;
   return {
     origin,
     file: credentialOrigin === undefined ? path : undefined,
     read() {
-      if (once !== undefined) return once;
+      if (cached !== undefined) return cached;
       let text: string;
       try {
         text = files.read(path);
       } catch (error) {
         return fail(origin, readFailure(error));
       }
-      if (files.stat(path)?.kind === 'stream') once = text;
+      if (files.stat(path)?.kind === 'stream') cached = text;
       return text;
     },
   };
@@ -168,17 +168,17 @@ export const UNIT_CREDENTIALS = '/run/credentials/etcd-warden.service';
 const CREDENTIAL_STORES = ['/etc/credstore', '/run/credstore', '/usr/lib/credstore'];
 
 function credentialFile(name: string, { env, files, fileless }: SecretContext): string | undefined {
-  const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
+  const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   const outside =
     fileless === true ? [] : [join(UNIT_CREDENTIALS, name), ...CREDENTIAL_STORES.map((store) => join(store, `etcd-warden.${name}`))];
-  return (folder === '' ? outside : [join(folder, name)]).find((path) => files.stat(path)?.kind === 'file');
+  return (directory === '' ? outside : [join(directory, name)]).find((path) => files.stat(path)?.kind === 'file');
 }
 
 function credentialSecret(name: string, context: SecretContext): Secret {
   const { env, files } = context;
   const origin = `credential ${name}`;
-  const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
-  const path = credentialFile(name, context) ?? (folder === '' ? undefined : join(folder, name));
+  const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
+  const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
   if (path !== undefined) return fileSecret(path, files, origin);
   // The error is deferred, because commands that do not use the secret must work outside the service.
   const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} is missing or not accessible to this user`;
@@ -197,8 +197,8 @@ function fail(origin: string, reason: string): never {
 
 /** This is only a warning, because Kubernetes mounts Secrets with mode 0644 by default. */
 function warnWhenReadable(path: string, option: string, context: SecretContext): void {
-  const facts = context.files.stat(path);
-  if (facts?.kind === 'file' && (facts.mode & 0o004) !== 0) {
+  const fileInfo = context.files.stat(path);
+  if (fileInfo?.kind === 'file' && (fileInfo.mode & 0o004) !== 0) {
     context.warnings.push(`${option}: every user on this host can read ${path}; run \`${command('chmod', '600', path)}\``);
   }
 }

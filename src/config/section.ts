@@ -109,9 +109,9 @@ export class Section {
         entries: this.entries,
         path,
         credentials: name === undefined ? [credential] : [`${name}.${credential}`, credential],
-        judge: option.judge,
+        validate: option.validate,
         // A password may end in a space.
-        spaceless: path !== 'password',
+        trimSpaces: path !== 'password',
       },
       { ...this.context, check: option.use === undefined ? check : uses.includes(option.use) },
     );

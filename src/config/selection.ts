@@ -95,10 +95,10 @@ export function storeAt(address: StoreAddress, stores: Readonly<Record<string, S
  */
 export function nameFor(address: Exclude<StoreAddress, { kind: 'name' }>, taken: Readonly<Record<string, unknown>>): string {
   if (!Object.hasOwn(taken, address.kind)) return address.kind;
-  return `${address.kind}-${createHash('sha256').update(placeOf(address)).digest('hex').slice(0, 6)}`;
+  return `${address.kind}-${createHash('sha256').update(locationOf(address)).digest('hex').slice(0, 6)}`;
 }
 
-function placeOf(address: Exclude<StoreAddress, { kind: 'name' }>): string {
+function locationOf(address: Exclude<StoreAddress, { kind: 'name' }>): string {
   if (address.kind === 'local') return address.path;
   if (address.kind === 's3') return `${address.bucket}/${address.prefix}`;
   return `${address.endpoint ?? ''}/${address.container}/${address.prefix}`;

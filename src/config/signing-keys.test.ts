@@ -6,17 +6,17 @@ import {
   ENCRYPTED_PEM_KEY,
   OPENSSH_KEY,
   OPENSSH_PUBLIC,
-  ours,
+  trustedSigner,
   PEM_KEY,
   PEM_PUBLIC,
-  theirs,
+  untrustedSigner,
   X25519_KEY,
 } from '../../test/support/signing-keys.ts';
 import { parsePrivateKey, parsePublicKeys } from './signing-keys.ts';
 
 describe('a private key', () => {
   test('from ssh-keygen or openssl matches its public key', () => {
-    expect(ours.publicKey).toBe(OPENSSH_PUBLIC);
+    expect(trustedSigner.publicKey).toBe(OPENSSH_PUBLIC);
     expect(createPublicKey(parsePrivateKey(PEM_KEY)).export({ type: 'spki', format: 'pem' })).toBe(PEM_PUBLIC);
   });
 
@@ -50,7 +50,7 @@ describe('a private key', () => {
 describe('public keys', () => {
   test('come from the files of ssh-keygen, ssh and openssl', () => {
     const file = `# backups\n${OPENSSH_PUBLIC} backups\n\n${PEM_PUBLIC}backup@host ${OPENSSH_PUBLIC}\r\n`;
-    expect(new Set(parsePublicKeys(file))).toEqual(new Set([ours.publicKey, theirs.publicKey]));
+    expect(new Set(parsePublicKeys(file))).toEqual(new Set([trustedSigner.publicKey, untrustedSigner.publicKey]));
   });
 
   test.each([

@@ -5,8 +5,8 @@ import { ED25519, publicKeyLine, RAW_KEY_LENGTH, rawPublicKey, SshFields } from 
 /** The message says what was expected instead. It never contains any part of a private key. */
 export class UnusableKey extends Error {}
 
-const MAKE = 'generate one with `ssh-keygen -t ed25519 -N "" -f signing-key`';
-const EXPECTED = `an ed25519 private key in PEM format; ${MAKE}`;
+const KEYGEN_HINT = 'generate one with `ssh-keygen -t ed25519 -N "" -f signing-key`';
+const EXPECTED = `an ed25519 private key in PEM format; ${KEYGEN_HINT}`;
 const ENCRYPTED =
   'a private key without a passphrase, because the daemon cannot prompt for one (`ssh-keygen -p -N "" -f COPY` removes it from a copy)';
 
@@ -25,14 +25,14 @@ export function parsePrivateKey(text: string): KeyObject {
   if (label === 'ENCRYPTED PRIVATE KEY' || body.includes('ENCRYPTED')) throw new UnusableKey(ENCRYPTED);
   // Environment variables and YAML can turn line breaks into spaces or `\n`.
   const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
-  if (label === 'OPENSSH PRIVATE KEY') return ofSeed(readOpenssh(der));
-  if (label !== 'PRIVATE KEY') throw new UnusableKey(`an ed25519 key, not ${label.replace(' PRIVATE KEY', '')}; ${MAKE}`);
+  if (label === 'OPENSSH PRIVATE KEY') return keyFromSeed(parseOpenssh(der));
+  if (label !== 'PRIVATE KEY') throw new UnusableKey(`an ed25519 key, not ${label.replace(' PRIVATE KEY', '')}; ${KEYGEN_HINT}`);
   const key = attempt(() => createPrivateKey({ key: der, format: 'der', type: 'pkcs8' }));
-  if (key === undefined) throw new UnusableKey(`a complete private key; ${MAKE}`);
+  if (key === undefined) throw new UnusableKey(`a complete private key; ${KEYGEN_HINT}`);
   return requireEd25519(key);
 }
 
-function ofSeed(seed: Buffer): KeyObject {
+function keyFromSeed(seed: Buffer): KeyObject {
   return createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' });
 }
 
@@ -40,8 +40,8 @@ function ofSeed(seed: Buffer): KeyObject {
  * Parses the format of OpenSSH's PROTOCOL.key, which node:crypto does not support.
  * @returns the seed of the key
  */
-function readOpenssh(bytes: Buffer): Buffer {
-  const incomplete = `a complete private key; ${MAKE}`;
+function parseOpenssh(bytes: Buffer): Buffer {
+  const incomplete = `a complete private key; ${KEYGEN_HINT}`;
   if (!bytes.subarray(0, OPENSSH_MAGIC.length).equals(OPENSSH_MAGIC)) throw new UnusableKey(incomplete);
   const outer = new SshFields(bytes.subarray(OPENSSH_MAGIC.length));
   const [cipher, , , count] = [outer.string()?.toString(), outer.string(), outer.string(), outer.number()];
@@ -50,7 +50,7 @@ function readOpenssh(bytes: Buffer): Buffer {
   // Two equal random numbers come first. They only serve to detect a wrong passphrase.
   const inner = new SshFields(outer.string()?.subarray(8) ?? Buffer.alloc(0));
   const [type, , secret] = [inner.string()?.toString(), inner.string(), inner.string()];
-  if (type !== undefined && type !== ED25519) throw new UnusableKey(`an ed25519 key, not ${type}; ${MAKE}`);
+  if (type !== undefined && type !== ED25519) throw new UnusableKey(`an ed25519 key, not ${type}; ${KEYGEN_HINT}`);
   if (count !== 1 || secret?.length !== 2 * RAW_KEY_LENGTH) throw new UnusableKey(incomplete);
   return secret.subarray(0, RAW_KEY_LENGTH);
 }
@@ -92,7 +92,7 @@ function parseLine(line: string): string {
 
 function requireEd25519(key: KeyObject): KeyObject {
   if (key.asymmetricKeyType === 'ed25519') return key;
-  throw new UnusableKey(`an ed25519 key, not ${key.asymmetricKeyType ?? 'another kind'}; ${MAKE}`);
+  throw new UnusableKey(`an ed25519 key, not ${key.asymmetricKeyType ?? 'another kind'}; ${KEYGEN_HINT}`);
 }
 
 /** OpenSSL errors give no cause that would help a user, so they are dropped. */

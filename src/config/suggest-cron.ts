@@ -33,8 +33,8 @@ export function fromNickname(text: string): string | undefined {
 export function suggestCron(text: string, now: Date): string | undefined {
   const zoned = /^(?:CRON_)?TZ=(\S+)\s+(.+)$/.exec(text.trim());
   if (zoned !== null) return `write ${JSON.stringify(zoned[2])}, and set the time zone separately: backup.timeZone: ${zoned[1]}`;
-  const meant = fromNickname(text) ?? respelled(text);
-  return meant === undefined || checkCron(meant, 'UTC', now) !== undefined ? undefined : didYouMean(JSON.stringify(meant));
+  const suggestion = fromNickname(text) ?? respelled(text);
+  return suggestion === undefined || checkCron(suggestion, 'UTC', now) !== undefined ? undefined : didYouMean(JSON.stringify(suggestion));
 }
 
 /** cron supports only intervals that divide an hour or a day. */

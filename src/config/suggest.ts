@@ -5,7 +5,7 @@ export function closest(word: string, known: Iterable<string>): string | undefin
   let bestDistance = Math.max(1, Math.floor(word.length / 3)) + 1;
   if (word.length > 64) return undefined;
   for (const candidate of known) {
-    const distance = editDistance(simple(word), simple(candidate));
+    const distance = editDistance(normalize(word), normalize(candidate));
     if (distance < bestDistance) {
       best = candidate;
       bestDistance = distance;
@@ -31,7 +31,7 @@ export function editDistance(a: string, b: string): number {
 }
 
 /** Ignores case and separators, as in `max_age` and `max-age`. */
-function simple(word: string): string {
+function normalize(word: string): string {
   return word.toLowerCase().replaceAll(/[-_ ]/g, '');
 }
 

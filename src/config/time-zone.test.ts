@@ -37,9 +37,9 @@ describe('an ambiguous time zone', () => {
       'Etc/GMT+8 is UTC-8, because the sign in such names is reversed; write the full name of your zone, such as Asia/Shanghai (UTC+8) or America/Los_Angeles (UTC-8)',
     ],
     ['Etc/GMT-14', 'Etc/GMT-14 is UTC+14, because the sign in such names is reversed'],
-  ])('%s causes a warning with the likely zones', (name, doubt) => {
+  ])('%s causes a warning with the likely zones', (name, warning) => {
     expect(isTimeZone(name, new Date(0))).toBe(true);
-    expect(ambiguousZone(name)).toBe(doubt);
+    expect(ambiguousZone(name)).toBe(warning);
   });
 
   test.each(['UTC', 'Asia/Shanghai', 'Etc/GMT', 'Etc/GMT+0', 'GMT', 'CET', 'PRC', 'America/Chicago', 'JST'])(

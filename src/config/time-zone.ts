@@ -50,7 +50,7 @@ const AMBIGUOUS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Other cities, countries and Windows names ("China Standard Time") of zones, in lower case without spaces. */
-const PLACES: Readonly<Record<string, string>> = {
+const ALIASES: Readonly<Record<string, string>> = {
   'Africa/Cairo': 'alexandria egypt',
   'Africa/Casablanca': 'rabat morocco',
   'Africa/Johannesburg': 'capetown pretoria durban southafrica',
@@ -129,31 +129,31 @@ export function ambiguousZone(name: string): string | undefined {
   }
   const [, sign, hours] = /^etc\/gmt([+-])(\d{1,2})$/i.exec(name) ?? [];
   if (hours === undefined || Number(hours) === 0) return undefined;
-  const [meant, reverse] = sign === '+' ? ['-', '+'] : ['+', '-'];
-  const zones = [`${reverse}${hours}`, `${meant}${hours}`].flatMap((offset) =>
+  const [actual, reverse] = sign === '+' ? ['-', '+'] : ['+', '-'];
+  const zones = [`${reverse}${hours}`, `${actual}${hours}`].flatMap((offset) =>
     BY_OFFSET[offset] === undefined ? [] : [`${BY_OFFSET[offset]} (UTC${offset})`],
   );
-  const place = zones.length === 0 ? '' : `; write the full name of your zone, such as ${oneOf(zones)}`;
-  return `${name} is UTC${meant}${hours}, because the sign in such names is reversed${place}`;
+  const advice = zones.length === 0 ? '' : `; write the full name of your zone, such as ${oneOf(zones)}`;
+  return `${name} is UTC${actual}${hours}, because the sign in such names is reversed${advice}`;
 }
 
 /** Suggests a correction for an invalid time zone. */
 export function suggestZone(name: string): string | undefined {
   const known = byOffset(name) ?? (ABBREVIATIONS[name.toUpperCase()] ?? AMBIGUOUS[name.toUpperCase()])?.[0];
   if (known !== undefined) return known;
-  const place = placeOf(name).replace(/standardtime$/, '');
-  const city = Object.entries(PLACES).find(([, places]) => places.split(' ').includes(place))?.[0];
+  const location = locationOf(name).replace(/standardtime$/, '');
+  const city = Object.entries(ALIASES).find(([, aliases]) => aliases.split(' ').includes(location))?.[0];
   if (city !== undefined) return city;
   const zones = Intl.supportedValuesOf('timeZone').map((zone) => RENAMED[zone] ?? zone);
   const area = name.slice(0, name.indexOf('/') + 1).toLowerCase();
   const near = area === '' ? zones : zones.filter((zone) => zone.toLowerCase().startsWith(area));
   // In `China/Shanghai` only the area is wrong.
-  const exact = near.find((zone) => placeOf(zone) === place) ?? zones.find((zone) => placeOf(zone) === place);
+  const exact = near.find((zone) => locationOf(zone) === location) ?? zones.find((zone) => locationOf(zone) === location);
   if (exact !== undefined) return exact;
   if (near.length === 0) return closest(name, zones);
   // The area is correct. Comparing it too would make every city in it look similar.
-  const word = closest(place, near.map(placeOf));
-  return word === undefined ? undefined : near.find((zone) => placeOf(zone) === word);
+  const word = closest(location, near.map(locationOf));
+  return word === undefined ? undefined : near.find((zone) => locationOf(zone) === word);
 }
 
 /** Parses `UTC+8`, `GMT+08:00` and `+0530`. In `CST-8`, as in the TZ environment variable, the sign is reversed. */
@@ -166,7 +166,7 @@ function byOffset(name: string): string | undefined {
 }
 
 /** Returns `buenosaires` for `America/Argentina/Buenos_Aires` and `buenos aires`. */
-function placeOf(name: string): string {
+function locationOf(name: string): string {
   return name
     .split('/')
     .at(-1)!

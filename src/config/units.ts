@@ -77,11 +77,11 @@ export function formatDurationShort(ms: number): string {
 }
 
 /** Allows for clock skew between hosts. */
-const SAME_MOMENT_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 
 /** Formats an age as `3m12s ago`, or as `3m12s in the future` if a clock was wrong. */
 export function formatAgo(ms: number): string {
-  return ms < -SAME_MOMENT_MS ? `${formatDurationShort(-ms)} in the future` : `${formatDurationShort(Math.max(0, ms))} ago`;
+  return ms < -CLOCK_SKEW_MS ? `${formatDurationShort(-ms)} in the future` : `${formatDurationShort(Math.max(0, ms))} ago`;
 }
 
 /** @returns bytes, or undefined for an invalid size */
@@ -116,7 +116,7 @@ export function formatBytes(bytes: number): string {
 }
 
 /** Other spellings of the units. */
-const DURATION_WORDS: Readonly<Record<string, RegExp>> = {
+const DURATION_SPELLINGS: Readonly<Record<string, RegExp>> = {
   ms: /^(ms|msec|millis)$/,
   s: /^s(ecs?|econds?)?$/,
   m: /^m(ins?|inutes?)?$/,
@@ -130,7 +130,7 @@ export function suggestDuration(text: string): string | undefined {
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]+)$/i.exec(text.trim());
   if (match === null) return /^\d+$/.test(text.trim()) ? `${text.trim()}s` : undefined;
   const word = match[2]!.toLowerCase();
-  const unit = Object.keys(DURATION_WORDS).find((name) => DURATION_WORDS[name]!.test(word));
+  const unit = Object.keys(DURATION_SPELLINGS).find((name) => DURATION_SPELLINGS[name]!.test(word));
   return unit === undefined || match[2] === 'M' ? undefined : `${match[1]}${unit}`;
 }
 

@@ -1,7 +1,7 @@
 import { runsOf } from './cron.ts';
 import type { TimeWindow } from './values.ts';
 
-export interface WindowClock {
+export interface WindowState {
   readonly open: boolean;
   /** The latest start. */
   readonly beganMs: number | undefined;
@@ -10,7 +10,7 @@ export interface WindowClock {
 }
 
 /** Determines whether a proof or maintenance window is open. */
-export function windowAt(window: TimeWindow | undefined, nowMs: number): WindowClock {
+export function windowAt(window: TimeWindow | undefined, nowMs: number): WindowState {
   if (window === undefined) return { open: false, beganMs: undefined, nextMs: undefined };
   const runs = runsOf(window.cron, window.timeZone);
   const beganMs = runs.latest(nowMs);

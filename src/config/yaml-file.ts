@@ -50,14 +50,14 @@ const YAML_ERRORS: Partial<Record<ErrorCode, string>> = {
  * Web pages and word processors put such spaces and invisible characters into pasted lines. Chinese input methods
  * produce the full-width space and colon.
  */
-const DISGUISED = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;
+const LOOK_ALIKES = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;
 
 /** @returns what was expected, if the line has a look-alike or invisible character */
-function disguise(line: string): string | undefined {
-  const [found] = DISGUISED.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
+function checkLookAlikes(line: string): string | undefined {
+  const [found] = LOOK_ALIKES.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
   if (found === undefined) return undefined;
-  const looks = found === '\uff1a' ? 'a colon' : /[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found) ? 'nothing' : 'a space';
-  return `no character that only looks like ${looks} (U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`;
+  const appearance = found === '\uff1a' ? 'a colon' : /[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found) ? 'nothing' : 'a space';
+  return `no character that only looks like ${appearance} (U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`;
 }
 
 export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
@@ -89,7 +89,7 @@ class FileReader {
     // A line with a look-alike character does not mean what its author sees.
     const lines = text.split('\n');
     for (const [index, problem] of this.#problems.entries()) {
-      const expected = index < before || problem.origin.kind !== 'file' ? undefined : disguise(lines[problem.origin.line - 1] ?? '');
+      const expected = index < before || problem.origin.kind !== 'file' ? undefined : checkLookAlikes(lines[problem.origin.line - 1] ?? '');
       if (expected !== undefined) this.#problems[index] = { ...problem, value: undefined, expected, suggestion: 'retype this line' };
     }
     return content;
@@ -146,10 +146,10 @@ class FileReader {
       } else {
         const names = [...known, ...Object.keys(nested)];
         // The key may be right but in the wrong group.
-        const meant = closest(key, names) ?? options.find((candidate) => candidate.path.split('.').at(-1) === key)?.path;
+        const suggestion = closest(key, names) ?? options.find((candidate) => candidate.path.split('.').at(-1) === key)?.path;
         // The value is not shown: for a misspelled `passwrod`, it is a password.
-        const expected = meant === undefined ? `one of ${names.toSorted().join(', ')}` : 'a known key';
-        this.#problems.push({ path, origin, expected, suggestion: didYouMean(meant) });
+        const expected = suggestion === undefined ? `one of ${names.toSorted().join(', ')}` : 'a known key';
+        this.#problems.push({ path, origin, expected, suggestion: didYouMean(suggestion) });
       }
     }
   }
@@ -167,19 +167,19 @@ class FileReader {
     }
     for (const pair of this.#asMap(node, prefix, `a map of ${prefix} by name`, origin)?.items ?? []) {
       const name = keyText(pair.key);
-      const place = this.#at(startOf(pair.key) ?? 0);
+      const location = this.#at(startOf(pair.key) ?? 0);
       const path = `${prefix}.${name}`;
       if (!NAME.test(name)) {
-        this.#problems.push({ path, origin: place, expected: NAME_EXPECTED });
+        this.#problems.push({ path, origin: location, expected: NAME_EXPECTED });
         continue;
       }
-      const map = this.#asMap(this.#resolveAlias(pair.value as Node | null), path, 'a map of options', place);
+      const map = this.#asMap(this.#resolveAlias(pair.value as Node | null), path, 'a map of options', location);
       const scope = map === undefined ? undefined : scopeOf(map);
       const given = new Map<string, GivenValue>();
       // An invalid section keeps its name, so that references to it cause no further errors.
-      sections.set(name, { scope, given, origin: place });
+      sections.set(name, { scope, given, origin: location });
       if (map === undefined) continue;
-      if (scope === undefined) this.#reportType(map, path, place);
+      if (scope === undefined) this.#reportType(map, path, location);
       else this.#readGroup(map, `${path}.`, '', OPTIONS[scope], given);
     }
   }
@@ -189,12 +189,12 @@ class FileReader {
     return yaml().isScalar(type) ? STORE_TYPES.find((name) => name === type.value) : undefined;
   }
 
-  #reportType(store: YAMLMap, path: string, place: Origin): void {
+  #reportType(store: YAMLMap, path: string, location: Origin): void {
     const type = store.items.find((item) => keyText(item.key) === 'type');
     const name = yaml().isScalar(type?.value) && typeof type.value.value === 'string' ? type.value.value : undefined;
     this.#problems.push({
       path: `${path}.type`,
-      origin: type === undefined ? place : this.#at(startOf(type.value) ?? 0),
+      origin: type === undefined ? location : this.#at(startOf(type.value) ?? 0),
       value: name === undefined ? undefined : JSON.stringify(name),
       expected: oneOf(STORE_TYPES),
       suggestion: name === undefined ? undefined : didYouMean(closest(name, STORE_TYPES)),

@@ -18,7 +18,7 @@ export class Advisor {
   #advice: Advice | undefined;
   #isLoading = false;
   /** Per cluster: the platform that runs etcd on its hosts, and the members for which it was detected. */
-  readonly #machines = new Map<string, { readonly members: string; platform: DetectedPlatform | undefined }>();
+  readonly #platforms = new Map<string, { readonly members: string; platform: DetectedPlatform | undefined }>();
 
   constructor(logger: Logger, signal: AbortSignal) {
     this.#logger = logger;
@@ -40,11 +40,11 @@ export class Advisor {
     const view = status.observation?.view;
     return advice.advise(findings, {
       view,
-      machine: view && this.#machineOf(status.cluster, view, config, advice),
+      host: view && this.#detectPlatform(status.cluster, view, config, advice),
       recorded: status.disagreement,
       endpoints: cluster.endpoints,
       hasStore: cluster.backup.stores.length > 0,
-      ...advice.writersOf({ cluster, context: { config } }),
+      ...advice.commandBuildersOf({ cluster, context: { config } }),
     });
   };
 
@@ -68,18 +68,18 @@ export class Advisor {
     }
   }
 
-  #machineOf(
+  #detectPlatform(
     name: string,
     view: NonNullable<ClusterStatus['observation']>['view'],
     config: Config,
-    { platformOfMembers }: Advice,
+    { detectMemberPlatform }: Advice,
   ): DetectedPlatform | undefined {
     const members = view.members.map(({ id }) => hex(id)).join();
-    const known = this.#machines.get(name);
+    const known = this.#platforms.get(name);
     if (known?.members === members) return known.platform;
     const entry = { members, platform: known?.platform };
-    this.#machines.set(name, entry);
-    platformOfMembers({ cluster: config.clusters[name]!, view, context: { signal: this.#signal } }).then(
+    this.#platforms.set(name, entry);
+    detectMemberPlatform({ cluster: config.clusters[name]!, view, context: { signal: this.#signal } }).then(
       (platform) => (entry.platform = platform),
       () => undefined,
     );

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { backupResult, clusterConfig, fakeJobs, NEVER, runCluster, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
+import { backupResult, clusterConfig, fakeJobs, NEVER, runCluster, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import { startReceiver } from '../../test/support/receiver.ts';
 import { WardenError } from '../errors.ts';
 
@@ -10,16 +10,16 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const START = Date.parse('2026-11-22T11:59:30Z');
 
-let folder = '';
+let directory = '';
 const closing: (() => Promise<void>)[] = [];
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'schedule-'))));
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'schedule-'))));
 afterEach(async () => {
   for (const close of closing.splice(0)) await close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): ReturnType<typeof runCluster> {
-  const cluster = await runCluster(folder, { startMs: START, ...options });
+  const cluster = await runCluster(directory, { startMs: START, ...options });
   closing.push(cluster.close);
   return cluster;
 }
@@ -225,7 +225,7 @@ describe('the backup schedule', () => {
   test('takes the next slot after an election, even if a copy takes hours', async () => {
     const missing = { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] };
     const { clock, jobs, lead } = await run({
-      answer: (job) => (job.verb === 'survey' ? surveyResult(START, missing) : job.verb === 'copy' ? NEVER : undefined),
+      answer: (job) => (job.verb === 'survey' ? inventoryResult(START, missing) : job.verb === 'copy' ? NEVER : undefined),
     });
     expect(jobs.verbs()).toEqual(['survey', 'sweep', 'copy']);
     lead({ role: 'standby', leader: 'other host' });
@@ -279,7 +279,7 @@ describe('the backup schedule', () => {
     let unaccepted: { lineage: string; clusterId: string } | undefined;
     const { clock, metric, said, runner } = await run({
       answer: (job) => {
-        if (job.verb === 'survey') return surveyResult(START, { unaccepted });
+        if (job.verb === 'survey') return inventoryResult(START, { unaccepted });
         if (job.verb !== 'backup') return undefined;
         unaccepted = { lineage: 'abc', clusterId: 'f00' };
         return backupResult({ newGeneration: { lineage: 'abc', reason: 'another cluster id', accepted: false } });

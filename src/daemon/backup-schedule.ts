@@ -2,22 +2,22 @@
 import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../errors.ts';
-import { heartbeat } from '../notify/heartbeat.ts';
+import { sendHeartbeat } from '../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
-import type { Chores } from './chores.ts';
+import type { PostBackupTasks } from './chores.ts';
 import { retryDelayMs } from './clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './cluster-context.ts';
 import type { Submitted } from './job-queue.ts';
-import { worksHere } from './leadership.ts';
+import { isActive } from './leadership.ts';
 import { recordBackup, recordFailure } from './job-metrics.ts';
-import { clockIsSet, decide, EMPTY_MEMORY, slotsOf, withoutSlot, type Decision, type SlotMemory, type Slots } from './slots.ts';
+import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
 import type { StateFile } from './state-files.ts';
 
 export interface ScheduleContext extends ClusterContext {
-  readonly chores: Chores;
-  readonly memory: StateFile<SlotMemory>;
+  readonly postBackupTasks: PostBackupTasks;
+  readonly stateFile: StateFile<SlotState>;
   /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
-  readonly noSpace: () => void;
+  readonly onNoSpace: () => void;
 }
 
 /** Times are in Unix milliseconds. */
@@ -30,24 +30,24 @@ export interface ScheduleStatus {
 }
 
 /** These errors persist until an operator changes something or the daemon restarts. */
-const FINAL: ReadonlySet<ErrorCode> = new Set(['config-invalid', 'usage', 'refused', 'interrupted', 'permission-denied']);
+const NON_RETRYABLE_CODES: ReadonlySet<ErrorCode> = new Set(['config-invalid', 'usage', 'refused', 'interrupted', 'permission-denied']);
 /**
  * A backup abandons slow stores this long before the next slot, because it needs time to remove what it has uploaded.
  * For short intervals, the share of the interval applies instead.
  */
-const GIVE_UP_BEFORE_MS = 10_000;
-const GIVE_UP_BEFORE_SHARE = 0.25;
+const DEADLINE_MARGIN_MS = 10_000;
+const DEADLINE_MARGIN_SHARE = 0.25;
 /** The timeout for slow stores if there is no next slot. */
-const NO_SLOT_MS = 60 * 60_000;
+const UNSCHEDULED_TIMEOUT_MS = 60 * 60_000;
 /** On shutdown, the daemon waits this long for the heartbeat of the last backup. */
-const LAST_HEARTBEAT_MS = 3_000;
+const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = 3_000;
 
 interface ActiveBackup {
   readonly job: Submitted<'backup'>;
   readonly error: Promise<WardenError | undefined>;
 }
 
-interface Run {
+interface SlotRun {
   readonly slotMs: number;
   readonly sinceMs: number;
   attempt: number;
@@ -57,16 +57,16 @@ export class BackupSchedule {
   readonly #context: ScheduleContext;
   #config: ClusterConfig;
   #slots: Slots | undefined;
-  #memory: SlotMemory = EMPTY_MEMORY;
+  #state: SlotState = EMPTY_SLOT_STATE;
   #saving: Promise<void> = Promise.resolve();
   #active: ActiveBackup | undefined;
   /** The slot in progress, including its retries. */
-  #run: Run | undefined;
+  #run: SlotRun | undefined;
   #running: Promise<void> | undefined;
   #heartbeat: Promise<void> = Promise.resolve();
-  readonly #heartbeatTooLate = new AbortController();
+  readonly #heartbeatTimeout = new AbortController();
   /** Aborted by a reload. */
-  #corrected = new AbortController();
+  #reloaded = new AbortController();
   #failures = 0;
   #lastError: Failure | undefined;
 
@@ -78,8 +78,8 @@ export class BackupSchedule {
 
   /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
-    const { memory, problem } = await this.#context.memory.read();
-    this.#memory = memory;
+    const { state, problem } = await this.#context.stateFile.read();
+    this.#state = state;
     if (problem !== undefined)
       this.#context.logger.warn(
         { reason: problem, error: problem },
@@ -88,19 +88,19 @@ export class BackupSchedule {
   }
 
   /** Resets the state after the stores have changed: in an empty store, no slot has been served. */
-  forget(): void {
-    this.#memory = EMPTY_MEMORY;
+  reset(): void {
+    this.#state = EMPTY_SLOT_STATE;
   }
 
   /** A running backup keeps its old configuration. A failed backup is retried immediately, because the reload may have fixed the cause. */
   configure(config: ClusterConfig): void {
-    this.#corrected.abort();
-    this.#corrected = new AbortController();
+    this.#reloaded.abort();
+    this.#reloaded = new AbortController();
     const { metrics } = this.#context;
     const { schedule, maxAgeMs } = config.backup;
     const before = this.#config.backup.schedule;
     // No slot of the new schedule can have been missed yet.
-    if (before.cron !== schedule.cron || before.timeZone !== schedule.timeZone) this.#memory = { ...this.#memory, lastDueMs: undefined };
+    if (before.cron !== schedule.cron || before.timeZone !== schedule.timeZone) this.#state = { ...this.#state, lastDueMs: undefined };
     this.#config = config;
     this.#slots = slotsOf(schedule);
     const cluster = config.name;
@@ -113,23 +113,23 @@ export class BackupSchedule {
 
   /** Starts a backup if a slot is due. @returns when to call this again */
   tick(nowMs: number): number {
-    const { chores, leadership, random, stopping } = this.#context;
-    if (this.#slots === undefined || chores.surveyDue || stopping.aborted) return Infinity;
+    const { postBackupTasks, leadership, random, stopping } = this.#context;
+    if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
     const { schedule, catchUpMs } = this.#config.backup;
-    const before = this.#memory;
-    const decision = decide(this.#slots, before, {
+    const before = this.#state;
+    const decision = decideSlot(this.#slots, before, {
       nowMs,
       running: this.#run !== undefined,
-      standby: !worksHere(leadership()),
-      newestBackupMs: chores.stored.newest?.timeMs,
+      standby: !isActive(leadership()),
+      newestBackupMs: postBackupTasks.stored.newest?.timeMs,
       catchUpMs,
       jitterMs: schedule.jitterMs,
       random,
     });
-    this.#memory = decision.memory;
-    this.#measure(decision, this.#slots, nowMs);
+    this.#state = decision.state;
+    this.#recordMetrics(decision, this.#slots, nowMs);
     if (decision.start !== undefined) this.#start(decision.start);
-    else if (this.#run === undefined && before.handled !== decision.memory.handled) this.#save();
+    else if (this.#run === undefined && before.handled !== decision.state.handled) this.#save();
     return decision.wakeAtMs;
   }
 
@@ -137,7 +137,7 @@ export class BackupSchedule {
   backupNow(): { joined: boolean; job: Submitted<'backup'> } {
     if (this.#active !== undefined) return { joined: true, job: this.#active.job };
     const { job, error } = this.#backup(undefined);
-    void error.then(() => this.#context.chores.start());
+    void error.then(() => this.#context.postBackupTasks.start());
     return { joined: false, job };
   }
 
@@ -155,17 +155,17 @@ export class BackupSchedule {
   /** Waits for the running backup. */
   async close(): Promise<void> {
     await Promise.allSettled([this.#active?.error, this.#running]);
-    const timer = setTimeout(() => this.#heartbeatTooLate.abort(), LAST_HEARTBEAT_MS);
+    const timer = setTimeout(() => this.#heartbeatTimeout.abort(), SHUTDOWN_HEARTBEAT_TIMEOUT_MS);
     await this.#heartbeat;
     clearTimeout(timer);
     await this.#saving;
   }
 
-  #measure({ missed, skipped, leftToOther, start, caughtUp }: Decision, slots: Slots, nowMs: number): void {
+  #recordMetrics({ missed, skipped, standbySlots, start, caughtUp }: Decision, slots: Slots, nowMs: number): void {
     const { logger, metrics } = this.#context;
     const cluster = this.#config.name;
     const started = start === undefined ? 0 : 1;
-    const counts = { missed, skipped, standby: leftToOther, caught_up: caughtUp ? started : 0, started: caughtUp ? 0 : started };
+    const counts = { missed, skipped, standby: standbySlots, caught_up: caughtUp ? started : 0, started: caughtUp ? 0 : started };
     for (const [outcome, count] of Object.entries(counts))
       if (count > 0) metrics.add('etcd_warden_backup_slots_total', { cluster, outcome }, count);
     if (missed > 0) logger.warn({ slots: missed }, 'scheduled backups were missed');
@@ -178,30 +178,30 @@ export class BackupSchedule {
   }
 
   #start(slotMs: number): void {
-    const { chores, clock, logger, stopping, wake } = this.#context;
-    const run: Run = { slotMs, attempt: 1, sinceMs: clock.now() };
+    const { postBackupTasks, clock, logger, stopping, wake } = this.#context;
+    const run: SlotRun = { slotMs, attempt: 1, sinceMs: clock.now() };
     this.#run = run;
-    this.#running = this.#serve(run)
+    this.#running = this.#runSlot(run)
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during a scheduled backup'))
       .finally(() => {
         this.#run = undefined;
         // The daemon was stopped during the backup, and will take it after the restart.
         if (stopping.aborted && !this.#isServed(slotMs) && this.#slots !== undefined)
-          this.#memory = withoutSlot(this.#memory, this.#slots, slotMs);
+          this.#state = withoutSlot(this.#state, this.#slots, slotMs);
         this.#save();
-        chores.start();
+        postBackupTasks.start();
         wake();
       });
   }
 
   /** Takes the backup for a slot, and retries failed attempts until the next slot. */
-  async #serve(run: Run): Promise<void> {
+  async #runSlot(run: SlotRun): Promise<void> {
     const { clock, leadership, logger, random, stopping } = this.#context;
     const slot = new Date(run.slotMs).toISOString();
     for (;;) {
       const error = await (this.#active ?? this.#backup(run.slotMs)).error;
       const { retries, retryDelayMs: firstMs } = this.#config.backup;
-      if (error === undefined || stopping.aborted || FINAL.has(error.code)) return;
+      if (error === undefined || stopping.aborted || NON_RETRYABLE_CODES.has(error.code)) return;
       if (run.attempt > retries) {
         logger.error({ slot, attempts: run.attempt, error }, 'no scheduled backup was taken: all attempts failed');
         return;
@@ -213,17 +213,17 @@ export class BackupSchedule {
         return;
       }
       logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will retry the backup');
-      await clock.sleep(delayMs, AbortSignal.any([stopping, this.#corrected.signal]));
+      await clock.sleep(delayMs, AbortSignal.any([stopping, this.#reloaded.signal]));
       // In the meantime, another daemon may have been elected, or the API may have started a backup.
-      if (stopping.aborted || !worksHere(leadership()) || this.#isServed(run.slotMs)) return;
+      if (stopping.aborted || !isActive(leadership()) || this.#isServed(run.slotMs)) return;
       run.attempt += 1;
     }
   }
 
   /** A backup dated in the future comes from a wrong clock, so it does not count. */
   #isServed(slotMs: number): boolean {
-    const { chores, clock } = this.#context;
-    const newestMs = chores.stored.newest?.timeMs;
+    const { postBackupTasks, clock } = this.#context;
+    const newestMs = postBackupTasks.stored.newest?.timeMs;
     return newestMs !== undefined && newestMs >= slotMs && newestMs <= clock.now();
   }
 
@@ -231,7 +231,7 @@ export class BackupSchedule {
     const { clock, queue } = this.#context;
     const { name, backup } = this.#config;
     const fromMs = slotMs ?? clock.now();
-    const nextMs = this.#slots?.next(fromMs) ?? fromMs + NO_SLOT_MS;
+    const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
     const job = queue.submit({
       verb: 'backup',
       request: {
@@ -240,36 +240,36 @@ export class BackupSchedule {
         acceptCluster: false,
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
-        leaveBy: new Date(nextMs - Math.min(GIVE_UP_BEFORE_MS, (nextMs - fromMs) * GIVE_UP_BEFORE_SHARE)).toISOString(),
+        leaveBy: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
         // A separate job builds the index, so that the next backup can start sooner.
         index: 'later',
       },
     });
     const error = job.done.then((result) => {
       this.#active = undefined;
-      return this.#ended(result);
+      return this.#handleResult(result);
     });
     this.#active = { job, error };
     return this.#active;
   }
 
   /** @returns the error of a failed backup */
-  #ended(result: BackupResult | WardenError): WardenError | undefined {
-    const { chores, clock, logger, metrics, noSpace } = this.#context;
+  #handleResult(result: BackupResult | WardenError): WardenError | undefined {
+    const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
     const cluster = this.#config.name;
     if (!(result instanceof WardenError)) {
       this.#failures = 0;
       this.#lastError = undefined;
       recordBackup(metrics, cluster, result);
-      this.#succeeded(result);
+      this.#handleSuccess(result);
       return undefined;
     }
-    if (result.code === 'no-space') noSpace();
+    if (result.code === 'no-space') onNoSpace();
     if (result.code === 'interrupted') {
       logger.warn({ error: result }, LOG_MESSAGES.backupStopped);
       return result;
     }
-    if (result.code === 'job-crashed' || result.code === 'job-stalled') chores.requireSweep();
+    if (result.code === 'job-crashed' || result.code === 'job-stalled') postBackupTasks.requireSweep();
     // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
     // backup age raises one.
     const isPostponed = result.code === 'locked';
@@ -281,16 +281,16 @@ export class BackupSchedule {
     return result;
   }
 
-  #succeeded(result: BackupResult): void {
-    const { chores, clock, logger, metrics, noSpace } = this.#context;
+  #handleSuccess(result: BackupResult): void {
+    const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
     const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, member, role, warnings } = result;
-    if (warnings.some(({ code }) => code === 'nospace-armed')) noSpace();
+    if (warnings.some(({ code }) => code === 'nospace-armed')) onNoSpace();
     if (outcome === 'skipped') {
       logger.info({}, 'another daemon has already taken this scheduled backup');
-      chores.requireSurvey();
+      postBackupTasks.requireInventory();
       return;
     }
-    chores.backupTaken(result, { id, timeMs: clock.now() - durationMs, revision, plainBytes, storedBytes, suspect, kubernetes });
+    postBackupTasks.backupTaken(result, { id, timeMs: clock.now() - durationMs, revision, plainBytes, storedBytes, suspect, kubernetes });
     if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
     if (result.disagreement !== undefined)
       logger.error({ id, ...result.disagreement }, 'cluster members have different data: one of them is corrupt');
@@ -320,18 +320,18 @@ export class BackupSchedule {
     const { heartbeatUrl } = this.#config.backup;
     if (heartbeatUrl === undefined) return;
     const { logger, metrics } = this.#context;
-    const error = await heartbeat(heartbeatUrl, this.#heartbeatTooLate.signal);
+    const error = await sendHeartbeat(heartbeatUrl, this.#heartbeatTimeout.signal);
     metrics.add('etcd_warden_messages_total', { receiver: 'heartbeat', outcome: error === undefined ? 'ok' : 'failed' });
     if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');
   }
 
   /** Saves the state without the slot of the running backup, so that the daemon retakes this backup after a crash. */
   #save(): void {
-    const { logger, memory } = this.#context;
+    const { logger, stateFile } = this.#context;
     const state =
-      this.#run === undefined || this.#slots === undefined ? this.#memory : withoutSlot(this.#memory, this.#slots, this.#run.slotMs);
+      this.#run === undefined || this.#slots === undefined ? this.#state : withoutSlot(this.#state, this.#slots, this.#run.slotMs);
     this.#saving = this.#saving
-      .then(() => memory.write(state))
+      .then(() => stateFile.write(state))
       .catch((error: unknown) =>
         logger.warn({ error: asError(error) }, 'cannot save the schedule state; after a restart, the daemon will read the stores instead'),
       );

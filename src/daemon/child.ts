@@ -27,44 +27,44 @@ export interface ChildOptions {
   /** Stops the job. */
   readonly signal: AbortSignal;
   /** Signals to the job that other jobs are waiting for it. */
-  readonly hurry?: AbortSignal;
+  readonly yieldSignal?: AbortSignal;
   /** The time between the stop request and SIGTERM. SIGKILL follows after half that time again. */
   readonly stopMs?: () => number;
   /** A job that sends no message for this long is killed. */
   readonly stallMs?: number;
   /** Called periodically while a job sends no messages. @returns whether the job has stalled */
-  readonly silent?: ((forMs: number) => boolean) | undefined;
+  readonly isStalled?: ((forMs: number) => boolean) | undefined;
   /** Subscribes a listener that passes directories on hung disks to the job. @returns a function that unsubscribes */
-  readonly follow?: ((tell: (folder: string) => void) => () => void) | undefined;
+  readonly subscribeToHungDisks?: ((listener: (directory: string) => void) => () => void) | undefined;
   /** Called when the process cannot be killed. The promise settles anyway. */
-  readonly givenUp?: ((pid: number) => void) | undefined;
+  readonly onAbandoned?: ((pid: number) => void) | undefined;
   /** How long to wait for a killed process to exit. */
-  readonly giveUpMs?: (() => number) | undefined;
+  readonly killTimeoutMs?: (() => number) | undefined;
   readonly environment?: NodeJS.ProcessEnv;
   /** Other jobs that share the process. */
-  readonly guests?: Guests | undefined;
+  readonly hostedJobs?: HostedJobs | undefined;
   /** Overrides the entry point, for tests. */
   readonly main?: string;
 }
 
-export interface Guests {
+export interface HostedJobs {
   /** Called once, when the process is ready for messages. */
   readonly connected: (send: (message: ParentMessage) => void) => void;
-  readonly take: (id: string, message: ChildMessage) => void;
+  readonly handleMessage: (id: string, message: ChildMessage) => void;
 }
 
 /** Longer than the timeout of any single request in a job. */
-export const STALL_MS = 15 * 60_000;
-const STOP_MS = 5_000;
+export const STALL_TIMEOUT_MS = 15 * 60_000;
+const STOP_GRACE_MS = 5_000;
 /** A job that has sent its result only has to exit. */
-const EXIT_MS = 3_000;
+const EXIT_TIMEOUT_MS = 3_000;
 /** A killed process exits immediately, unless it is in uninterruptible sleep on a disk. */
-export const GIVE_UP_MS = 3_000;
+export const KILL_TIMEOUT_MS = 3_000;
 /** How long to wait for a process's output to close after it has exited. */
-const LEFT_MS = 2_000;
+const OUTPUT_CLOSE_TIMEOUT_MS = 2_000;
 /** Long enough for most requests. */
-const SILENT_MS = 10_000;
-const STDERR_KEPT = 4_096;
+const STALL_CHECK_INTERVAL_MS = 10_000;
+const STDERR_TAIL_LENGTH = 4_096;
 
 /**
  * The extension is .ts in a checkout and .js in dist. The single executable starts itself with this argument (see
@@ -77,7 +77,7 @@ const CHILD_MAIN = isSea() ? 'child-main' : fileURLToPath(new URL(`./child-main$
  * @throws WardenError the job's error, or `job-crashed`, `job-stalled`, `interrupted`
  */
 export async function runInChild(options: ChildOptions): Promise<unknown> {
-  const { job, configuration, signal, hurry, environment = process.env } = options;
+  const { job, configuration, signal, yieldSignal, environment = process.env } = options;
   if (signal.aborted) throw interrupted(job);
   const child = fork(options.main ?? CHILD_MAIN, [], {
     env: inheritedEnvironment(environment),
@@ -88,32 +88,32 @@ export async function runInChild(options: ChildOptions): Promise<unknown> {
   if (child.pid !== undefined) options.started?.(child.pid);
   const timers: NodeJS.Timeout[] = [];
   const after = (ms: number, step: () => void): void => void timers.push(setTimeout(step, ms));
-  const remains = Promise.withResolvers<void>();
+  const killTimeout = Promise.withResolvers<void>();
   const kill = (): void => {
     child.kill('SIGKILL');
-    after(options.giveUpMs?.() ?? GIVE_UP_MS, remains.resolve);
+    after(options.killTimeoutMs?.() ?? KILL_TIMEOUT_MS, killTimeout.resolve);
   };
-  const tellToStop = (): void => {
+  const requestStop = (): void => {
     send(child, { type: 'stop' });
-    const stopMs = options.stopMs?.() ?? STOP_MS;
+    const stopMs = options.stopMs?.() ?? STOP_GRACE_MS;
     after(stopMs, () => child.kill('SIGTERM'));
     after(stopMs * 1.5, kill);
   };
-  const tellToHurry = (): void => send(child, { type: 'hurry' });
+  const requestHurry = (): void => send(child, { type: 'hurry' });
   children.add(child);
-  signal.addEventListener('abort', tellToStop, { once: true });
-  hurry?.addEventListener('abort', tellToHurry, { once: true });
-  const unfollow = options.follow?.((folder) => send(child, { type: 'hangs', folders: [folder] }));
+  signal.addEventListener('abort', requestStop, { once: true });
+  yieldSignal?.addEventListener('abort', requestHurry, { once: true });
+  const unsubscribe = options.subscribeToHungDisks?.((directory) => send(child, { type: 'hangs', folders: [directory] }));
   try {
-    const answer = awaitAnswer(child, options, { kill, answered: () => after(EXIT_MS, kill), remains: remains.promise });
+    const response = awaitResult(child, options, { kill, answered: () => after(EXIT_TIMEOUT_MS, kill), remains: killTimeout.promise });
     send(child, { type: 'start', version, job, configuration, environment: environmentOverIpc(environment) });
-    options.guests?.connected((message) => send(child, message));
-    if (hurry?.aborted === true) tellToHurry();
-    return await answer;
+    options.hostedJobs?.connected((message) => send(child, message));
+    if (yieldSignal?.aborted === true) requestHurry();
+    return await response;
   } finally {
-    unfollow?.();
-    hurry?.removeEventListener('abort', tellToHurry);
-    signal.removeEventListener('abort', tellToStop);
+    unsubscribe?.();
+    yieldSignal?.removeEventListener('abort', requestHurry);
+    signal.removeEventListener('abort', requestStop);
     children.delete(child);
     for (const timer of timers) clearTimeout(timer);
     if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL');
@@ -133,45 +133,49 @@ function nodeFlags(): string[] {
   return [...inherited, ...MEMORY_FLAGS];
 }
 
-function awaitAnswer(
+function awaitResult(
   child: ChildProcess,
-  { job, name = () => nameOf(job), signal, stallMs = STALL_MS, silent, givenUp, guests, ...listener }: ChildOptions,
-  { kill, answered, remains }: { readonly kill: () => void; readonly answered: () => void; readonly remains: Promise<void> },
+  { job, name = () => describeJob(job), signal, stallMs = STALL_TIMEOUT_MS, isStalled, onAbandoned, hostedJobs, ...listener }: ChildOptions,
+  {
+    kill,
+    answered: onResponse,
+    remains: killTimeout,
+  }: { readonly kill: () => void; readonly answered: () => void; readonly remains: Promise<void> },
 ): Promise<unknown> {
   const { promise, resolve: succeed, reject } = Promise.withResolvers<unknown>();
-  let answer: (() => void) | undefined;
+  let response: (() => void) | undefined;
   let stderr = '';
   let aliveMs = performance.now();
   const stalled = (): void => {
     const seconds = Math.round((performance.now() - aliveMs) / 1000);
-    const sentence = `${name()} reported no progress for ${seconds} s and was killed`;
-    answer ??= () => reject(new WardenError('job-stalled', sentence));
-    clearInterval(silence);
+    const description = `${name()} reported no progress for ${seconds} s and was killed`;
+    response ??= () => reject(new WardenError('job-stalled', description));
+    clearInterval(stallCheck);
     kill();
   };
   const stall = setTimeout(stalled, stallMs);
-  const silence = setInterval(() => {
-    if (silent?.(performance.now() - aliveMs) === true) stalled();
-  }, SILENT_MS);
+  const stallCheck = setInterval(() => {
+    if (isStalled?.(performance.now() - aliveMs) === true) stalled();
+  }, STALL_CHECK_INTERVAL_MS);
   const settle = (how: () => void): void => {
     clearTimeout(stall);
-    clearInterval(silence);
-    (answer ?? how)();
+    clearInterval(stallCheck);
+    (response ?? how)();
   };
 
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr = (stderr + text).slice(-STDERR_KEPT)));
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr = (stderr + text).slice(-STDERR_TAIL_LENGTH)));
   child.on('message', (message: ChildMessage) => {
     stall.refresh();
-    silence.refresh();
+    stallCheck.refresh();
     aliveMs = performance.now();
     if (message.type === 'from') {
-      guests?.take(message.id, message.message);
+      hostedJobs?.handleMessage(message.id, message.message);
       return;
     }
-    const ended = take(message, listener);
+    const ended = handleChildMessage(message, listener);
     if (ended === undefined) return;
-    answer ??= () => ('error' in ended ? reject(ended.error) : succeed(ended.result));
-    answered();
+    response ??= () => ('error' in ended ? reject(ended.error) : succeed(ended.result));
+    onResponse();
   });
   child.on('error', (error) => {
     // Without a PID, the process could not be started. Otherwise a message could not be sent, and `close` follows.
@@ -179,22 +183,22 @@ function awaitAnswer(
     settle(() => reject(new WardenError('job-crashed', `${name()} could not be started: ${error.message}`, { cause: error })));
   });
   // Unlike `exit`, `close` comes after the last message and all of stderr.
-  const ended = (code: number | null, endedBy: NodeJS.Signals | null): void =>
-    settle(() => reject(signal.aborted ? interrupted(job) : crashed(name(), code, endedBy, stderr)));
+  const ended = (code: number | null, exitSignal: NodeJS.Signals | null): void =>
+    settle(() => reject(signal.aborted ? interrupted(job) : crashed(name(), code, exitSignal, stderr)));
   child.on('close', ended);
   // A process that the job started may outlive it and keep its stderr open.
-  child.on('exit', (code, endedBy) => void setTimeout(ended, LEFT_MS, code, endedBy).unref());
-  void remains.then(() => {
+  child.on('exit', (code, exitSignal) => void setTimeout(ended, OUTPUT_CLOSE_TIMEOUT_MS, code, exitSignal).unref());
+  void killTimeout.then(() => {
     if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
     detach(child);
-    givenUp?.(child.pid);
+    onAbandoned?.(child.pid);
     settle(() => reject(interrupted(job)));
   });
   return promise;
 }
 
 /** Handles one message from the job. @returns the job's outcome, if this is its last message */
-export function take(
+export function handleChildMessage(
   message: Exclude<ChildMessage, { readonly type: 'from' }>,
   { logger, progress, alive }: Pick<ChildOptions, 'logger' | 'progress' | 'alive'>,
 ): { readonly result: unknown } | { readonly error: WardenError } | undefined {
@@ -219,21 +223,21 @@ function send(child: ChildProcess, message: ParentMessage): void {
 }
 
 /** The binary was upgraded while the daemon was running, so no job can start. */
-export class ProgramReplaced extends WardenError {}
+export class BinaryReplaced extends WardenError {}
 
 /** The job was killed from outside, probably by the kernel's OOM killer. */
 export class JobKilled extends WardenError {}
 
 function errorFrom({ code, message, hint, replaced }: Extract<ChildMessage, { readonly type: 'error' }>): WardenError {
   const known = Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'failed';
-  return replaced === true ? new ProgramReplaced(known, message, { hint }) : new WardenError(known, message, { hint });
+  return replaced === true ? new BinaryReplaced(known, message, { hint }) : new WardenError(known, message, { hint });
 }
 
 export function interrupted(job: JobRequest): WardenError {
-  return new WardenError('interrupted', `${nameOf(job)} was stopped`);
+  return new WardenError('interrupted', `${describeJob(job)} was stopped`);
 }
 
-export function nameOf({ verb, request: { cluster } }: JobRequest): string {
+export function describeJob({ verb, request: { cluster } }: JobRequest): string {
   return cluster === NO_CLUSTER ? `the ${verb} job` : `the ${verb} job of ${cluster}`;
 }
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { EMPTY, backupResult, clusterConfig, NEVER, runCluster, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
+import { EMPTY, backupResult, clusterConfig, NEVER, runCluster, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
@@ -14,16 +14,16 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const START = Date.parse('2026-11-22T11:59:30Z');
 
-let folder = '';
+let directory = '';
 const closing: (() => Promise<void>)[] = [];
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'chores-'))));
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'chores-'))));
 afterEach(async () => {
   for (const close of closing.splice(0)) await close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): ReturnType<typeof runCluster> {
-  const cluster = await runCluster(folder, { startMs: START, ...options });
+  const cluster = await runCluster(directory, { startMs: START, ...options });
   closing.push(cluster.close);
   return cluster;
 }
@@ -31,10 +31,10 @@ async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): Ret
 describe('post-backup tasks', () => {
   test('build the key index after each backup, and retry until it exists or cannot be built', async () => {
     const failure = (code: string): unknown => [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error: { code, message: 'no' } }];
-    const answers = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];
+    const results = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];
     const { clock, jobs, said } = await run({
       config: clusterConfig({ index: { enabled: true } }),
-      answer: (job) => (job.verb === 'backup' ? backupResult() : job.verb === 'index' ? answers.shift() : undefined),
+      answer: (job) => (job.verb === 'backup' ? backupResult() : job.verb === 'index' ? results.shift() : undefined),
     });
     const tried = (): number => jobs.verbs().filter((verb) => verb === 'index').length;
     await clock.advance(10_000);
@@ -72,7 +72,7 @@ describe('post-backup tasks', () => {
     const { clock, runner, lead } = await run({
       elected: false,
       config,
-      answer: (job, clock) => (job.verb === 'survey' ? surveyResult(clock.now() - MINUTE) : undefined),
+      answer: (job, clock) => (job.verb === 'survey' ? inventoryResult(clock.now() - MINUTE) : undefined),
     });
     lead({ role: 'standby', leader: 'other host' });
     for (let round = 0; round < 12; round += 1) {
@@ -138,7 +138,7 @@ describe('post-backup tasks', () => {
     const { clock, jobs } = await run({
       answer: (job) =>
         job.verb === 'survey'
-          ? surveyResult(START, missing)
+          ? inventoryResult(START, missing)
           : job.verb === 'backup'
             ? backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed' }] })
             : undefined,
@@ -155,7 +155,7 @@ describe('post-backup tasks', () => {
       answer: ({ verb }) => {
         const stores = [{ store: 's3', newestVerifiedMs: START, missing }];
         if (verb === 'backup') return backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed', error: slow }] });
-        if (verb === 'survey') return surveyResult(START - 30 * MINUTE, { stores });
+        if (verb === 'survey') return inventoryResult(START - 30 * MINUTE, { stores });
         if (verb === 'copy') missing = 0;
         return undefined;
       },
@@ -167,11 +167,11 @@ describe('post-backup tasks', () => {
   });
 
   test('wait for slow stores in the second inventory, but not in the first', async () => {
-    const blind = [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-slow', message: 'too slow' } }];
+    const unlisted = [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-slow', message: 'too slow' } }];
     const { clock, jobs } = await run({
       answer: (job) => {
         if (job.verb !== 'survey') return undefined;
-        return job.request.patienceMs === undefined ? NEVER : surveyResult(START - 30 * MINUTE, { stores: blind });
+        return job.request.patienceMs === undefined ? NEVER : inventoryResult(START - 30 * MINUTE, { stores: unlisted });
       },
     });
     expect(jobs.started.map(({ job }) => job.request)).toEqual([{ cluster: 'prod', patienceMs: 10_000 }, { cluster: 'prod' }]);
@@ -198,7 +198,8 @@ describe('post-backup tasks', () => {
   test('prune new backups while a copy takes hours', async () => {
     const { clock, jobs } = await run({
       answer: ({ verb }) => {
-        if (verb === 'survey') return surveyResult(START - 30 * MINUTE, { stores: [{ store: 's3', newestVerifiedMs: START, missing: 1 }] });
+        if (verb === 'survey')
+          return inventoryResult(START - 30 * MINUTE, { stores: [{ store: 's3', newestVerifiedMs: START, missing: 1 }] });
         if (verb === 'copy') return NEVER;
         return verb === 'backup' ? backupResult() : undefined;
       },
@@ -226,7 +227,7 @@ describe('post-backup tasks', () => {
   test('report a copy that cannot be completed, with store and reason', async () => {
     const { lines } = await run({
       answer: (job) => {
-        if (job.verb === 'survey') return surveyResult(START, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] });
+        if (job.verb === 'survey') return inventoryResult(START, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 1 }] });
         return job.verb === 'copy' ? [{ id: 'x', to: 's3', outcome: 'failed', error: { code: 'store-denied', message: 'no' } }] : undefined;
       },
     });
@@ -251,7 +252,11 @@ describe('proofs', () => {
       startMs,
       config: clusterConfig({ proof: { ...clusterConfig().proof, ...config }, backup: { schedule } }),
       answer: ({ verb }) =>
-        verb === 'survey' ? surveyResult(startMs - 10_000, { proof: wanting }) : verb === 'prove' ? { cluster: 'prod', lines } : undefined,
+        verb === 'survey'
+          ? inventoryResult(startMs - 10_000, { proof: wanting })
+          : verb === 'prove'
+            ? { cluster: 'prod', lines }
+            : undefined,
     });
     const proves = (): number => cluster.jobs.verbs().filter((verb) => verb === 'prove').length;
     return { ...cluster, proves };

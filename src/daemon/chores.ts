@@ -7,58 +7,58 @@ import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { windowAt } from '../config/window.ts';
 import { asError, ERRORS, WardenError } from '../errors.ts';
-import type { Remark } from '../store/types.ts';
+import type { StoreNote } from '../store/types.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import type { JobRequest, JobResult, Verb } from './jobs.ts';
-import { worksHere } from './leadership.ts';
-import { recordLaterProofs, recordPrune, recordSurvey } from './job-metrics.ts';
-import type { SurveyedBackup, SurveyResult } from '../backup/survey.ts';
+import type { JobRequest, JobResult, JobKind } from './jobs.ts';
+import { isActive } from './leadership.ts';
+import { recordDeferredProofs, recordPrune, recordInventory } from './job-metrics.ts';
+import type { InventoryBackup, BackupInventory } from '../backup/survey.ts';
 
 /** What the daemon knows about the backups in the stores. */
 export interface StoredBackups {
   /** The latest inventory of the stores. */
-  readonly survey: SurveyResult | undefined;
-  readonly newest: SurveyedBackup | undefined;
-  readonly newestComplete: SurveyedBackup | undefined;
+  readonly inventory: BackupInventory | undefined;
+  readonly newest: InventoryBackup | undefined;
+  readonly newestComplete: InventoryBackup | undefined;
   /** The newest generation, if an operator has yet to accept it. */
-  readonly unaccepted: SurveyResult['unaccepted'];
+  readonly unaccepted: BackupInventory['unaccepted'];
   /** Set while cluster members have different data. */
-  readonly disagreement: SurveyResult['proof']['disagreement'];
+  readonly disagreement: BackupInventory['proof']['disagreement'];
 }
 
 const INTERVAL_MS = 60 * 60_000;
 /** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
 const MISSING_STORE_INTERVAL_MS = 60_000;
 /** How many inventories a standby takes per `maxAge`, so that the active daemon's backups do not appear too old. */
-const STANDBY_SURVEYS = 4;
-const SHORTEST_INTERVAL_MS = 10_000;
+const STANDBY_INVENTORIES_PER_MAX_AGE = 4;
+const MIN_INTERVAL_MS = 10_000;
 /** The first backup waits at most this long for the first inventory, even if a store hangs. */
-const SCHEDULE_WAITS_MS = 60_000;
+const INVENTORY_WAIT_MS = 60_000;
 /** Once one store has responded, the first inventory waits this long for the other stores. */
-const FIRST_SURVEY_MS = 10_000;
+const FIRST_INVENTORY_GRACE_MS = 10_000;
 /** A sweep skips recent files, so the leftovers of a crash must age first. */
 const SWEEP_INTERVAL_MS = 24 * 60 * 60_000;
 
 const NOTHING_STORED: StoredBackups = {
-  survey: undefined,
+  inventory: undefined,
   newest: undefined,
   newestComplete: undefined,
   unaccepted: undefined,
   disagreement: undefined,
 };
 
-export class Chores {
+export class PostBackupTasks {
   readonly #context: ClusterContext;
   #config: ClusterConfig;
   #stored = NOTHING_STORED;
   #running: Promise<void> | undefined;
-  #again = false;
+  #rerunRequested = false;
   #startedMs = -Infinity;
   /** Copies may take hours, so they run concurrently with the other tasks. */
   #copies: Promise<void> | undefined;
   /** Joining change log segments also runs concurrently. */
   #joins: Promise<unknown> | undefined;
-  #surveyDue = true;
+  #inventoryDue = true;
   #pruneDue = false;
   #indexDue = true;
   /** Change log segments may be waiting on this host. */
@@ -88,32 +88,32 @@ export class Chores {
   }
 
   /** The schedule waits for this inventory, because the stores may already have a backup for the current slot. */
-  get surveyDue(): boolean {
-    return this.#surveyDue;
+  get inventoryDue(): boolean {
+    return this.#inventoryDue;
   }
 
   /** Discards what is known after the stores have changed. The new stores may be empty. */
-  forget(): void {
+  reset(): void {
     this.#stored = NOTHING_STORED;
-    this.#surveyDue = true;
+    this.#inventoryDue = true;
     this.start();
   }
 
   /** Requests a new inventory, because another daemon may have taken backups. */
-  requireSurvey(): void {
-    this.#surveyDue = true;
+  requireInventory(): void {
+    this.#inventoryDue = true;
     if (this.#running !== undefined) void this.#limitWait();
   }
 
   /** Adds a backup that is not in an inventory yet. */
-  backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: SurveyedBackup): void {
+  backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: InventoryBackup): void {
     this.#pruneDue = true;
     this.#indexDue = true;
     const before = this.#stored;
     const isCompared = proof !== undefined || disagreement !== undefined;
     if (isCompared) this.#laterDisagreement = undefined;
     this.#stored = {
-      survey: before.survey,
+      inventory: before.inventory,
       newest: backup,
       newestComplete: outcome === 'complete' ? backup : before.newestComplete,
       unaccepted:
@@ -137,7 +137,7 @@ export class Chores {
     const intervalMs = this.#intervalMs();
     const sinceMs = nowMs - this.#startedMs;
     // Negative if the clock was set back.
-    if (this.#surveyDue || sinceMs >= intervalMs || sinceMs < 0 || this.#proofWindowHasOpened(nowMs)) this.start();
+    if (this.#inventoryDue || sinceMs >= intervalMs || sinceMs < 0 || this.#proofWindowHasOpened(nowMs)) this.start();
     return this.#startedMs + intervalMs;
   }
 
@@ -146,9 +146,9 @@ export class Chores {
     const { clock, logger, stopping, wake } = this.#context;
     if (stopping.aborted) return;
     this.#startedMs = clock.now();
-    if (this.#surveyDue) void this.#limitWait();
-    this.#again = true;
-    this.#running ??= this.#runWhileAsked()
+    if (this.#inventoryDue) void this.#limitWait();
+    this.#rerunRequested = true;
+    this.#running ??= this.#runWhileRequested()
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a post-backup task'))
       .finally(() => {
         this.#running = undefined;
@@ -161,31 +161,31 @@ export class Chores {
   }
 
   #intervalMs(): number {
-    if (this.#stored.survey?.stores.some(({ error }) => error?.code === 'store-missing') === true) return MISSING_STORE_INTERVAL_MS;
-    if (worksHere(this.#context.leadership())) return INTERVAL_MS;
-    return Math.min(INTERVAL_MS, Math.max(SHORTEST_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_SURVEYS));
+    if (this.#stored.inventory?.stores.some(({ error }) => error?.code === 'store-missing') === true) return MISSING_STORE_INTERVAL_MS;
+    if (isActive(this.#context.leadership())) return INTERVAL_MS;
+    return Math.min(INTERVAL_MS, Math.max(MIN_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
   }
 
   /** Whether the proof window has opened since the last run while backups are waiting for a proof. */
   #proofWindowHasOpened(nowMs: number): boolean {
     const { window } = this.#config.proof;
-    if (window === undefined || (this.#stored.survey?.proof.wanting.length ?? 0) === 0) return false;
+    if (window === undefined || (this.#stored.inventory?.proof.wanting.length ?? 0) === 0) return false;
     const { open, beganMs = 0 } = windowAt(window, nowMs);
     return open && this.#startedMs < beganMs;
   }
 
   async #limitWait(): Promise<void> {
     const { clock, logger, stopping, wake } = this.#context;
-    await clock.sleep(SCHEDULE_WAITS_MS, stopping);
-    if (!this.#surveyDue || stopping.aborted) return;
-    this.#surveyDue = false;
+    await clock.sleep(INVENTORY_WAIT_MS, stopping);
+    if (!this.#inventoryDue || stopping.aborted) return;
+    this.#inventoryDue = false;
     logger.warn({}, 'listing the stores is taking too long; backups start without an inventory');
     wake();
   }
 
-  async #runWhileAsked(): Promise<void> {
-    while (this.#again && !this.#context.stopping.aborted) {
-      this.#again = false;
+  async #runWhileRequested(): Promise<void> {
+    while (this.#rerunRequested && !this.#context.stopping.aborted) {
+      this.#rerunRequested = false;
       await this.#runOnce();
       this.#context.wake();
     }
@@ -194,16 +194,16 @@ export class Chores {
   async #runOnce(): Promise<void> {
     const { clock, logger, leadership } = this.#context;
     const cluster = this.#config.name;
-    const works = worksHere(leadership());
-    let isListed = this.#surveyDue && (await this.#survey(FIRST_SURVEY_MS));
+    const isActiveDaemon = isActive(leadership());
+    let isListed = this.#inventoryDue && (await this.#takeInventory(FIRST_INVENTORY_GRACE_MS));
     // Only a new backup allows retention to remove old ones.
-    if (works && this.#pruneDue) {
+    if (isActiveDaemon && this.#pruneDue) {
       this.#pruneDue = false;
       await this.#prune();
       isListed = false;
     }
-    if (!isListed) await this.#survey();
-    if (!works) return this.#deliver();
+    if (!isListed) await this.#takeInventory();
+    if (!isActiveDaemon) return this.#deliver();
     this.#deliveryDue = true;
     // A running copy may still use files that look like leftovers.
     if (clock.monotonicMs() >= this.#sweepDueMs && this.#copies === undefined) {
@@ -219,7 +219,7 @@ export class Chores {
   }
 
   /** @returns undefined if the job failed */
-  async #run<V extends Verb>(job: JobRequest & { readonly verb: V }): Promise<JobResult<V> | undefined> {
+  async #run<V extends JobKind>(job: JobRequest & { readonly verb: V }): Promise<JobResult<V> | undefined> {
     const { queue, logger, metrics } = this.#context;
     const result = await queue.submit<V>(job).done;
     if (!(result instanceof WardenError)) return result;
@@ -230,31 +230,31 @@ export class Chores {
   }
 
   /**
-   * @param patienceMs how long to wait for the other stores once one has responded; by default, there is no timeout
+   * @param graceMs how long to wait for the other stores once one has responded; by default, there is no timeout
    * @returns false if the inventory skipped a slow store
    */
-  async #survey(patienceMs?: number): Promise<boolean> {
+  async #takeInventory(graceMs?: number): Promise<boolean> {
     const cluster = this.#config.name;
-    const request = patienceMs === undefined ? { cluster } : { cluster, patienceMs };
+    const request = graceMs === undefined ? { cluster } : { cluster, patienceMs: graceMs };
     const listed = await this.#run({ verb: 'survey', request });
     // The schedule continues even if the inventory failed: one backup too many is better than none.
-    if (this.#surveyDue) this.#context.wake();
-    this.#surveyDue = false;
+    if (this.#inventoryDue) this.#context.wake();
+    this.#inventoryDue = false;
     if (listed === undefined) return true;
     const disagreement = listed.proof.disagreement ?? this.#laterDisagreement;
-    const survey = { ...listed, proof: { ...listed.proof, disagreement } };
+    const inventory = { ...listed, proof: { ...listed.proof, disagreement } };
     const { newest, newestComplete } = this.#stored;
     // Copies in a store that could not be listed still exist.
-    const isPartial = survey.stores.some(({ error }) => error !== undefined);
+    const isPartial = inventory.stores.some(({ error }) => error !== undefined);
     this.#stored = {
-      survey,
-      newest: isPartial ? newer(newest, survey.newest) : survey.newest,
-      newestComplete: isPartial ? newer(newestComplete, survey.newestComplete) : survey.newestComplete,
-      unaccepted: survey.unaccepted,
+      inventory,
+      newest: isPartial ? newer(newest, inventory.newest) : inventory.newest,
+      newestComplete: isPartial ? newer(newestComplete, inventory.newestComplete) : inventory.newestComplete,
+      unaccepted: inventory.unaccepted,
       disagreement,
     };
-    recordSurvey(this.#context.metrics, cluster, survey, this.#stored.newestComplete?.timeMs);
-    return !survey.stores.some(({ error }) => error?.code === 'store-slow');
+    recordInventory(this.#context.metrics, cluster, inventory, this.#stored.newestComplete?.timeMs);
+    return !inventory.stores.some(({ error }) => error?.code === 'store-slow');
   }
 
   async #prune(): Promise<void> {
@@ -271,7 +271,7 @@ export class Chores {
         'no old backups were removed: a store that cannot be listed may have holds on them',
       );
     }
-    this.#remark(result.remarks);
+    this.#logNotes(result.remarks);
   }
 
   /** Uploads the local change log segments, because the daemon that is now active cannot read this daemon's directory. */
@@ -283,12 +283,12 @@ export class Chores {
 
   async #join(): Promise<void> {
     const joined = await this.#run({ verb: 'join', request: { cluster: this.#config.name } });
-    this.#remark(joined?.flatMap(({ remark }) => remark ?? []) ?? []);
+    this.#logNotes(joined?.flatMap(({ remark }) => remark ?? []) ?? []);
   }
 
   /** Logs each note once. */
-  #remark(remarks: readonly Remark[]): void {
-    for (const { code, message } of remarks) {
+  #logNotes(notes: readonly StoreNote[]): void {
+    for (const { code, message } of notes) {
       if (!this.#logged.has(message)) this.#context.logger.warn({ code }, message);
       this.#logged.add(message);
     }
@@ -298,23 +298,23 @@ export class Chores {
     const { clock, logger, metrics } = this.#context;
     const { name: cluster, proof } = this.#config;
     const { open } = windowAt(proof.window, clock.now());
-    const wanting = this.#stored.survey?.proof.wanting ?? [];
+    const wanting = this.#stored.inventory?.proof.wanting ?? [];
     const isPossible = wanting.some(({ id, code }) => !this.#unprovable.has(id) && (open || code !== 'stall-too-long'));
     if (!proof.enabled || !isPossible) return;
     const result = await this.#run({ verb: 'prove', request: { cluster } });
     if (result === undefined) return;
-    recordLaterProofs(metrics, cluster, result);
+    recordDeferredProofs(metrics, cluster, result);
     for (const { id, outcome, code, reason, disagreement } of result.lines) {
       if (code === 'revision-compacted') this.#unprovable.add(id);
       if (outcome === 'waiting') logger.info({ id, code, reason }, 'the backup has no proof yet');
       this.#laterDisagreement = disagreement ?? this.#laterDisagreement;
     }
-    if (result.lines.some(({ outcome }) => outcome !== 'waiting')) await this.#survey();
+    if (result.lines.some(({ outcome }) => outcome !== 'waiting')) await this.#takeInventory();
   }
 
   async #index(): Promise<void> {
     const { name: cluster, index } = this.#config;
-    if (!index.enabled || !this.#indexDue || this.#stored.survey?.newest === undefined) return;
+    if (!index.enabled || !this.#indexDue || this.#stored.inventory?.newest === undefined) return;
     const lines = await this.#run({ verb: 'index', request: { cluster } });
     if (lines === undefined) return;
     const failed = lines.filter(({ outcome }) => outcome === 'failed');
@@ -343,13 +343,13 @@ export class Chores {
           { id, store, code, reason, error: { code, message: reason } },
           'verification failed: do not restore from this copy of the backup',
         );
-    await this.#survey();
+    await this.#takeInventory();
   }
 
   /** Each job starts with the newest backup, so a new backup never waits for all old copies. */
   async #completeCopies(): Promise<void> {
     const { logger, stopping } = this.#context;
-    const missing = (): number => this.#stored.survey?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
+    const missing = (): number => this.#stored.inventory?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
     for (let before = Infinity; missing() > 0 && missing() < before && !stopping.aborted;) {
       before = missing();
       logger.info({}, 'completing missing copies');
@@ -357,13 +357,13 @@ export class Chores {
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
       for (const { id, to, error } of failed)
         logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');
-      await this.#survey();
+      await this.#takeInventory();
       if (failed.length > 0) return;
     }
   }
 }
 
-export function newer(a: SurveyedBackup | undefined, b: SurveyedBackup | undefined): SurveyedBackup | undefined {
+export function newer(a: InventoryBackup | undefined, b: InventoryBackup | undefined): InventoryBackup | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return a.timeMs >= b.timeMs ? a : b;
 }

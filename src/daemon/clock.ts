@@ -14,7 +14,7 @@ export interface Clock {
  * The scheduler checks the clock at least this often: timers do not advance while a host is suspended, and setTimeout
  * overflows after 24.8 days.
  */
-export const LONGEST_SLEEP_MS = 30_000;
+export const MAX_SLEEP_MS = 30_000;
 
 export const systemClock: Clock = {
   now: () => Date.now(),
@@ -22,10 +22,10 @@ export const systemClock: Clock = {
   sleep: (ms, signal) => delay(Math.max(0, ms), undefined, { signal }).catch(() => {}),
 };
 
-const LONGEST_RETRY_MS = 30 * 60_000;
+const MAX_RETRY_DELAY_MS = 30 * 60_000;
 
 /** Exponential backoff. The jitter spreads out clusters that failed together. */
 export function retryDelayMs(firstMs: number, attempt: number, random: () => number): number {
-  const fullMs = Math.min(LONGEST_RETRY_MS, firstMs * 2 ** Math.min(attempt - 1, 20));
+  const fullMs = Math.min(MAX_RETRY_DELAY_MS, firstMs * 2 ** Math.min(attempt - 1, 20));
   return Math.floor(fullMs * (0.9 + 0.2 * random()));
 }

@@ -1,27 +1,27 @@
 /** Runs all scheduled work for one cluster, and monitors its members. */
 import type { ClusterConfig } from '../config/types.ts';
-import type { Examination } from '../doctor/types.ts';
+import type { DoctorRun } from '../doctor/types.ts';
 import { asError } from '../errors.ts';
 import { unrepaired } from '../etcd/recorded-difference.ts';
 import { samplesFile } from '../maintenance/samples.ts';
 import { BackupSchedule, type ScheduleStatus } from './backup-schedule.ts';
-import { Chores, type StoredBackups } from './chores.ts';
+import { PostBackupTasks, type StoredBackups } from './chores.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import { Drills, type DrillStatus } from './drills.ts';
+import { DrillSchedule, type DrillStatus } from './drills.ts';
 import type { ElectionCounter } from './elections.ts';
-import { Examinations } from './examinations.ts';
+import { DoctorSchedule } from './examinations.ts';
 import type { Submitted } from './job-queue.ts';
-import { LeaderChanges, leaderMemoryFile, type LeaderCounts } from './leader-changes.ts';
-import { type ElectionState, worksHere, type LeadershipState, type StartLeadership } from './leadership.ts';
-import { Maintenance, type MaintenanceStatus } from './maintenance.ts';
-import { Protection, protectionMemoryFile } from './protection.ts';
+import { LeaderChanges, leaderHistoryFile, type LeaderCounts } from './leader-changes.ts';
+import { type ElectionState, isActive, type LeadershipState, type StartLeadership } from './leadership.ts';
+import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance.ts';
+import { ProtectionTracker, protectionStateFile } from './protection.ts';
 import type { ReadQuota } from './quotas.ts';
-import { Recording, type RecordingStatus } from './recording.ts';
-import { drillMemoryFile, slotMemoryFile } from './state-files.ts';
-import { Verification } from './verification.ts';
+import { RecorderSupervisor, type RecordingStatus } from './recording.ts';
+import { drillStateFile, slotStateFile } from './state-files.ts';
+import { VerificationSchedule } from './verification.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
 
-export interface RunnerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
+export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
@@ -32,8 +32,8 @@ export interface RunnerPorts extends Omit<ClusterContext, 'leadership' | 'stoppi
 export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly cluster: string;
   /** Set if the cluster was discovered in a store and is not configured. See discovered-cluster.ts. */
-  readonly isFound?: true;
-  /** The configuration file, for suggested commands. Set only with `isFound`. */
+  readonly isDiscovered?: true;
+  /** The configuration file, for suggested commands. Set only with `isDiscovered`. */
   readonly file?: string | undefined;
   readonly leadership: LeadershipState | undefined;
   readonly maintenance: MaintenanceStatus;
@@ -43,70 +43,70 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly observation: Observation | undefined;
   readonly forecast: QuotaForecast | undefined;
   /** Undefined before the first doctor run, and after a failed run. */
-  readonly examination: Examination | undefined;
+  readonly doctorRun: DoctorRun | undefined;
   readonly leaderChanges: LeaderCounts;
   /** When the backups last changed between healthy and unhealthy. */
   readonly protectionSinceMs: number | undefined;
 }
 
-export class ClusterRunner {
-  readonly #ports: RunnerPorts;
+export class ClusterController {
+  readonly #ports: ControllerPorts;
   readonly #stopping = new AbortController();
-  readonly #chores: Chores;
+  readonly #postBackupTasks: PostBackupTasks;
   readonly #schedule: BackupSchedule;
-  readonly #verification: Verification;
-  readonly #drills: Drills;
-  readonly #recording: Recording;
-  readonly #maintenance: Maintenance;
+  readonly #verification: VerificationSchedule;
+  readonly #drills: DrillSchedule;
+  readonly #recording: RecorderSupervisor;
+  readonly #maintenance: MaintenanceSchedule;
   readonly #leaders: LeaderChanges;
-  readonly #watch: Observer;
-  readonly #examinations: Examinations;
-  readonly #protection: Protection;
+  readonly #observer: Observer;
+  readonly #doctorRuns: DoctorSchedule;
+  readonly #protection: ProtectionTracker;
   #config: ClusterConfig;
   #leadership: LeadershipState | undefined;
   #resign: () => Promise<void> = () => Promise.resolve();
 
-  constructor(config: ClusterConfig, stateDir: string, ports: RunnerPorts) {
+  constructor(config: ClusterConfig, stateDir: string, ports: ControllerPorts) {
     const { name } = config;
     const context: ClusterContext = { ...ports, leadership: () => this.#leadership, stopping: this.#stopping.signal };
     this.#ports = ports;
     this.#config = config;
-    this.#chores = new Chores(config, context);
+    this.#postBackupTasks = new PostBackupTasks(config, context);
     this.#schedule = new BackupSchedule(config, {
       ...context,
-      chores: this.#chores,
-      memory: slotMemoryFile(stateDir, name),
-      noSpace: () => void this.observe(),
+      postBackupTasks: this.#postBackupTasks,
+      stateFile: slotStateFile(stateDir, name),
+      onNoSpace: () => void this.observe(),
     });
-    this.#verification = new Verification(config, context, () => this.#chores.start());
-    this.#drills = new Drills(config, { ...context, memory: drillMemoryFile(stateDir, name) });
-    this.#recording = new Recording(config, context, {
+    this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
+    this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name) });
+    this.#recording = new RecorderSupervisor(config, context, {
       backupNow: () => this.#schedule.backupNow(),
-      changed: () => this.#chores.start(),
+      changed: () => this.#postBackupTasks.start(),
     });
     // The forecast restarts after a defragmentation, so it needs a sample immediately.
-    this.#maintenance = new Maintenance(
+    this.#maintenance = new MaintenanceSchedule(
       config,
       context,
-      () => void this.#watch.look(true),
+      () => void this.#observer.probe(true),
       () => this.#schedule.backupNow().job.done,
     );
     this.#leaders = new LeaderChanges(name, {
       ...context,
-      memory: leaderMemoryFile(stateDir, name),
+      stateFile: leaderHistoryFile(stateDir, name),
       movedMs: () => this.#maintenance.leaderMovedMs,
       countChanges: ports.electionCounter?.(() => this.#config, this.#stopping.signal),
     });
-    this.#examinations = new Examinations(config, context);
-    this.#protection = new Protection({ ...context, memory: protectionMemoryFile(stateDir, name) });
-    this.#watch = new Observer(config, {
+    this.#doctorRuns = new DoctorSchedule(config, context);
+    this.#protection = new ProtectionTracker({ ...context, state: protectionStateFile(stateDir, name) });
+    this.#observer = new Observer(config, {
       ...context,
       observe: ports.observe,
       readQuota: ports.readQuota,
       samples: samplesFile(stateDir, name),
       onSignals: (signals) => {
-        this.#maintenance.observed(signals);
-        this.#examinations.observed(signals);
+        this.#maintenance.onSignals(signals);
+        this.#doctorRuns.onSignals(signals);
       },
       onView: (view) => this.#leaders.observe(view),
     });
@@ -126,18 +126,26 @@ export class ClusterRunner {
    * @param otherSettings whether a setting or a secret of the cluster or of its stores has changed
    */
   async configure(config: ClusterConfig, { otherStores = false, otherSettings = true } = {}): Promise<void> {
-    const isElsewhere = accessKey(config) !== accessKey(this.#config);
-    if (isElsewhere) await this.#resign();
+    const accessChanged = accessKey(config) !== accessKey(this.#config);
+    if (accessChanged) await this.#resign();
     this.#config = config;
-    const parts = [this.#schedule, this.#chores, this.#verification, this.#drills, this.#maintenance, this.#watch, this.#examinations];
+    const parts = [
+      this.#schedule,
+      this.#postBackupTasks,
+      this.#verification,
+      this.#drills,
+      this.#maintenance,
+      this.#observer,
+      this.#doctorRuns,
+    ];
     for (const part of parts) part.configure(config);
     this.#recording.configure(config, otherSettings);
     if (otherStores) {
-      this.#schedule.forget();
-      this.#chores.forget();
+      this.#schedule.reset();
+      this.#postBackupTasks.reset();
     }
-    if (isElsewhere) this.#examinations.forget();
-    if (isElsewhere) this.#campaign();
+    if (accessChanged) this.#doctorRuns.reset();
+    if (accessChanged) this.#campaign();
   }
 
   /**
@@ -146,20 +154,20 @@ export class ClusterRunner {
    */
   tick(): number {
     const nowMs = this.#ports.clock.now();
-    const stored = (): StoredBackups => this.#chores.stored;
+    const stored = (): StoredBackups => this.#postBackupTasks.stored;
     const isDecided = this.#leadership !== undefined;
     const parts: Readonly<Record<string, () => number>> = {
-      chores: () => (isDecided ? this.#chores.tick(nowMs) : Infinity),
+      chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
       protection: () => {
         this.#protection.tick(this.status(), nowMs);
         return Infinity;
       },
-      verification: () => this.#verification.tick(nowMs, stored().survey),
-      drills: () => this.#drills.tick(nowMs, stored().survey),
+      verification: () => this.#verification.tick(nowMs, stored().inventory),
+      drills: () => this.#drills.tick(nowMs, stored().inventory),
       recording: () => this.#recording.tick(nowMs),
       maintenance: () => this.#maintenance.tick(nowMs),
-      examinations: () => this.#examinations.tick(nowMs, stored()),
+      examinations: () => this.#doctorRuns.tick(nowMs, stored()),
     };
     return Math.min(
       ...Object.entries(parts).map(([part, tick]) => {
@@ -178,12 +186,12 @@ export class ClusterRunner {
 
   /** Never rejects. */
   observe(): Promise<void> {
-    return this.#watch.look();
+    return this.#observer.probe();
   }
 
-  storeAnswers(store: string): void {
-    if (this.#config.backup.stores.includes(store)) this.#chores.start();
-    if (this.#config.changes.stores.includes(store)) this.#recording.begin('a store is responding again');
+  onStoreRecovered(store: string): void {
+    if (this.#config.backup.stores.includes(store)) this.#postBackupTasks.start();
+    if (this.#config.changes.stores.includes(store)) this.#recording.restart('a store is responding again');
   }
 
   backupNow(): { joined: boolean; job: Submitted<'backup'> } {
@@ -195,14 +203,14 @@ export class ClusterRunner {
       cluster: this.#config.name,
       leadership: this.#leadership,
       ...this.#schedule.status(),
-      ...this.#chores.stored,
-      disagreement: unrepaired(this.#chores.stored.disagreement, this.#watch.observation?.view),
+      ...this.#postBackupTasks.stored,
+      disagreement: unrepaired(this.#postBackupTasks.stored.disagreement, this.#observer.observation?.view),
       maintenance: this.#maintenance.status(),
       drills: this.#drills.status(),
       recording: this.#recording.status(),
-      observation: this.#watch.observation,
-      forecast: this.#watch.forecast,
-      examination: this.#examinations.last,
+      observation: this.#observer.observation,
+      forecast: this.#observer.forecast,
+      doctorRun: this.#doctorRuns.last,
       leaderChanges: this.#leaders.counts(),
       protectionSinceMs: this.#protection.sinceMs,
     };
@@ -216,22 +224,30 @@ export class ClusterRunner {
   /** Starts no new work, and waits for the running jobs. */
   async close(): Promise<void> {
     this.#stopping.abort();
-    const parts = [this.#schedule, this.#chores, this.#verification, this.#drills, this.#recording, this.#maintenance, this.#examinations];
+    const parts = [
+      this.#schedule,
+      this.#postBackupTasks,
+      this.#verification,
+      this.#drills,
+      this.#recording,
+      this.#maintenance,
+      this.#doctorRuns,
+    ];
     await Promise.all([...parts, this.#leaders, this.#protection].map((part) => part.close()));
   }
 
   #campaign(): void {
     const { logger, startLeadership } = this.#ports;
-    this.#resign = startLeadership(this.#config, logger, (state) => this.#become(state));
+    this.#resign = startLeadership(this.#config, logger, (state) => this.#setRole(state));
   }
 
-  #become(state: ElectionState): void {
+  #setRole(state: ElectionState): void {
     const { logger, metrics, wake } = this.#ports;
     const cluster = this.#config.name;
     // While this daemon was a standby, the active daemon took backups.
-    if (worksHere(state) && !worksHere(this.#leadership)) this.#chores.requireSurvey();
+    if (isActive(state) && !isActive(this.#leadership)) this.#postBackupTasks.requireInventory();
     this.#leadership = state;
-    metrics.set('etcd_warden_leader', { cluster }, worksHere(state) ? 1 : 0);
+    metrics.set('etcd_warden_leader', { cluster }, isActive(state) ? 1 : 0);
     metrics.set('etcd_warden_coordinated', { cluster }, state.role === 'alone' ? 0 : 1);
     if (state.role === 'leader') logger.info({}, 'elected: this daemon takes the backups');
     else if (state.role === 'standby') logger.info({ leader: state.leader }, 'standby: another daemon takes the backups');

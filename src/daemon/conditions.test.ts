@@ -20,7 +20,7 @@ describe('a notification is sent', () => {
   });
 
   test('about missing backups only after the stores were listed', () => {
-    expect(conditionsOf([status({ survey: undefined })], report('no-backup'))).toEqual([]);
+    expect(conditionsOf([status({ inventory: undefined })], report('no-backup'))).toEqual([]);
     expect(conditionsOf([status()], report('no-backup'))).toHaveLength(1);
   });
 
@@ -33,7 +33,7 @@ describe('a notification is sent', () => {
 
   test('about refused maintenance, but not if nothing is due', () => {
     expect(conditionsOf([status({ maintenance: refused('member-down') })], report())).toMatchObject([
-      { code: 'maintenance-refused', text: 'maintenance is refused: m1 is down (member-down)', patient: true },
+      { code: 'maintenance-refused', text: 'maintenance is refused: m1 is down (member-down)', transient: true },
     ]);
     expect(conditionsOf([status({ maintenance: refused('not-needed') })], report())).toEqual([]);
     expect(conditionsOf([status({ maintenance: { ...refused('member-down'), enabled: false } })], report())).toEqual([]);
@@ -47,8 +47,8 @@ describe('a notification is sent', () => {
       { code: 'no-space', measured: 'the NOSPACE alarm is active' },
     ] as const;
     expect(conditionsOf([status()], report(), { prod: findings })).toEqual([
-      { cluster: 'prod', code: 'certificate-expired', severity: 'critical', text: 'm1: expired 2d ago', patient: true },
-      { cluster: 'prod', code: 'shared-device', severity: 'warning', text: 'disk is on the disk of etcd', patient: true },
+      { cluster: 'prod', code: 'certificate-expired', severity: 'critical', text: 'm1: expired 2d ago', transient: true },
+      { cluster: 'prod', code: 'shared-device', severity: 'warning', text: 'disk is on the disk of etcd', transient: true },
     ]);
   });
 });

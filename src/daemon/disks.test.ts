@@ -2,43 +2,43 @@ import { describe, expect, test } from 'vitest';
 import { fakeClock, recordingLogger, settle } from '../../test/support/daemon-fakes.ts';
 import type { StoreConfig } from '../config/types.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
-import { Disks } from './disks.ts';
+import { DiskMonitor } from './disks.ts';
 
 const MINUTE = 60_000;
 const local = (name: string): StoreConfig => ({ type: 'local', name, path: `/mnt/${name}` });
 
 /** Disks respond immediately, unless a test makes them hang. */
-function watched(...names: string[]) {
+function monitor(...names: string[]) {
   const clock = fakeClock(Date.parse('2026-11-22T12:00:00Z'));
-  const { logger, said } = recordingLogger();
-  const frozen = new Map<string, PromiseWithResolvers<void>>();
-  const asked: string[] = [];
+  const { logger, logged } = recordingLogger();
+  const hungDisks = new Map<string, PromiseWithResolvers<void>>();
+  const probed: string[] = [];
   const events: string[] = [];
   const metrics = createMetrics();
-  const disks = new Disks({
+  const disks = new DiskMonitor({
     clock,
     logger,
     metrics,
-    hangs: ({ store, pid }) => events.push(`${store} hangs (${pid})`),
-    answers: ({ store }) => events.push(`${store} responds`),
-    probe: async ({ name }, begun) => {
-      asked.push(name);
-      begun(7);
-      await frozen.get(name)?.promise;
+    onHung: ({ store, pid }) => events.push(`${store} hangs (${pid})`),
+    onRecovered: ({ store }) => events.push(`${store} responds`),
+    probe: async ({ name }, onStarted) => {
+      probed.push(name);
+      onStarted(7);
+      await hungDisks.get(name)?.promise;
     },
   });
-  disks.follow((folder) => events.push(`notify ${folder}`));
+  disks.subscribe((directory) => events.push(`notify ${directory}`));
   disks.configure(Object.fromEntries(names.map((name) => [name, local(name)])));
   return {
     disks,
     clock,
-    said,
+    said: logged,
     events,
-    asked: () => asked.splice(0),
-    freeze: (name: string) => void frozen.set(name, Promise.withResolvers()),
+    asked: () => probed.splice(0),
+    freeze: (name: string) => void hungDisks.set(name, Promise.withResolvers()),
     thaw: async (name: string) => {
-      frozen.get(name)?.resolve();
-      frozen.delete(name);
+      hungDisks.get(name)?.resolve();
+      hungDisks.delete(name);
       await settle();
     },
     metric: async (name: string) =>
@@ -48,22 +48,22 @@ function watched(...names: string[]) {
 
 describe('the disks of local stores', () => {
   test('are probed every five minutes, and sooner when a job that uses them reports no progress', async () => {
-    const { disks, clock, asked } = watched('a', 'b');
+    const { disks, clock, asked: probed } = monitor('a', 'b');
     disks.tick();
-    expect(asked()).toEqual(['a', 'b']);
+    expect(probed()).toEqual(['a', 'b']);
     await clock.advance(MINUTE);
     disks.tick();
-    expect(asked()).toEqual([]);
-    disks.suspect(['b', 'bucket']);
-    disks.suspect(['b']);
-    expect(asked()).toEqual(['b']);
+    expect(probed()).toEqual([]);
+    disks.probeNow(['b', 'bucket']);
+    disks.probeNow(['b']);
+    expect(probed()).toEqual(['b']);
     await clock.advance(4 * MINUTE);
     disks.tick();
-    expect(asked()).toEqual(['a']);
+    expect(probed()).toEqual(['a']);
   });
 
   test('a hung disk is reported, jobs are notified, and one process waits until it responds', async () => {
-    const { disks, clock, asked, events, freeze, thaw, metric, said } = watched('a', 'b');
+    const { disks, clock, asked: probed, events, freeze, thaw, metric, said } = monitor('a', 'b');
     freeze('a');
     disks.tick();
     await clock.advance(19_000);
@@ -74,11 +74,11 @@ describe('the disks of local stores', () => {
     await clock.advance(100_000);
     expect(events.splice(0)).toEqual(['notify /mnt/a']);
     expect([await metric('a'), await metric('b')]).toEqual(['1', '0']);
-    asked();
+    probed();
     await clock.advance(60 * MINUTE);
     disks.tick();
-    disks.suspect(['a']);
-    expect(asked()).toEqual(['b']);
+    disks.probeNow(['a']);
+    expect(probed()).toEqual(['b']);
     await thaw('a');
     expect([disks.hung, events]).toEqual([[], ['a responds']]);
     expect(await metric('a')).toBe('0');
@@ -86,7 +86,7 @@ describe('the disks of local stores', () => {
   });
 
   test('a slow disk does not count as hung', async () => {
-    const { disks, clock, events, freeze, thaw } = watched('a');
+    const { disks, clock, events, freeze, thaw } = monitor('a');
     freeze('a');
     disks.tick();
     await clock.advance(15_000);
@@ -96,7 +96,7 @@ describe('the disks of local stores', () => {
   });
 
   test('a store that was removed from the configuration no longer counts as hung', async () => {
-    const { disks, clock, freeze, metric } = watched('a');
+    const { disks, clock, freeze, metric } = monitor('a');
     freeze('a');
     disks.tick();
     await clock.advance(MINUTE);

@@ -15,7 +15,7 @@ import type { Clock } from './clock.ts';
  * Resolves when the disk has responded, with or without an error.
  * @param asked called with the process ID, just before the process first accesses the disk
  */
-export type ProbeDisk = (store: LocalStoreConfig, asked: (pid: number) => void, signal: AbortSignal) => Promise<void>;
+export type ProbeDisk = (store: LocalStoreConfig, onStarted: (pid: number) => void, signal: AbortSignal) => Promise<void>;
 
 export interface HungDisk {
   readonly store: string;
@@ -27,23 +27,23 @@ export interface HungDisk {
   readonly sinceMs: number;
 }
 
-interface DisksPorts {
+interface DiskMonitorPorts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly probe: ProbeDisk;
-  readonly hangs: (disk: HungDisk) => void;
-  readonly answers: (disk: HungDisk) => void;
+  readonly onHung: (disk: HungDisk) => void;
+  readonly onRecovered: (disk: HungDisk) => void;
 }
 
 /** Disks are probed even if no job stalls, so that a hung disk is found before the next backup. */
-const INTERVAL_MS = 5 * 60_000;
+const PROBE_INTERVAL_MS = 5 * 60_000;
 /** Under heavy load, a sync can take several seconds, and a sleeping disk needs ten to spin up. */
-const LIMIT_MS = 20_000;
+const PROBE_TIMEOUT_MS = 20_000;
 /** After this time, running jobs stop waiting for the disk. A slow disk may need a minute to flush their writes. */
-const LEAVE_MS = 2 * 60_000;
+const ABANDON_AFTER_MS = 2 * 60_000;
 
-interface Known {
+interface MonitoredDisk {
   config: LocalStoreConfig;
   /** On the monotonic clock. */
   startedMs: number;
@@ -51,55 +51,55 @@ interface Known {
   hung: HungDisk | undefined;
 }
 
-export class Disks {
-  readonly #ports: DisksPorts;
-  readonly #known = new Map<string, Known>();
-  readonly #followers = new Set<(folder: string) => void>();
+export class DiskMonitor {
+  readonly #ports: DiskMonitorPorts;
+  readonly #monitored = new Map<string, MonitoredDisk>();
+  readonly #listeners = new Set<(directory: string) => void>();
   readonly #stopping = new AbortController();
 
-  constructor(ports: DisksPorts) {
+  constructor(ports: DiskMonitorPorts) {
     this.#ports = ports;
   }
 
   configure(stores: Readonly<Record<string, StoreConfig>>): void {
-    for (const [name, known] of this.#known) {
+    for (const [name, monitored] of this.#monitored) {
       const config = stores[name];
-      if (config?.type === 'local' && config.path === known.config.path) continue;
-      known.running?.abort();
-      this.#known.delete(name);
+      if (config?.type === 'local' && config.path === monitored.config.path) continue;
+      monitored.running?.abort();
+      this.#monitored.delete(name);
       this.#ports.metrics.remove('etcd_warden_store_hangs', { store: name });
     }
     for (const config of Object.values(stores)) {
-      if (config.type !== 'local' || this.#known.has(config.name)) continue;
-      this.#known.set(config.name, { config, startedMs: -Infinity, running: undefined, hung: undefined });
+      if (config.type !== 'local' || this.#monitored.has(config.name)) continue;
+      this.#monitored.set(config.name, { config, startedMs: -Infinity, running: undefined, hung: undefined });
       this.#ports.metrics.set('etcd_warden_store_hangs', { store: config.name }, 0);
     }
   }
 
   /** Probes the disks that have not been probed recently. */
   tick(): void {
-    for (const known of this.#known.values()) if (this.#sinceMs(known) >= INTERVAL_MS) this.#ask(known);
+    for (const monitored of this.#monitored.values()) if (this.#sinceMs(monitored) >= PROBE_INTERVAL_MS) this.#probe(monitored);
   }
 
   /** Probes the disks of these stores now, because a job that uses them reports no progress. */
-  suspect(stores: readonly string[]): void {
+  probeNow(stores: readonly string[]): void {
     for (const name of stores) {
-      const known = this.#known.get(name);
-      if (known !== undefined && this.#sinceMs(known) >= LIMIT_MS) this.#ask(known);
+      const monitored = this.#monitored.get(name);
+      if (monitored !== undefined && this.#sinceMs(monitored) >= PROBE_TIMEOUT_MS) this.#probe(monitored);
     }
   }
 
   /**
-   * @param tell called with the directory of a store whose disk has been hung for a long time
+   * @param listener called with the directory of a store whose disk has been hung for a long time
    * @returns a function that unsubscribes
    */
-  follow(tell: (folder: string) => void): () => void {
-    this.#followers.add(tell);
-    return () => this.#followers.delete(tell);
+  subscribe(listener: (directory: string) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   get hung(): readonly HungDisk[] {
-    return [...this.#known.values()].flatMap(({ hung }) => hung ?? []);
+    return [...this.#monitored.values()].flatMap(({ hung }) => hung ?? []);
   }
 
   /** Stops the probes, without waiting for those that cannot be killed. */
@@ -107,53 +107,54 @@ export class Disks {
     this.#stopping.abort();
   }
 
-  #sinceMs({ startedMs }: Known): number {
+  #sinceMs({ startedMs }: MonitoredDisk): number {
     return this.#ports.clock.monotonicMs() - startedMs;
   }
 
-  #ask(known: Known): void {
+  #probe(monitored: MonitoredDisk): void {
     const { clock, logger, probe } = this.#ports;
     // One process per store is enough: the blocked process reports when the disk responds again.
-    if (known.running !== undefined || this.#stopping.signal.aborted) return;
-    const stop = (known.running = new AbortController());
-    known.startedMs = clock.monotonicMs();
+    if (monitored.running !== undefined || this.#stopping.signal.aborted) return;
+    const stop = (monitored.running = new AbortController());
+    monitored.startedMs = clock.monotonicMs();
     const done = new AbortController();
-    const asked = (pid: number): void => void this.#watch(known, pid, AbortSignal.any([stop.signal, done.signal, this.#stopping.signal]));
-    probe(known.config, asked, AbortSignal.any([stop.signal, this.#stopping.signal]))
-      .catch((error: unknown) => logger.debug({ store: known.config.name, error: asError(error) }, "cannot probe a store's disk"))
+    const onStarted = (pid: number): void =>
+      void this.#watch(monitored, pid, AbortSignal.any([stop.signal, done.signal, this.#stopping.signal]));
+    probe(monitored.config, onStarted, AbortSignal.any([stop.signal, this.#stopping.signal]))
+      .catch((error: unknown) => logger.debug({ store: monitored.config.name, error: asError(error) }, "cannot probe a store's disk"))
       .finally(() => {
         done.abort();
-        known.running = undefined;
-        if (!stop.signal.aborted && !this.#stopping.signal.aborted) this.#answered(known);
+        monitored.running = undefined;
+        if (!stop.signal.aborted && !this.#stopping.signal.aborted) this.#handleResponse(monitored);
       });
   }
 
-  async #watch(known: Known, pid: number, over: AbortSignal): Promise<void> {
-    const { clock, logger, metrics, hangs } = this.#ports;
+  async #watch(monitored: MonitoredDisk, pid: number, signal: AbortSignal): Promise<void> {
+    const { clock, logger, metrics, onHung } = this.#ports;
     const sinceMs = clock.now();
-    await clock.sleep(LIMIT_MS, over);
-    if (over.aborted) return;
-    const { name } = known.config;
-    const path = resolve(known.config.path);
-    known.hung = { store: name, path, pid, sinceMs };
+    await clock.sleep(PROBE_TIMEOUT_MS, signal);
+    if (signal.aborted) return;
+    const { name } = monitored.config;
+    const path = resolve(monitored.config.path);
+    monitored.hung = { store: name, path, pid, sinceMs };
     metrics.set('etcd_warden_store_hangs', { store: name }, 1);
     logger.error(
       { store: name, path },
       "a store's disk is not responding; backups go to the other stores until it does, and all other work continues",
     );
-    hangs(known.hung);
-    await clock.sleep(LEAVE_MS - LIMIT_MS, over);
-    if (!over.aborted) for (const tell of this.#followers) tell(path);
+    onHung(monitored.hung);
+    await clock.sleep(ABANDON_AFTER_MS - PROBE_TIMEOUT_MS, signal);
+    if (!signal.aborted) for (const listener of this.#listeners) listener(path);
   }
 
-  #answered(known: Known): void {
-    const { clock, logger, metrics, answers } = this.#ports;
-    if (known.hung === undefined) return;
-    const disk = known.hung;
+  #handleResponse(monitored: MonitoredDisk): void {
+    const { clock, logger, metrics, onRecovered } = this.#ports;
+    if (monitored.hung === undefined) return;
+    const disk = monitored.hung;
     const { store, sinceMs } = disk;
-    known.hung = undefined;
+    monitored.hung = undefined;
     metrics.set('etcd_warden_store_hangs', { store }, 0);
     logger.info({ store, lasted: formatDurationShort(clock.now() - sinceMs) }, "a store's disk is responding again");
-    answers(disk);
+    onRecovered(disk);
   }
 }

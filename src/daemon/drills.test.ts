@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { clusterConfig, fakeContext, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
+import { clusterConfig, fakeContext, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import { WardenError } from '../errors.ts';
-import { failedDrill, type DrillSurvey, type SurveyedDrill } from '../verify/drill-survey.ts';
+import { failedDrill, type DrillSummary, type DrillRecord } from '../verify/drill-survey.ts';
 import { overdueMs } from '../verify/drill-survey.ts';
-import { Drills, merged } from './drills.ts';
-import type { DrillMemory, StateFile } from './state-files.ts';
-import type { SurveyResult } from '../backup/survey.ts';
+import { DrillSchedule, mergeDrillHistories } from './drills.ts';
+import type { DrillState, StateFile } from './state-files.ts';
+import type { BackupInventory } from '../backup/survey.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -20,16 +20,16 @@ function config(stores: readonly string[] = ['local', 's3']) {
   });
 }
 
-function survey(drills: readonly DrillSurvey[] = [], part: Partial<SurveyResult> = {}): SurveyResult {
+function inventory(drills: readonly DrillSummary[] = [], part: Partial<BackupInventory> = {}): BackupInventory {
   const stores = ['local', 's3'].map((store) => ({ store, newestVerifiedMs: SLOT - HOUR, missing: 0 }));
-  return surveyResult(SLOT - HOUR, { stores, drills, ...part });
+  return inventoryResult(SLOT - HOUR, { stores, drills, ...part });
 }
 
-function known(store: string, part: Partial<DrillSurvey> = {}): DrillSurvey {
+function known(store: string, part: Partial<DrillSummary> = {}): DrillSummary {
   return { store, firstMs: undefined, last: undefined, sound: undefined, failed: undefined, ...part };
 }
 
-const drilled = (atMs: number, part: Partial<SurveyedDrill> = {}): SurveyedDrill => ({
+const drilled = (atMs: number, part: Partial<DrillRecord> = {}): DrillRecord => ({
   atMs,
   id: 'x',
   outcome: 'ok',
@@ -37,35 +37,35 @@ const drilled = (atMs: number, part: Partial<SurveyedDrill> = {}): SurveyedDrill
   ...part,
 });
 
-function memoryFile(start: DrillMemory = new Map(), problem?: string): StateFile<DrillMemory> & { written: DrillMemory[] } {
-  const written: DrillMemory[] = [];
+function fakeStateFile(start: DrillState = new Map(), problem?: string): StateFile<DrillState> & { written: DrillState[] } {
+  const written: DrillState[] = [];
   return {
     written,
-    read: () => Promise.resolve({ memory: start, problem }),
-    write: (memory) => Promise.resolve(void written.push(new Map(memory))),
+    read: () => Promise.resolve({ state: start, problem }),
+    write: (state) => Promise.resolve(void written.push(new Map(state))),
   };
 }
 
-async function drills(of = config(), memory = memoryFile()) {
+async function drills(of = config(), state = fakeStateFile()) {
   const { context, jobs, ...rest } = fakeContext(SLOT);
-  const it = new Drills(of, { ...context, memory });
+  const it = new DrillSchedule(of, { ...context, stateFile: state });
   await it.open();
-  return { it, jobs, memory, ...rest, asked: () => jobs.started.map(({ job }) => job.request) };
+  return { it, jobs, memory: state, ...rest, asked: () => jobs.started.map(({ job }) => job.request) };
 }
 
 const ok = (store: string, part: object = {}): object[] => [{ store, id: 'x', outcome: 'ok', level: 'started', recoveryMs: 1500, ...part }];
 
 describe('drills', () => {
   test('run for one store at a time, and appear in the status, the metrics and the saved state', async () => {
-    const { it, clock, jobs, asked, metrics, memory, wakes, lines } = await drills();
-    expect(it.tick(SLOT, survey())).toBe(SLOT + 7 * DAY);
+    const { it, clock, jobs, asked: requests, metrics, memory: state, wakes, lines } = await drills();
+    expect(it.tick(SLOT, inventory())).toBe(SLOT + 7 * DAY);
     await settle();
-    expect(asked()).toEqual([{ cluster: 'prod', stores: ['local'] }]);
+    expect(requests()).toEqual([{ cluster: 'prod', stores: ['local'] }]);
     expect(it.status()).toMatchObject({ enabled: true, running: 'local', nextMs: SLOT + 7 * DAY });
     await clock.advance(2000);
     jobs.started[0]!.resolve(ok('local'));
     await settle();
-    expect(asked()[1]).toEqual({ cluster: 'prod', stores: ['s3'] });
+    expect(requests()[1]).toEqual({ cluster: 'prod', stores: ['s3'] });
     jobs.started[1]!.resolve(ok('s3', { level: 'offline', reason: 'there is no etcd' }));
     await settle();
     expect(wakes()).toBe(1);
@@ -79,49 +79,49 @@ describe('drills', () => {
     expect(text).toContain('etcd_warden_drill_duration_seconds{cluster="prod",store="local"} 2');
     expect(text).toContain('etcd_warden_drill_overdue{cluster="prod",store="s3"} 0');
     expect(text).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 0');
-    expect(memory.written.at(-1)?.get('local')?.sound).toMatchObject({ atMs: SLOT + 2000, recoveryMs: 1500 });
+    expect(state.written.at(-1)?.get('local')?.sound).toMatchObject({ atMs: SLOT + 2000, recoveryMs: 1500 });
     expect(it.status().stores.map(({ sound }) => sound?.level)).toEqual(['started', 'offline']);
     // A drill that checked less than configured logs a warning.
     expect(lines.filter(({ level }) => level === 'warn')).toMatchObject([{ fields: { store: 's3', reason: 'there is no etcd' } }]);
-    it.tick(SLOT + HOUR, survey());
+    it.tick(SLOT + HOUR, inventory());
     await settle();
-    expect(asked()).toHaveLength(2);
+    expect(requests()).toHaveLength(2);
   });
 
-  test.each<[string, Parameters<Drills['tick']>]>([
+  test.each<[string, Parameters<DrillSchedule['tick']>]>([
     ['before the stores were listed', [SLOT, undefined]],
     [
       'when all stores have had a drill since the slot',
-      [SLOT + HOUR, survey(['local', 's3'].map((store) => known(store, { last: drilled(SLOT + 1) })))],
+      [SLOT + HOUR, inventory(['local', 's3'].map((store) => known(store, { last: drilled(SLOT + 1) })))],
     ],
     [
       'while no store holds a verified backup',
-      [SLOT, survey([], { stores: [{ store: 'local', newestVerifiedMs: undefined, missing: 0 }] })],
+      [SLOT, inventory([], { stores: [{ store: 'local', newestVerifiedMs: undefined, missing: 0 }] })],
     ],
     [
       'for a store that cannot be listed',
-      [SLOT, survey([], { stores: [{ store: 'local', newestVerifiedMs: 1, missing: 0, error: { code: 'x', message: 'x' } }] })],
+      [SLOT, inventory([], { stores: [{ store: 'local', newestVerifiedMs: 1, missing: 0, error: { code: 'x', message: 'x' } }] })],
     ],
-    ['for a slot before the first backup', [SLOT + HOUR, survey(['local', 's3'].map((store) => known(store, { firstMs: SLOT + 1 })))]],
-    ['while the clock is not set', [HOUR * 10, survey()]],
+    ['for a slot before the first backup', [SLOT + HOUR, inventory(['local', 's3'].map((store) => known(store, { firstMs: SLOT + 1 })))]],
+    ['while the clock is not set', [HOUR * 10, inventory()]],
   ])('do not start %s', async (_when, call) => {
-    const { it, asked } = await drills();
+    const { it, asked: requests } = await drills();
     it.tick(...call);
     await settle();
-    expect(asked()).toEqual([]);
+    expect(requests()).toEqual([]);
   });
 
   test('do not start while another daemon is active', async () => {
-    const { it, asked, lead } = await drills();
+    const { it, asked: requests, lead } = await drills();
     lead({ role: 'standby', leader: 'x' });
-    it.tick(SLOT, survey());
+    it.tick(SLOT, inventory());
     await settle();
-    expect(asked()).toEqual([]);
+    expect(requests()).toEqual([]);
   });
 
   test('neither start nor become overdue without a schedule', async () => {
     const { it, metrics } = await drills(clusterConfig());
-    expect(it.tick(SLOT, survey([known('local', { firstMs: 1 })]))).toBe(Infinity);
+    expect(it.tick(SLOT, inventory([known('local', { firstMs: 1 })]))).toBe(Infinity);
     expect(await metrics.text()).not.toContain('etcd_warden_drill_overdue{');
     expect(it.status()).toMatchObject({ enabled: false, nextMs: undefined });
     it.configure(config());
@@ -129,30 +129,30 @@ describe('drills', () => {
   });
 
   test('catch up a missed slot once, only for stores without a later drill', async () => {
-    const { it, jobs, asked } = await drills();
-    it.tick(SLOT + 3 * DAY, survey([known('s3', { last: drilled(SLOT + DAY) }), known('local', { last: drilled(SLOT - DAY) })]));
+    const { it, jobs, asked: requests } = await drills();
+    it.tick(SLOT + 3 * DAY, inventory([known('s3', { last: drilled(SLOT + DAY) }), known('local', { last: drilled(SLOT - DAY) })]));
     await settle();
     jobs.started[0]!.resolve(ok('local'));
     await settle();
-    expect(asked()).toEqual([{ cluster: 'prod', stores: ['local'] }]);
+    expect(requests()).toEqual([{ cluster: 'prod', stores: ['local'] }]);
   });
 
   test('ignore an earlier drill dated in the future', async () => {
-    const { it, asked, jobs } = await drills(config(['local']));
-    const ahead = survey([known('local', { last: drilled(SLOT + 2 * HOUR) })]);
+    const { it, asked: requests, jobs } = await drills(config(['local']));
+    const ahead = inventory([known('local', { last: drilled(SLOT + 2 * HOUR) })]);
     it.tick(SLOT + HOUR, ahead);
     await settle();
-    expect(asked()).toHaveLength(1);
+    expect(requests()).toHaveLength(1);
     jobs.started[0]!.resolve(ok('local'));
     await settle();
     for (const one of [ahead, { ...ahead }]) it.tick(SLOT + HOUR, one);
     await settle();
-    expect(asked()).toHaveLength(1);
+    expect(requests()).toHaveLength(1);
   });
 
   test('that could not run do not count, and are retried at the next slot', async () => {
-    const { it, jobs, asked, metrics, lines } = await drills(config(['local']));
-    it.tick(SLOT, survey());
+    const { it, jobs, asked: requests, metrics, lines } = await drills(config(['local']));
+    it.tick(SLOT, inventory());
     await settle();
     jobs.started[0]!.resolve(ok('local', { outcome: 'inconclusive', level: undefined, reason: 'no identity' }));
     await settle();
@@ -160,17 +160,17 @@ describe('drills', () => {
     expect(text).toContain('{cluster="prod",store="local",outcome="inconclusive"} 1');
     expect(text).not.toContain('etcd_warden_drill_last_success_timestamp_seconds{');
     expect(lines.some(({ level, fields }) => level === 'warn' && fields['reason'] === 'no identity')).toBe(true);
-    it.tick(SLOT + DAY, survey());
+    it.tick(SLOT + DAY, inventory());
     await settle();
-    expect(asked()).toHaveLength(1);
-    it.tick(SLOT + 7 * DAY, survey());
+    expect(requests()).toHaveLength(1);
+    it.tick(SLOT + 7 * DAY, inventory());
     await settle();
-    expect(asked()).toHaveLength(2);
+    expect(requests()).toHaveLength(2);
   });
 
   test('do not count after a crash', async () => {
     const { it, jobs, lines } = await drills();
-    it.tick(SLOT, survey());
+    it.tick(SLOT, inventory());
     await settle();
     jobs.started[0]!.reject(new WardenError('job-crashed', 'gone'));
     await settle();
@@ -184,57 +184,57 @@ describe('drills', () => {
 
   test('that failed are logged as errors, and count until a drill succeeds', async () => {
     const { it, jobs, metrics, lines } = await drills(config(['local']));
-    it.tick(SLOT, survey());
+    it.tick(SLOT, inventory());
     await settle();
     jobs.started[0]!.resolve(ok('local', { outcome: 'failed', reason: 'HashKV is 1', code: 'verification-failed' }));
     await settle();
     expect(lines.filter(({ level }) => level === 'error')).toMatchObject([{ fields: { store: 'local', reason: 'HashKV is 1' } }]);
     expect(await metrics.text()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 1');
-    it.tick(SLOT + HOUR, survey([known('local', { last: drilled(SLOT + HOUR, { outcome: 'inconclusive' }) })]));
+    it.tick(SLOT + HOUR, inventory([known('local', { last: drilled(SLOT + HOUR, { outcome: 'inconclusive' }) })]));
     expect(await metrics.text()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 1');
     const later = drilled(SLOT + 2 * HOUR);
-    it.tick(SLOT + 3 * HOUR, survey([known('local', { last: later, sound: later })]));
+    it.tick(SLOT + 3 * HOUR, inventory([known('local', { last: later, sound: later })]));
     expect(await metrics.text()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 0');
   });
 
   test('survive a restart, even if their backups were removed', async () => {
     const sound = drilled(SLOT - DAY);
     const first = await drills(config(['local']));
-    first.it.tick(SLOT - HOUR, survey([known('local', { firstMs: SLOT - 30 * DAY, last: sound, sound })]));
-    first.it.tick(SLOT - HOUR, survey([known('local', { firstMs: SLOT - DAY })]));
+    first.it.tick(SLOT - HOUR, inventory([known('local', { firstMs: SLOT - 30 * DAY, last: sound, sound })]));
+    first.it.tick(SLOT - HOUR, inventory([known('local', { firstMs: SLOT - DAY })]));
     await first.it.close();
-    const again = await drills(config(['local']), memoryFile(first.memory.written.at(-1)));
+    const again = await drills(config(['local']), fakeStateFile(first.memory.written.at(-1)));
     expect(again.it.status().stores).toEqual([known('local', { firstMs: SLOT - 30 * DAY, last: sound, sound })]);
   });
 
   test('continue if the state directory cannot be read or written', async () => {
-    const memory = {
-      read: () => Promise.resolve({ memory: new Map(), problem: 'torn' }),
+    const state = {
+      read: () => Promise.resolve({ state: new Map(), problem: 'torn' }),
       write: () => Promise.reject(new Error('full')),
       written: [],
     };
-    const { it, said } = await drills(config(['local']), memory);
-    it.tick(SLOT - HOUR, survey([known('local', { firstMs: 1 })]));
+    const { it, said } = await drills(config(['local']), state);
+    it.tick(SLOT - HOUR, inventory([known('local', { firstMs: 1 })]));
     await settle();
     expect(said('the daemon reads earlier drill results from the stores')).toBe(true);
     expect(said('cannot save the drill results')).toBe(true);
   });
 
   test('stop with the daemon, and the interrupted drill does not count', async () => {
-    const { it, jobs, asked, stop } = await drills();
-    it.tick(SLOT, survey());
+    const { it, jobs, asked: requests, stop } = await drills();
+    it.tick(SLOT, inventory());
     await settle();
     stop();
     const closed = it.close();
     jobs.started[0]!.reject(new WardenError('interrupted', 'the daemon stops'));
     await closed;
-    expect(asked()).toHaveLength(1);
+    expect(requests()).toHaveLength(1);
     expect(it.status().stores[0]?.last).toBeUndefined();
   });
 });
 
 describe('whether drills are overdue', () => {
-  test.each<[string, Partial<DrillSurvey>, boolean]>([
+  test.each<[string, Partial<DrillSummary>, boolean]>([
     ['nothing was ever backed up', {}, false],
     ['a new installation', { firstMs: SLOT - 15 * DAY }, false],
     ['no drill since the first backup', { firstMs: SLOT - 15 * DAY - 1 }, true],
@@ -247,7 +247,7 @@ describe('whether drills are overdue', () => {
 
   test('in the metrics too, until the schedule is removed', async () => {
     const { it, metrics } = await drills(config(['local']));
-    it.tick(SLOT - HOUR, survey([known('local', { firstMs: 1 })]));
+    it.tick(SLOT - HOUR, inventory([known('local', { firstMs: 1 })]));
     expect(await metrics.text()).toContain('etcd_warden_drill_overdue{cluster="prod",store="local"} 1');
     it.configure(clusterConfig());
     expect(await metrics.text()).not.toContain('etcd_warden_drill_overdue{');
@@ -268,7 +268,7 @@ test('merging two results for a store keeps the newer drills and the older first
   const a = known('local', { firstMs: 1, last: sound, sound });
   const b = known('local', { firstMs: 3, last: failed, failed });
   const both = known('local', { firstMs: 1, last: failed, sound, failed });
-  expect(merged(a, b, 10)).toEqual(both);
-  expect(merged(b, a, 10)).toEqual(both);
-  expect(merged({ ...a, firstMs: undefined }, b, 10).firstMs).toBe(3);
+  expect(mergeDrillHistories(a, b, 10)).toEqual(both);
+  expect(mergeDrillHistories(b, a, 10)).toEqual(both);
+  expect(mergeDrillHistories({ ...a, firstMs: undefined }, b, 10).firstMs).toBe(3);
 });

@@ -1,17 +1,17 @@
 /** Runs restore drills on a schedule, with one job per store so that other clusters get a turn. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import type { DrillLine } from '../restore/drill/drill.ts';
-import { failedDrill, isByDesign, overdueMs, type DrillSurvey, type SurveyedDrill } from '../verify/drill-survey.ts';
+import type { DrillResult } from '../restore/drill/drill.ts';
+import { failedDrill, isArchivedResult, overdueMs, type DrillSummary, type DrillRecord } from '../verify/drill-survey.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import { worksHere } from './leadership.ts';
-import { ScheduledWork } from './scheduled-work.ts';
-import type { DrillMemory, StateFile } from './state-files.ts';
-import type { SurveyResult } from '../backup/survey.ts';
+import { isActive } from './leadership.ts';
+import { ScheduledTask } from './scheduled-work.ts';
+import type { DrillState, StateFile } from './state-files.ts';
+import type { BackupInventory } from '../backup/survey.ts';
 
 export interface DrillContext extends ClusterContext {
   /** Retention may remove a backup along with its drill records, so the daemon persists them. */
-  readonly memory: StateFile<DrillMemory>;
+  readonly stateFile: StateFile<DrillState>;
 }
 
 /** Times are in Unix milliseconds. */
@@ -23,22 +23,22 @@ export interface DrillStatus {
   /** The store whose drill is queued or running. */
   readonly running: string | undefined;
   /** In configuration order. */
-  readonly stores: readonly DrillSurvey[];
+  readonly stores: readonly DrillSummary[];
 }
 
-export class Drills {
+export class DrillSchedule {
   readonly #context: DrillContext;
-  readonly #work: ScheduledWork;
+  readonly #work: ScheduledTask;
   #config: ClusterConfig;
-  #known = new Map<string, DrillSurvey>();
-  #lastSurvey: SurveyResult | undefined;
+  #known = new Map<string, DrillSummary>();
+  #lastInventory: BackupInventory | undefined;
   #running: string | undefined;
   #saving: Promise<void> = Promise.resolve();
 
   constructor(config: ClusterConfig, context: DrillContext) {
     this.#context = context;
     this.#config = config;
-    this.#work = new ScheduledWork(config.drill.schedule, context, () => {
+    this.#work = new ScheduledTask(config.drill.schedule, context, () => {
       this.#running = undefined;
       context.wake();
     });
@@ -46,8 +46,8 @@ export class Drills {
 
   /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
-    const { memory, problem } = await this.#context.memory.read();
-    this.#known = new Map(memory);
+    const { state, problem } = await this.#context.stateFile.read();
+    this.#known = new Map(state);
     if (problem !== undefined)
       this.#context.logger.warn(
         { reason: problem, error: problem },
@@ -63,12 +63,12 @@ export class Drills {
   }
 
   /** Starts the drills that are due. A missed slot is caught up once. @returns when to call this again */
-  tick(nowMs: number, survey: SurveyResult | undefined): number {
-    this.#learn(survey, nowMs);
-    this.#measure(nowMs);
+  tick(nowMs: number, inventory: BackupInventory | undefined): number {
+    this.#mergeInventory(inventory, nowMs);
+    this.#recordMetrics(nowMs);
     return this.#work.tick(nowMs, (slotMs) => {
-      if (survey === undefined || slotMs === undefined || !worksHere(this.#context.leadership())) return undefined;
-      const due = this.#dueSince(slotMs, nowMs, survey);
+      if (inventory === undefined || slotMs === undefined || !isActive(this.#context.leadership())) return undefined;
+      const due = this.#dueSince(slotMs, nowMs, inventory);
       return due.length === 0 ? undefined : () => this.#drill(due);
     });
   }
@@ -80,7 +80,7 @@ export class Drills {
       maxAgeMs: drill.maxAgeMs,
       nextMs: this.#work.nextMs(this.#context.clock.now()),
       running: this.#running,
-      stores: backup.stores.map((store) => this.#known.get(store) ?? nothingKnown(store)),
+      stores: backup.stores.map((store) => this.#known.get(store) ?? emptyDrillHistory(store)),
     };
   }
 
@@ -90,8 +90,8 @@ export class Drills {
   }
 
   /** Returns the stores that had a backup at the time of the slot, and no drill since. */
-  #dueSince(slotMs: number, nowMs: number, survey: SurveyResult): string[] {
-    return survey.stores.flatMap(({ store, newestVerifiedMs, error }) => {
+  #dueSince(slotMs: number, nowMs: number, inventory: BackupInventory): string[] {
+    return inventory.stores.flatMap(({ store, newestVerifiedMs, error }) => {
       if (newestVerifiedMs === undefined || error !== undefined || !this.#config.backup.stores.includes(store)) return [];
       const { firstMs = -Infinity, last } = this.#known.get(store) ?? {};
       // A drill dated in the future comes from a wrong clock, so it does not count.
@@ -114,7 +114,7 @@ export class Drills {
       // The job could not remove the restored data, which is the whole database in plain text.
       if (isError && (result.code === 'job-crashed' || result.code === 'job-stalled'))
         await queue.submit({ verb: 'sweep', request: { cluster } }).done;
-      const { store: _, ...drill }: DrillLine & { readonly atMs: number } = isError
+      const { store: _, ...drill }: DrillResult & { readonly atMs: number } = isError
         ? { store, atMs, outcome: 'inconclusive', reason: result.message }
         : { ...result[0]!, atMs };
       const startedMs = queue.get(job.id)?.startedAtMs;
@@ -122,42 +122,42 @@ export class Drills {
       metrics.add('etcd_warden_drills_total', { cluster, store, outcome: drill.outcome });
       this.#log(store, drill);
       const found = {
-        ...nothingKnown(store),
+        ...emptyDrillHistory(store),
         last: drill,
         ...(drill.outcome === 'ok' ? { sound: drill } : {}),
         ...(drill.outcome === 'failed' ? { failed: drill } : {}),
       };
       this.#merge(found, atMs);
       this.#save();
-      this.#measure(atMs);
+      this.#recordMetrics(atMs);
     }
   }
 
-  #log(store: string, drill: SurveyedDrill): void {
+  #log(store: string, drill: DrillRecord): void {
     const { logger } = this.#context;
     const { outcome, atMs: _, ...rest } = drill;
     const fields = { store, ...rest, ...(outcome === 'ok' ? {} : { error: { code: rest.code, message: rest.reason ?? outcome } }) };
     if (outcome === 'failed') logger.error(fields, 'drill failed: a restore from this store would not reproduce the data of the backup');
-    else if (isByDesign(rest))
+    else if (isArchivedResult(rest))
       logger.info(fields, 'drill skipped by design: the data in this store must first be restored from the archive tier');
     else if (outcome === 'inconclusive') logger.warn(fields, 'the drill could not run; it will be retried at the next slot');
     else if (rest.reason !== undefined) logger.warn(fields, 'drill succeeded, but it checked less than configured');
     else logger.info(fields, 'drill succeeded');
   }
 
-  #learn(survey: SurveyResult | undefined, nowMs: number): void {
-    if (survey === undefined || survey === this.#lastSurvey) return;
-    this.#lastSurvey = survey;
+  #mergeInventory(inventory: BackupInventory | undefined, nowMs: number): void {
+    if (inventory === undefined || inventory === this.#lastInventory) return;
+    this.#lastInventory = inventory;
     const before = JSON.stringify([...this.#known.values()]);
-    for (const entry of survey.drills) this.#merge(entry, nowMs);
+    for (const entry of inventory.drills) this.#merge(entry, nowMs);
     if (JSON.stringify([...this.#known.values()]) !== before) this.#save();
   }
 
-  #merge(entry: DrillSurvey, nowMs: number): void {
-    this.#known.set(entry.store, merged(this.#known.get(entry.store) ?? entry, entry, nowMs));
+  #merge(entry: DrillSummary, nowMs: number): void {
+    this.#known.set(entry.store, mergeDrillHistories(this.#known.get(entry.store) ?? entry, entry, nowMs));
   }
 
-  #measure(nowMs: number): void {
+  #recordMetrics(nowMs: number): void {
     const { metrics } = this.#context;
     const cluster = this.#config.name;
     const { enabled, maxAgeMs, stores } = this.status();
@@ -173,16 +173,16 @@ export class Drills {
   }
 
   #save(): void {
-    const { logger, memory } = this.#context;
+    const { logger, stateFile } = this.#context;
     this.#saving = this.#saving
-      .then(() => memory.write(this.#known))
+      .then(() => stateFile.write(this.#known))
       .catch((error: unknown) =>
         logger.warn({ error: asError(error) }, 'cannot save the drill results; after a restart, the daemon will read the stores instead'),
       );
   }
 }
 
-function nothingKnown(store: string): DrillSurvey {
+function emptyDrillHistory(store: string): DrillSummary {
   return { store, firstMs: undefined, last: undefined, sound: undefined, failed: undefined };
 }
 
@@ -190,8 +190,8 @@ function nothingKnown(store: string): DrillSurvey {
  * Keeps the newer of each pair of drills, and the older first backup. A drill dated in the future comes from a wrong
  * clock, so any other drill counts as newer.
  */
-export function merged(a: DrillSurvey, b: DrillSurvey, nowMs: number): DrillSurvey {
-  const newer = (one: SurveyedDrill | undefined, other: SurveyedDrill | undefined): SurveyedDrill | undefined => {
+export function mergeDrillHistories(a: DrillSummary, b: DrillSummary, nowMs: number): DrillSummary {
+  const newer = (one: DrillRecord | undefined, other: DrillRecord | undefined): DrillRecord | undefined => {
     if (one === undefined || other === undefined) return one ?? other;
     const isAhead = one.atMs > nowMs;
     if (isAhead !== other.atMs > nowMs) return isAhead ? other : one;

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { clusterConfig, daemonConfig } from '../../test/support/daemon-fakes.ts';
 import { openStores } from '../store/stores.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { configurationFor, environmentOverIpc, inheritedEnvironment, withoutHanging } from './environment.ts';
-import { NO_CLUSTER, type Verb } from './jobs.ts';
+import { configurationFor, environmentOverIpc, inheritedEnvironment, closeBlockedStores } from './environment.ts';
+import { NO_CLUSTER, type JobKind } from './jobs.ts';
 
 const local = { type: 'local', name: 'local', path: '/a' } as const;
 const config = daemonConfig('/state', [clusterConfig(), clusterConfig({ name: 'test' })], {
@@ -45,9 +45,9 @@ test('a job gets the environment variables for credentials and proxies, but not 
 describe('a store that must not be touched', () => {
   const sinceMs = Date.parse('2026-11-22T12:00:00Z');
   const stores = { a: { ...local, name: 'a', path: '/a/' }, b: { ...local, name: 'b', path: '/b' } };
-  const closed = (verb: Verb, stuck: { hung?: string; waitsFor?: string }): string[] => {
+  const closed = (verb: JobKind, stuck: { hung?: string; waitsFor?: string }): string[] => {
     const { hung, waitsFor } = stuck;
-    const marked = withoutHanging(stores, verb, {
+    const marked = closeBlockedStores(stores, verb, {
       hung: hung === undefined ? [] : [{ store: 'x', path: hung, pid: 7, sinceMs }],
       givenUp: waitsFor === undefined ? [] : [{ pid: 8, verb: 'prune', cluster: 'prod', stores: [waitsFor], sinceMs }],
     });
@@ -55,7 +55,7 @@ describe('a store that must not be touched', () => {
   };
 
   test('is closed to every job while its disk hangs', () => {
-    expect(['backup', 'survey', 'verify', 'prune'].map((verb) => closed(verb as Verb, { hung: '/a' }))).toEqual([
+    expect(['backup', 'survey', 'verify', 'prune'].map((verb) => closed(verb as JobKind, { hung: '/a' }))).toEqual([
       ['a'],
       ['a'],
       ['a'],
@@ -74,13 +74,13 @@ describe('a store that must not be touched', () => {
   });
 
   test('rejects every call immediately, and is not used as a spool', async () => {
-    const marked = withoutHanging(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], givenUp: [] });
+    const marked = closeBlockedStores(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], givenUp: [] });
     const [store] = await openStores({ ...config, stores: marked }, ['a'], silentLogger);
     const { signal } = new AbortController();
     const refusal = { code: 'store-unavailable', message: 'the disk of /a has not responded since 2026-11-22T12:00:00.000Z' };
     await expect(store!.check(1, { signal })).rejects.toMatchObject(refusal);
     await expect(store!.put('k', Buffer.alloc(0), { signal })).rejects.toMatchObject(refusal);
     await expect(Array.fromAsync(store!.list('', { signal }))).rejects.toMatchObject(refusal);
-    expect(store!.spoolFolder).toBeUndefined();
+    expect(store!.spoolDirectory).toBeUndefined();
   });
 });

@@ -5,9 +5,9 @@
  */
 import { resolve } from 'node:path';
 import type { Config, StoreConfig } from '../config/types.ts';
-import { type GivenUp, givenUpText, hungText } from '../store/local/given-up.ts';
+import { type StuckProcess, stuckProcessText, hungText } from '../store/local/given-up.ts';
 import type { HungDisk } from './disks.ts';
-import { NO_CLUSTER, type Verb } from './jobs.ts';
+import { NO_CLUSTER, type JobKind } from './jobs.ts';
 
 /** Node reads some of these only at process start. The last ones are for tests. */
 const INHERITED =
@@ -52,21 +52,21 @@ function watchedFor(name: string, { watched }: Config): Config['watched'] {
 }
 
 /** These jobs remove or replace backups. An abandoned process may still be doing the same. */
-const CHANGING: ReadonlySet<Verb> = new Set<Verb>(['prune', 'sweep', 'copy', 'join']);
+const MUTATING_JOBS: ReadonlySet<JobKind> = new Set<JobKind>(['prune', 'sweep', 'copy', 'join']);
 
 /** Closes the stores that the job must not touch. */
-export function withoutHanging(
+export function closeBlockedStores(
   stores: Config['stores'],
-  verb: Verb,
-  { hung, givenUp }: { readonly hung: readonly HungDisk[]; readonly givenUp: readonly GivenUp[] },
+  kind: JobKind,
+  { hung, givenUp }: { readonly hung: readonly HungDisk[]; readonly givenUp: readonly StuckProcess[] },
 ): Config['stores'] {
   const closed = (store: StoreConfig): StoreConfig => {
     if (store.type !== 'local') return store;
     const at = resolve(store.path);
     const disk = hung.find(({ path }) => path === at);
     if (disk !== undefined) return { ...store, closed: hungText(at, disk.sinceMs) };
-    const process = CHANGING.has(verb) ? givenUp.find(({ stores: paths }) => paths.includes(at)) : undefined;
-    return process === undefined ? store : { ...store, closed: givenUpText(at, process) };
+    const process = MUTATING_JOBS.has(kind) ? givenUp.find(({ stores: paths }) => paths.includes(at)) : undefined;
+    return process === undefined ? store : { ...store, closed: stuckProcessText(at, process) };
   };
   return Object.fromEntries(Object.entries(stores).map(([name, store]) => [name, closed(store)]));
 }

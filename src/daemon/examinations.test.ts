@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { clusterConfig, fakeContext, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
+import { clusterConfig, fakeContext, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import { WardenError } from '../errors.ts';
 import type { StoredBackups } from './chores.ts';
-import { Examinations } from './examinations.ts';
+import { DoctorSchedule } from './examinations.ts';
 
 const MINUTE = 60_000;
 const START = Date.parse('2026-11-22T12:07:00.000Z');
@@ -10,29 +10,29 @@ const EVERY_QUARTER = { schedule: { cron: '*/15 * * * *', timeZone: 'UTC', jitte
 const OFF = { schedule: { cron: undefined, timeZone: 'UTC', jitterMs: 0 } };
 const EXPIRY = Date.parse('2026-12-01T00:00:00Z');
 
-const listed = { survey: surveyResult(START), newest: surveyResult(START).newest } as StoredBackups;
-const unlisted = { survey: undefined, newest: undefined } as StoredBackups;
+const listed = { inventory: inventoryResult(START), newest: inventoryResult(START).newest } as StoredBackups;
+const unlisted = { inventory: undefined, newest: undefined } as StoredBackups;
 
-function answer(...codes: string[]): object {
+function doctorResult(...codes: string[]): object {
   const findings = codes.map((code) => ({ code, subject: 'm1', measured: 'it expired' }));
   const check = { check: 'certificates', verdict: 'bad', measured: 'read 3', findings, gaps: [], expiries: { server: EXPIRY } };
   return { cluster: 'prod', atMs: START, checks: [check], memory: { learned: {}, figures: { a: { atMs: 1 } } } };
 }
 
-function examinations(doctor = EVERY_QUARTER) {
+function doctorSchedule(doctor = EVERY_QUARTER) {
   const { context, jobs, ...rest } = fakeContext(START);
-  return { it: new Examinations(clusterConfig({ doctor }), context), jobs, ...rest };
+  return { it: new DoctorSchedule(clusterConfig({ doctor }), context), jobs, ...rest };
 }
 
 describe('scheduled doctor runs', () => {
   test('start once the stores are listed, and follow the schedule', async () => {
-    const { it, jobs } = examinations();
+    const { it, jobs } = doctorSchedule();
     expect(it.tick(START, unlisted)).toBe(START + 8 * MINUTE);
     expect(jobs.started).toHaveLength(0);
     it.tick(START, listed);
     await settle();
     expect(jobs.started[0]!.job).toEqual({ verb: 'doctor', request: { cluster: 'prod', newestBackup: 'x', memory: undefined } });
-    jobs.started[0]!.resolve(answer());
+    jobs.started[0]!.resolve(doctorResult());
     await settle();
     it.tick(START + 7 * MINUTE, listed);
     expect(jobs.started).toHaveLength(1);
@@ -41,33 +41,33 @@ describe('scheduled doctor runs', () => {
   });
 
   test('start soon after an alarm is raised, because they determine how to clear it', async () => {
-    const { it, jobs } = examinations();
+    const { it, jobs } = doctorSchedule();
     it.tick(START, listed);
     await settle();
-    jobs.started[0]!.resolve(answer());
+    jobs.started[0]!.resolve(doctorResult());
     await settle();
-    it.observed({ noSpace: true, corrupt: false });
+    it.onSignals({ noSpace: true, corrupt: false });
     it.tick(START + 1000, listed);
     await settle();
-    jobs.started[1]!.resolve(answer());
+    jobs.started[1]!.resolve(doctorResult());
     await settle();
-    it.observed({ noSpace: true, corrupt: false });
+    it.onSignals({ noSpace: true, corrupt: false });
     it.tick(START + 2000, listed);
     expect(jobs.started).toHaveLength(2);
   });
 
   test('do not wait for a store that hangs', async () => {
-    const { it, jobs, clock } = examinations();
+    const { it, jobs, clock } = doctorSchedule();
     await clock.advance(MINUTE);
     it.tick(clock.now(), unlisted);
     expect(jobs.started).toHaveLength(1);
   });
 
   test('are less frequent on a standby', async () => {
-    const { it, jobs, lead } = examinations();
+    const { it, jobs, lead } = doctorSchedule();
     lead({ role: 'standby', leader: 'other' });
     it.tick(START, listed);
-    jobs.started[0]!.resolve(answer());
+    jobs.started[0]!.resolve(doctorResult());
     await settle();
     it.tick(START + 40 * MINUTE, listed);
     expect(jobs.started).toHaveLength(1);
@@ -76,8 +76,8 @@ describe('scheduled doctor runs', () => {
   });
 
   test('log each problem once, and log when it is resolved', async () => {
-    const { it, jobs, lines, metrics } = examinations();
-    const results = [answer('certificate-expired'), answer('certificate-expired'), answer()];
+    const { it, jobs, lines, metrics } = doctorSchedule();
+    const results = [doctorResult('certificate-expired'), doctorResult('certificate-expired'), doctorResult()];
     for (const [index, result] of results.entries()) {
       it.tick(START + index * 15 * MINUTE, listed);
       jobs.started[index]!.resolve(result);
@@ -93,9 +93,9 @@ describe('scheduled doctor runs', () => {
   });
 
   test('leave no old findings after a failure, which is logged once', async () => {
-    const { it, jobs, lines, metrics } = examinations();
+    const { it, jobs, lines, metrics } = doctorSchedule();
     it.tick(START, listed);
-    jobs.started[0]!.resolve(answer('certificate-expired'));
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
     await settle();
     expect(it.last?.checks[0]?.findings).toHaveLength(1);
     for (const index of [1, 2]) {
@@ -110,9 +110,9 @@ describe('scheduled doctor runs', () => {
   });
 
   test('can be disabled', async () => {
-    const { it, jobs } = examinations();
+    const { it, jobs } = doctorSchedule();
     it.tick(START, listed);
-    jobs.started[0]!.resolve(answer('certificate-expired'));
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
     await settle();
     it.configure(clusterConfig({ doctor: OFF }));
     expect(it.tick(START + 60 * MINUTE, listed)).toBe(Infinity);
@@ -121,10 +121,10 @@ describe('scheduled doctor runs', () => {
   });
 
   test('of a previously configured cluster do not count', async () => {
-    const { it, jobs } = examinations();
+    const { it, jobs } = doctorSchedule();
     it.tick(START, listed);
-    it.forget();
-    jobs.started[0]!.resolve(answer('certificate-expired'));
+    it.reset();
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
     await settle();
     expect(it.last).toBeUndefined();
     it.tick(START + 1000, listed);

@@ -3,79 +3,79 @@
  * and its own status page. Standbys do it less often.
  */
 import type { ClusterConfig } from '../config/types.ts';
-import type { Examination, Finding, Memory } from '../doctor/types.ts';
+import type { DoctorRun, Finding, DoctorState } from '../doctor/types.ts';
 import { WardenError } from '../errors.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import type { StoredBackups } from './chores.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import { worksHere } from './leadership.ts';
-import { recordExamination } from './job-metrics.ts';
-import { ScheduledWork } from './scheduled-work.ts';
+import { isActive } from './leadership.ts';
+import { recordDoctorRun } from './job-metrics.ts';
+import { ScheduledTask } from './scheduled-work.ts';
 import type { ClusterSignals } from './observer.ts';
 
 /** The first doctor run waits this long for the inventory, so that it does not have to list the stores itself. */
-const FIRST_WAIT_MS = 60_000;
+const INVENTORY_WAIT_MS = 60_000;
 const STANDBY_INTERVAL_MS = 60 * 60_000;
 
-export class Examinations {
+export class DoctorSchedule {
   readonly #context: ClusterContext;
   readonly #openedMs: number;
-  readonly #work: ScheduledWork;
+  readonly #work: ScheduledTask;
   #config: ClusterConfig;
   #startedMs = -Infinity;
-  #last: Examination | undefined;
-  #memory: Memory | undefined;
+  #last: DoctorRun | undefined;
+  #state: DoctorState | undefined;
   /** The alarms last seen. Only a doctor run can determine how to clear them. */
   #alarms = '';
-  #soon = false;
+  #runSoon = false;
   /** The message of the last failure, which is logged once. */
   #failure: string | undefined;
   /** Incremented when the endpoints may point to a different cluster. */
-  #subject = 0;
+  #epoch = 0;
 
   constructor(config: ClusterConfig, context: ClusterContext) {
     this.#context = context;
     this.#config = config;
     this.#openedMs = context.clock.monotonicMs();
-    this.#work = new ScheduledWork(config.doctor.schedule, context, context.wake);
+    this.#work = new ScheduledTask(config.doctor.schedule, context, context.wake);
   }
 
   configure(config: ClusterConfig): void {
     this.#config = config;
     this.#work.configure(config.doctor.schedule);
-    if (!this.#work.isScheduled) this.forget();
+    if (!this.#work.isScheduled) this.reset();
   }
 
   /** Discards the findings, because they are about a different cluster. */
-  forget(): void {
-    this.#subject += 1;
+  reset(): void {
+    this.#epoch += 1;
     this.#last = undefined;
-    this.#memory = undefined;
+    this.#state = undefined;
     this.#startedMs = -Infinity;
   }
 
   /** Schedules a doctor run soon after an alarm is raised. */
-  observed({ noSpace, corrupt }: Pick<ClusterSignals, 'noSpace' | 'corrupt'>): void {
+  onSignals({ noSpace, corrupt }: Pick<ClusterSignals, 'noSpace' | 'corrupt'>): void {
     const alarms = `${noSpace} ${corrupt}`;
     const isNew = (noSpace || corrupt) && alarms !== this.#alarms;
     this.#alarms = alarms;
     if (!isNew) return;
-    this.#soon = true;
+    this.#runSoon = true;
     this.#context.wake();
   }
 
   /** Undefined if the last doctor run failed, so that earlier findings do not appear current. */
-  get last(): Examination | undefined {
+  get last(): DoctorRun | undefined {
     return this.#last;
   }
 
   /** @returns when to call this again */
   tick(nowMs: number, stored: StoredBackups): number {
     return this.#work.tick(nowMs, (slotMs = -Infinity) => {
-      if (!this.#isDue(nowMs, slotMs, stored.survey !== undefined)) return undefined;
+      if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined)) return undefined;
       this.#startedMs = nowMs;
-      this.#soon = false;
-      return () => this.#examine(stored.newest?.id);
+      this.#runSoon = false;
+      return () => this.#runDoctor(stored.newest?.id);
     });
   }
 
@@ -86,34 +86,34 @@ export class Examinations {
   #isDue(nowMs: number, slotMs: number, isListed: boolean): boolean {
     const { clock, leadership } = this.#context;
     if (leadership() === undefined) return false;
-    if (this.#soon) return true;
-    if (this.#startedMs === -Infinity) return isListed || clock.monotonicMs() - this.#openedMs >= FIRST_WAIT_MS;
+    if (this.#runSoon) return true;
+    if (this.#startedMs === -Infinity) return isListed || clock.monotonicMs() - this.#openedMs >= INVENTORY_WAIT_MS;
     // The clock was set back.
     if (this.#startedMs > nowMs) return true;
-    if (!worksHere(leadership()) && nowMs - this.#startedMs < STANDBY_INTERVAL_MS) return false;
+    if (!isActive(leadership()) && nowMs - this.#startedMs < STANDBY_INTERVAL_MS) return false;
     return slotMs > this.#startedMs;
   }
 
-  async #examine(newestBackup: string | undefined): Promise<void> {
+  async #runDoctor(newestBackup: string | undefined): Promise<void> {
     const { queue, logger, metrics } = this.#context;
     const cluster = this.#config.name;
-    const subject = this.#subject;
-    const request = { cluster, newestBackup, memory: this.#memory };
-    const examination = await queue.submit({ verb: 'doctor', request }).done;
-    if (subject !== this.#subject) return;
-    if (examination instanceof WardenError) {
-      if (examination.code === 'interrupted') return;
-      const isRepeated = this.#failure === examination.message;
-      logger[isRepeated ? 'debug' : 'warn']({ error: examination }, 'the doctor run failed; the daemon will retry');
-      this.#failure = examination.message;
+    const subject = this.#epoch;
+    const request = { cluster, newestBackup, memory: this.#state };
+    const doctorRun = await queue.submit({ verb: 'doctor', request }).done;
+    if (subject !== this.#epoch) return;
+    if (doctorRun instanceof WardenError) {
+      if (doctorRun.code === 'interrupted') return;
+      const isRepeated = this.#failure === doctorRun.message;
+      logger[isRepeated ? 'debug' : 'warn']({ error: doctorRun }, 'the doctor run failed; the daemon will retry');
+      this.#failure = doctorRun.message;
       this.#last = undefined;
       return;
     }
-    this.#log(findingsIn(this.#last), findingsIn(examination));
+    this.#log(findingsIn(this.#last), findingsIn(doctorRun));
     this.#failure = undefined;
-    this.#last = examination;
-    this.#memory = examination.memory;
-    recordExamination(metrics, cluster, examination);
+    this.#last = doctorRun;
+    this.#state = doctorRun.memory;
+    recordDoctorRun(metrics, cluster, doctorRun);
   }
 
   /** Logs each problem once when it appears, and once when it is resolved. */
@@ -131,6 +131,6 @@ export class Examinations {
   }
 }
 
-export function findingsIn(examination: Examination | undefined): readonly Finding[] {
-  return examination?.checks.flatMap(({ findings }) => findings) ?? [];
+export function findingsIn(doctorRun: DoctorRun | undefined): readonly Finding[] {
+  return doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
 }

@@ -7,7 +7,7 @@ type Labels = Readonly<Record<'cluster' | 'code' | 'verdict', string>>;
 /** Exports the current findings as metrics. A series is removed when its problem is resolved. */
 export class FindingMetrics {
   readonly #metrics: Metrics;
-  #shown = new Map<string, Labels>();
+  #exported = new Map<string, Labels>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
@@ -16,10 +16,10 @@ export class FindingMetrics {
   /** @param findings per cluster; an empty name stands for the daemon itself */
   update(findings: ReadonlyMap<string, readonly Finding[]>): void {
     const current = new Map<string, Labels>();
-    for (const [cluster, its] of findings)
-      for (const { code } of its) current.set(`${code} ${cluster}`, { cluster, code, verdict: FINDINGS[code].verdict });
-    for (const [key, labels] of this.#shown) if (!current.has(key)) this.#metrics.remove('etcd_warden_finding', labels);
+    for (const [cluster, clusterFindings] of findings)
+      for (const { code } of clusterFindings) current.set(`${code} ${cluster}`, { cluster, code, verdict: FINDINGS[code].verdict });
+    for (const [key, labels] of this.#exported) if (!current.has(key)) this.#metrics.remove('etcd_warden_finding', labels);
     for (const labels of current.values()) this.#metrics.set('etcd_warden_finding', labels, 1);
-    this.#shown = current;
+    this.#exported = current;
   }
 }

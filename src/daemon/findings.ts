@@ -3,29 +3,29 @@
  * notifications, metrics and the status page select from these findings.
  */
 import { failureText } from '../doctor/backups/facts.ts';
-import { judgeAttempts, judgeBackups } from '../doctor/backups/judge.ts';
-import { forOwner } from '../doctor/backups/owner.ts';
+import { evaluateAttempts, evaluateBackups } from '../doctor/backups/judge.ts';
+import { forWatchedCluster } from '../doctor/backups/owner.ts';
 import { conditionsOf } from '../doctor/members/judge.ts';
 import { foreignMembers } from '../doctor/members/presence.ts';
-import type { Examination, Finding } from '../doctor/types.ts';
+import type { DoctorRun, Finding } from '../doctor/types.ts';
 import { EXPECTED_REFUSALS } from '../telemetry/limits.ts';
 import { BACKUP_FINDINGS } from '../telemetry/findings/backups.ts';
 import { DAEMON_FINDINGS } from '../telemetry/findings/daemon.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import type { MaintenanceStatus } from './maintenance.ts';
-import { judgeRecording } from './recording.ts';
+import { evaluateRecording } from './recording.ts';
 import type { Observation } from './observer.ts';
 
 /** Only a doctor run can find these backup problems. */
-const EXAMINED_BACKUPS = new Set<string>([
+const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
   'store-refuses',
   'old-versions-stay',
   'shared-device',
 ] satisfies (keyof typeof BACKUP_FINDINGS)[]);
 /** The daemon evaluates these itself, so the results of an older doctor run do not count. */
-const JUDGED_HERE: ReadonlySet<string> = new Set([
-  ...Object.keys(BACKUP_FINDINGS).filter((code) => !EXAMINED_BACKUPS.has(code)),
+const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
+  ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
   ...Object.keys(DAEMON_FINDINGS),
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
@@ -34,7 +34,7 @@ const JUDGED_HERE: ReadonlySet<string> = new Set([
  * One probe is enough to show these on the status page. Restarts cause some of them, so notifications and metrics wait
  * for a doctor run.
  */
-const SEEN_AT_ONCE: ReadonlySet<FindingCode> = new Set<FindingCode>([
+const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'foreign-member',
   'removed-member',
   'member-down',
@@ -48,46 +48,47 @@ const SEEN_AT_ONCE: ReadonlySet<FindingCode> = new Set<FindingCode>([
  * @param at `once` also includes members that may only be restarting
  */
 export function findingsOf(
-  status: ClusterStatus & { readonly examination?: Examination | undefined; readonly observation?: Observation | undefined },
+  status: ClusterStatus & { readonly doctorRun?: DoctorRun | undefined; readonly observation?: Observation | undefined },
   nowMs: number,
   at: 'once' | 'last' = 'last',
 ): Finding[] {
-  const examined = status.examination?.checks.flatMap(({ findings }) => findings) ?? [];
+  const doctorFindings = status.doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
   const view = status.observation?.view;
-  const isSeen = (code: FindingCode): boolean => view !== undefined && (at === 'once' ? SEEN_AT_ONCE.has(code) : code === 'foreign-member');
+  const isObserved = (code: FindingCode): boolean =>
+    view !== undefined && (at === 'once' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member');
   const known = [
     ...currentFindings(status, nowMs),
-    ...judgeRecording(status.recording, status.survey?.window, nowMs),
+    ...evaluateRecording(status.recording, status.inventory?.window, nowMs),
     ...maintenanceFindings(status.maintenance),
-    ...(view === undefined ? [] : at === 'once' ? membersAtOnce(view) : foreignMembers(view)),
+    ...(view === undefined ? [] : at === 'once' ? immediateMemberFindings(view) : foreignMembers(view)),
   ];
   const current = known.map((finding) => {
     // The doctor run may have a more specific remedy for this cluster.
-    const same = examined.find(
+    const same = doctorFindings.find(
       ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
     );
     return same === undefined ? finding : { ...same, measured: finding.measured };
   });
-  const all = [...current, ...examined.filter(({ code }) => !JUDGED_HERE.has(code) && !isSeen(code))];
+  const all = [...current, ...doctorFindings.filter(({ code }) => !DAEMON_EVALUATED_CODES.has(code) && !isObserved(code))];
   return all.toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'));
 }
 
-function membersAtOnce(view: Observation['view']): Finding[] {
-  return conditionsOf(view).flatMap(({ finding }) => (SEEN_AT_ONCE.has(finding.code) ? [finding] : []));
+function immediateMemberFindings(view: Observation['view']): Finding[] {
+  return conditionsOf(view).flatMap(({ finding }) => (IMMEDIATE_CODES.has(finding.code) ? [finding] : []));
 }
 
 /** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
 export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
-  const ofBackups = judgeBackups(status, nowMs);
+  const backupFindings = evaluateBackups(status, nowMs);
   return [
-    ...(status.isFound ? ofBackups.map((each) => forOwner(each, status.cluster, status.file)) : ofBackups),
+    ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
     ...alarmFindings(status.maintenance),
   ];
 }
 
 /** Returns problems that often resolve without intervention. Does not depend on the time. */
-export function passingFindings({ maintenance, ...status }: ClusterStatus): Finding[] {
-  return [...judgeAttempts(status), ...maintenanceFindings(maintenance)];
+export function transientFindings({ maintenance, ...status }: ClusterStatus): Finding[] {
+  return [...evaluateAttempts(status), ...maintenanceFindings(maintenance)];
 }
 
 function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Finding[] {

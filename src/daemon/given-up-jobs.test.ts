@@ -6,31 +6,31 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeClock, recordingLogger, settle } from '../../test/support/daemon-fakes.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
-import { GivenUpJobs } from './given-up-jobs.ts';
+import { AbandonedJobs } from './given-up-jobs.ts';
 
 const START = Date.parse('2026-11-22T12:00:00Z');
 
 describe('abandoned jobs', () => {
-  let folder = '';
+  let directory = '';
   let other: ChildProcess;
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'given-up-'));
+    directory = mkdtempSync(join(tmpdir(), 'given-up-'));
     other = spawn('sleep', ['60']);
   });
   afterEach(() => {
     other.kill('SIGKILL');
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
-  function daemon(stateDir = folder) {
-    const { logger, said } = recordingLogger();
+  function daemon(stateDir = directory) {
+    const { logger, logged } = recordingLogger();
     const metrics = createMetrics();
     const clock = fakeClock(START);
-    const jobs = new GivenUpJobs({ clock, logger, metrics, stateDir });
+    const jobs = new AbandonedJobs({ clock, logger, metrics, stateDir });
     const metric = async (name: string) => (await metrics.text()).match(new RegExp(`^${name}(?:\\{verb="prune"\\})? (\\d+)$`, 'm'))?.[1];
-    return { jobs, said, metric, clock };
+    return { jobs, said: logged, metric, clock };
   }
-  const prune = (): Parameters<GivenUpJobs['add']>[0] => ({
+  const prune = (): Parameters<AbandonedJobs['add']>[0] => ({
     pid: other.pid!,
     verb: 'prune',
     cluster: 'prod',
@@ -57,8 +57,8 @@ describe('abandoned jobs', () => {
   });
 
   test('are known to this daemon even if the state directory cannot be written', async () => {
-    writeFileSync(join(folder, 'file'), '');
-    const { jobs, said } = daemon(join(folder, 'file'));
+    writeFileSync(join(directory, 'file'), '');
+    const { jobs, said } = daemon(join(directory, 'file'));
     jobs.add(prune());
     await jobs.tick();
     expect(jobs.known).toEqual([prune()]);
@@ -74,8 +74,8 @@ describe('abandoned jobs', () => {
     const events: string[] = [];
     const probe = jobs.probeWith(async ({ name }) => Promise.resolve(void events.push(`probes ${name}`)));
     const { signal } = new AbortController();
-    const asking = probe({ type: 'local', name: 'a', path: '/mnt/a/' }, (pid) => events.push(String(pid === other.pid)), signal);
-    void asking.then(() => events.push('responds'));
+    const probing = probe({ type: 'local', name: 'a', path: '/mnt/a/' }, (pid) => events.push(String(pid === other.pid)), signal);
+    void probing.then(() => events.push('responds'));
     await probe({ type: 'local', name: 'b', path: '/mnt/b' }, () => {}, signal);
     await clock.advance(60_000);
     expect(events.splice(0)).toEqual(['true', 'probes b']);

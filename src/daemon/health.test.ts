@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { clusterStatus, surveyResult } from '../../test/support/daemon-fakes.ts';
-import type { DrillSurvey } from '../verify/drill-survey.ts';
+import { clusterStatus, inventoryResult } from '../../test/support/daemon-fakes.ts';
+import type { DrillSummary } from '../verify/drill-survey.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import type { DrillStatus } from './drills.ts';
 import { readiness, statusText } from './health.ts';
@@ -24,21 +24,21 @@ test('a store whose directory is missing makes the daemon not ready immediately,
     error: { code, message: 'it is gone', hint: 'mount it' },
   });
   const reasons = (code: string): unknown =>
-    readiness([status(HOUR, { survey: surveyResult(NOW, { stores: [store(code)] }) })], FINE).reasons;
+    readiness([status(HOUR, { inventory: inventoryResult(NOW, { stores: [store(code)] }) })], FINE).reasons;
   expect(reasons('store-missing')).toEqual([{ cluster: 'prod', code: 'store-missing', message: 'store disk: it is gone; mount it' }]);
   expect(reasons('store-unavailable')).toEqual([]);
 });
 
 test('until the stores are listed, the daemon does not claim that there is no backup', () => {
   const reasons = (part: Partial<ClusterStatus>): unknown => readiness([status(undefined, part)], FINE).reasons;
-  expect(reasons({ survey: undefined })).toMatchObject([{ code: 'no-backup', message: expect.stringContaining('not known yet') }]);
+  expect(reasons({ inventory: undefined })).toMatchObject([{ code: 'no-backup', message: expect.stringContaining('not known yet') }]);
   expect(reasons({})).toMatchObject([{ code: 'no-backup', message: 'there is no complete backup' }]);
 });
 
 describe('readiness and drills', () => {
   const DAY = 24 * HOUR;
   const nothing = { store: 'disk', firstMs: NOW - 20 * DAY, last: undefined, sound: undefined, failed: undefined };
-  const drills = (part: Partial<DrillSurvey>, enabled = true): DrillStatus => ({
+  const drills = (part: Partial<DrillSummary>, enabled = true): DrillStatus => ({
     enabled,
     maxAgeMs: 15 * DAY,
     nextMs: undefined,
@@ -95,7 +95,7 @@ describe('readiness', () => {
   test('partial backups do not count, and the reason names the store that lacks copies', () => {
     const partial = status(9 * HOUR, {
       newest: { id: 'y', timeMs: NOW - HOUR, revision: '1', plainBytes: 1, storedBytes: 1, suspect: undefined },
-      survey: surveyResult(NOW, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 8 }] }),
+      inventory: inventoryResult(NOW, { stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 8 }] }),
     });
     expect(readiness([partial], FINE).reasons[0]?.message).toBe(
       'the newest complete backup is 9h old, the limit is 3h (newer ones are partial: s3 lacks copies)',
@@ -103,12 +103,12 @@ describe('readiness', () => {
   });
 
   test('without any known backup, the reason names the store that cannot be listed', () => {
-    const blind = status(undefined, {
-      survey: surveyResult(undefined, {
+    const unlisted = status(undefined, {
+      inventory: inventoryResult(undefined, {
         stores: [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-unavailable', message: 'refused' } }],
       }),
     });
-    expect(readiness([blind], FINE).reasons[0]?.message).toContain('store s3 cannot be listed: refused');
+    expect(readiness([unlisted], FINE).reasons[0]?.message).toContain('store s3 cannot be listed: refused');
   });
 
   test('a stuck scheduler, an unset clock and a shutdown each have their own reason', () => {
@@ -118,9 +118,9 @@ describe('readiness', () => {
   });
 
   test('a damaged newest backup is a reason', () => {
-    const survey = surveyResult(NOW - 1000);
+    const survey = inventoryResult(NOW - 1000);
     const failed = [{ id: 'x', store: 's3', reason: 'page 7 of bucket key: it lies below itself' }];
-    const report = readiness([status(1000, { survey: { ...survey, verification: { ...survey.verification, failed } } })], FINE);
+    const report = readiness([status(1000, { inventory: { ...survey, verification: { ...survey.verification, failed } } })], FINE);
     expect(report).toMatchObject({ ready: false, reasons: [{ code: 'verification-failed', message: expect.stringContaining('page 7') }] });
   });
 
@@ -144,7 +144,7 @@ describe('readiness', () => {
     error: undefined,
     ...part,
   });
-  const refusedLately = (noSpace: boolean): NonNullable<MaintenanceStatus['last']> => ({
+  const lastRefusal = (noSpace: boolean): NonNullable<MaintenanceStatus['last']> => ({
     outcome: 'refused',
     actions: [],
     refusals: [{ rule: 'member-down', member: 'm3', message: 'm3 does not respond' }],
@@ -168,10 +168,10 @@ describe('readiness', () => {
     ['before the first recovery attempt', maintenance({}, { noSpace: true }), 'the NOSPACE alarm is active: etcd accepts no writes'],
     [
       'with the rule that prevents recovery',
-      maintenance({ last: refusedLately(true) }, { noSpace: true }),
+      maintenance({ last: lastRefusal(true) }, { noSpace: true }),
       '; not recovered yet: m3 does not respond',
     ],
-    ['without the rule of an older round', maintenance({ last: refusedLately(false) }, { noSpace: true }), 'accepts no writes'],
+    ['without the rule of an older round', maintenance({ last: lastRefusal(false) }, { noSpace: true }), 'accepts no writes'],
     [
       'with the error of the last attempt',
       maintenance({ error: { atMs: NOW, code: 'locked', message: 'another process holds the lock', hint: undefined } }, { noSpace: true }),
@@ -197,7 +197,7 @@ describe('readiness', () => {
   });
 
   test('systemctl shows that the daemon is starting until the stores are listed', () => {
-    const clusters = [{ ...status(undefined), survey: undefined }];
+    const clusters = [{ ...status(undefined), inventory: undefined }];
     expect(statusText(clusters, readiness(clusters, FINE), NOW)).toBe('starting; prod: listing its backups');
   });
 

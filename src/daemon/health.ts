@@ -3,12 +3,12 @@
  * taken, and no cluster is out of space or has members with different data.
  */
 import { formatDurationShort } from '../config/units.ts';
-import { judgeStuck } from '../doctor/stuck.ts';
+import { evaluateStuckProcesses } from '../doctor/stuck.ts';
 import type { Finding } from '../doctor/types.ts';
 import type { ReadyReport, Reason } from '../http/types.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { stepJson } from '../step.ts';
-import type { GivenUp } from '../store/local/given-up.ts';
+import type { StuckProcess } from '../store/local/given-up.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import { currentFindings } from './findings.ts';
 import { clockIsSet } from './slots.ts';
@@ -21,7 +21,7 @@ export interface DaemonHealth {
   /** Configured clusters that have no status yet, because the probe endpoints respond before the daemon has loaded its state. */
   readonly awaited?: readonly string[];
   /** Processes that are blocked on disks. */
-  readonly stuck?: readonly GivenUp[];
+  readonly stuck?: readonly StuckProcess[];
   /** Problems with the discovery of unconfigured clusters. */
   readonly others?: readonly Finding[];
   /** Adds next steps to findings. */
@@ -32,7 +32,7 @@ export interface DaemonHealth {
 export const SCHEDULER_STUCK_MS = 90_000;
 
 /** The first listing can take a while, because there may be hundreds of backups. */
-const LISTING = 'the stores are being listed, so the newest backup is not known yet';
+const LISTING_MESSAGE = 'the stores are being listed, so the newest backup is not known yet';
 
 export function readiness(clusters: readonly ClusterStatus[], health: DaemonHealth): ReadyReport {
   const { nowMs, awaited = [], advise = (same) => same } = health;
@@ -45,10 +45,10 @@ export function readiness(clusters: readonly ClusterStatus[], health: DaemonHeal
       );
       return serious.map((finding): Reason => {
         const isUnknown = finding.code === 'no-backup' && isListing(status);
-        return { cluster: status.cluster, ...(isUnknown ? { code: finding.code, message: LISTING } : reasonOf(finding)) };
+        return { cluster: status.cluster, ...(isUnknown ? { code: finding.code, message: LISTING_MESSAGE } : reasonOf(finding)) };
       });
     }),
-    ...awaited.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING })),
+    ...awaited.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING_MESSAGE })),
   ];
   return {
     ready: reasons.length === 0,
@@ -63,7 +63,7 @@ function reasonOf({ code, measured, steps = [] }: Finding): Reason {
 
 /** Returns the problems of the daemon itself. */
 export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], others = [] }: DaemonHealth): Finding[] {
-  const findings: Finding[] = [...judgeStuck(stuck, nowMs), ...others];
+  const findings: Finding[] = [...evaluateStuckProcesses(stuck, nowMs), ...others];
   if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is stopping' });
   if (sinceTickMs > SCHEDULER_STUCK_MS)
     findings.push({ code: 'scheduler-stuck', measured: `the scheduler has not run for ${formatDurationShort(sinceTickMs)}` });
@@ -77,19 +77,19 @@ export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], other
   return findings;
 }
 
-function summary({ newestComplete, maxAgeMs, leadership, survey }: ClusterStatus, nowMs: number): ReadyReport['clusters'][string] {
+function summary({ newestComplete, maxAgeMs, leadership, inventory }: ClusterStatus, nowMs: number): ReadyReport['clusters'][string] {
   return {
     newestBackup: newestComplete === undefined ? null : new Date(newestComplete.timeMs).toISOString(),
     ageSeconds: newestComplete === undefined ? null : seconds(nowMs - newestComplete.timeMs),
     maxAgeSeconds: seconds(maxAgeMs),
     role: leadership?.role ?? 'undecided',
-    ...(survey?.window === undefined ? {} : { window: survey.window }),
+    ...(inventory?.window === undefined ? {} : { window: inventory.window }),
   };
 }
 
 /** Returns one line for `systemctl status`. */
 export function statusText(clusters: readonly ClusterStatus[], { reasons: [first] }: ReadyReport, nowMs: number): string {
-  const [found, configured] = [clusters.filter(({ isFound }) => isFound), clusters.filter(({ isFound }) => !isFound)];
+  const [found, configured] = [clusters.filter(({ isDiscovered }) => isDiscovered), clusters.filter(({ isDiscovered }) => !isDiscovered)];
   const parts = configured.map((status) => {
     const { cluster, newestComplete } = status;
     const none = isListing(status) ? 'listing its backups' : 'no backup';
@@ -102,12 +102,12 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
 }
 
 /** Whether the stores have not been listed since the start, or since a reload changed them. */
-export function isListing({ survey, newestComplete }: ClusterStatus): boolean {
-  return survey === undefined && newestComplete === undefined;
+export function isListing({ inventory, newestComplete }: ClusterStatus): boolean {
+  return inventory === undefined && newestComplete === undefined;
 }
 
 /** Labels for the maintenance steps that affect members. */
-const STEPS: Readonly<Record<string, string>> = {
+const STEP_LABELS: Readonly<Record<string, string>> = {
   compact: 'compacting',
   'move-leader': 'transferring leadership to',
   defrag: 'defragmenting',
@@ -116,7 +116,7 @@ const STEPS: Readonly<Record<string, string>> = {
 
 function activity({ running, maintenance, leadership }: ClusterStatus): string {
   const { step = '', subject } = maintenance.running ?? {};
-  const action = STEPS[step];
+  const action = STEP_LABELS[step];
   if (action !== undefined) return `, ${action}${subject === undefined ? '' : ` ${subject}`}`;
   if (running !== undefined) return ', backing up';
   return leadership?.role === 'standby' ? ', standby' : '';

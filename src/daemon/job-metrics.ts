@@ -2,17 +2,17 @@
 import type { BackupResult } from '../backup/backup.ts';
 import type { PruneLine } from '../backup/prune.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import type { Examination } from '../doctor/types.ts';
+import type { DoctorRun } from '../doctor/types.ts';
 import type { WardenError } from '../errors.ts';
 import type { Action, Refusal } from '../maintenance/planner/types.ts';
 import type { ActionResult, LastDone, RoundResult } from '../maintenance/types.ts';
 import { codeLabel, type Metrics } from '../telemetry/metrics.ts';
 import type { ProveResult } from '../verify/proof/deferred.ts';
-import type { SurveyedBackup, SurveyResult } from '../backup/survey.ts';
+import type { InventoryBackup, BackupInventory } from '../backup/survey.ts';
 
 /** Prometheus cannot see the first increase of a counter that did not exist before. */
-export function beginCounters(metrics: Metrics, { name: cluster, backup }: ClusterConfig): void {
-  const outcomes = (...words: readonly string[]): { cluster: string; outcome: string }[] => words.map((outcome) => ({ cluster, outcome }));
+export function initCounters(metrics: Metrics, { name: cluster, backup }: ClusterConfig): void {
+  const outcomes = (...names: readonly string[]): { cluster: string; outcome: string }[] => names.map((outcome) => ({ cluster, outcome }));
   for (const labels of outcomes('complete', 'partial', 'skipped', 'failed')) metrics.add('etcd_warden_backups_total', labels, 0);
   for (const labels of outcomes('started', 'caught_up', 'skipped', 'missed', 'standby'))
     metrics.add('etcd_warden_backup_slots_total', labels, 0);
@@ -40,7 +40,7 @@ export function recordBackup(metrics: Metrics, cluster: string, result: BackupRe
     metrics.set('etcd_warden_generation_unaccepted', { cluster }, result.newGeneration.accepted ? 0 : 1);
 }
 
-type Newest = Pick<SurveyedBackup, 'revision' | 'plainBytes' | 'storedBytes'> & { readonly suspect?: string | undefined };
+type Newest = Pick<InventoryBackup, 'revision' | 'plainBytes' | 'storedBytes'> & { readonly suspect?: string | undefined };
 
 function recordNewest(metrics: Metrics, cluster: string, newest: Newest): void {
   metrics.set('etcd_warden_backup_bytes', { cluster, kind: 'plain' }, newest.plainBytes);
@@ -57,7 +57,7 @@ function recordProof(metrics: Metrics, cluster: string, { proof, unproved, disag
 }
 
 /** These backups were already counted as unproved. They are counted again, unless they are still waiting. */
-export function recordLaterProofs(metrics: Metrics, cluster: string, { lines }: ProveResult): void {
+export function recordDeferredProofs(metrics: Metrics, cluster: string, { lines }: ProveResult): void {
   for (const { outcome, proof, disagreement } of lines) {
     if (outcome === 'waiting') continue;
     metrics.add('etcd_warden_proofs_total', { cluster, outcome: outcome === 'proved' ? 'proved' : 'differs' });
@@ -91,8 +91,8 @@ export function recordPrune(metrics: Metrics, cluster: string, lines: readonly P
 }
 
 /** @param newestCompleteMs comes from an earlier inventory if a store could not be listed this time */
-export function recordSurvey(metrics: Metrics, cluster: string, survey: SurveyResult, newestCompleteMs: number | undefined): void {
-  const { backups, stores, verification, newest, proof, unaccepted } = survey;
+export function recordInventory(metrics: Metrics, cluster: string, inventory: BackupInventory, newestCompleteMs: number | undefined): void {
+  const { backups, stores, verification, newest, proof, unaccepted } = inventory;
   if (newestCompleteMs !== undefined)
     metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster, store: '' }, newestCompleteMs / 1000);
   for (const state of ['complete', 'partial', 'damaged'] as const) metrics.set('etcd_warden_backups', { cluster, state }, backups[state]);
@@ -112,9 +112,9 @@ export function recordSurvey(metrics: Metrics, cluster: string, survey: SurveyRe
     metrics.set('etcd_warden_backup_last_proved_timestamp_seconds', { cluster }, proof.newestProvedMs / 1000);
   metrics.set('etcd_warden_proofs_wanting', { cluster }, proof.wanting.length);
   recordDisagreement(metrics, cluster, proof.disagreement !== undefined);
-  if (survey.window !== undefined) {
-    metrics.set('etcd_warden_changes_window_start_timestamp_seconds', { cluster }, Date.parse(survey.window.first.time) / 1000);
-    metrics.set('etcd_warden_changes_window_gaps', { cluster }, survey.window.gaps.length);
+  if (inventory.window !== undefined) {
+    metrics.set('etcd_warden_changes_window_start_timestamp_seconds', { cluster }, Date.parse(inventory.window.first.time) / 1000);
+    metrics.set('etcd_warden_changes_window_gaps', { cluster }, inventory.window.gaps.length);
   }
   if (newest !== undefined) recordNewest(metrics, cluster, newest);
 }
@@ -173,7 +173,7 @@ export function recordRoundError(metrics: Metrics, cluster: string, error: Warde
 }
 
 /** A certificate that could not be read this time still expires, so its series stays. */
-export function recordExamination(metrics: Metrics, cluster: string, { atMs, checks }: Examination): void {
+export function recordDoctorRun(metrics: Metrics, cluster: string, { atMs, checks }: DoctorRun): void {
   metrics.set('etcd_warden_doctor_last_timestamp_seconds', { cluster }, atMs / 1000);
   for (const [certificate, expiresMs] of checks.flatMap(({ expiries }) => Object.entries(expiries ?? {})))
     metrics.set('etcd_warden_certificate_expires_timestamp_seconds', { cluster, certificate }, expiresMs / 1000);

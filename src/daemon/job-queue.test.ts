@@ -62,13 +62,13 @@ describe('the job queue', () => {
     const { queue, jobs } = start();
     queue.submit(backup('a'));
     const [first] = jobs.started;
-    expect(first!.hurry.aborted).toBe(false);
+    expect(first!.yieldSignal.aborted).toBe(false);
     queue.submit(backup('b'));
-    expect([first!.hurry.aborted, first!.signal.aborted]).toEqual([true, false]);
+    expect([first!.yieldSignal.aborted, first!.signal.aborted]).toEqual([true, false]);
     expect(jobs.started).toHaveLength(1);
     first!.progress({ step: 'index' });
     expect(jobs.started.map(({ job }) => job.request.cluster)).toEqual(['a', 'b']);
-    expect(jobs.started[1]!.hurry.aborted).toBe(false);
+    expect(jobs.started[1]!.yieldSignal.aborted).toBe(false);
   });
 
   test('gives the slot of a backup that is blocked on a disk to another cluster, but starts no second backup of the same cluster', async () => {
@@ -79,7 +79,7 @@ describe('the job queue', () => {
     const clusters = (): string[] => jobs.started.map(({ job }) => job.request.cluster);
     expect(clusters()).toEqual(['a']);
     jobs.started[0]!.stuck();
-    expect([clusters(), jobs.started[0]!.hurry.aborted]).toEqual([['a', 'b'], true]);
+    expect([clusters(), jobs.started[0]!.yieldSignal.aborted]).toEqual([['a', 'b'], true]);
     jobs.started[1]!.resolve({});
     await settle();
     expect(clusters()).toEqual(['a', 'b']);
@@ -107,7 +107,7 @@ describe('the job queue', () => {
     for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) queue.submit(light('survey', name));
     const running = (): number => jobs.started.length;
     const counts = [running()];
-    for (let look = 0; look < 5; look += 1) {
+    for (let step = 0; step < 5; step += 1) {
       await clock.advance(10_000);
       counts.push(running());
     }
@@ -179,10 +179,10 @@ describe('the job queue', () => {
 
   test('measures how long a job has sent no message', async () => {
     const { queue, clock } = start();
-    expect(queue.longestSilenceMs()).toBe(0);
+    expect(queue.maxIdleMs()).toBe(0);
     queue.submit(backup('a'));
     await clock.advance(5000);
-    expect(queue.longestSilenceMs()).toBe(5000);
+    expect(queue.maxIdleMs()).toBe(5000);
   });
 
   describe('maintenance', () => {
@@ -217,7 +217,7 @@ describe('the job queue', () => {
       const { queue, jobs } = start();
       queue.submit(backup('a'));
       queue.submit(maintain('a'), { urgent: true });
-      expect([jobs.verbs(), jobs.started[0]!.hurry.aborted]).toEqual([['backup'], true]);
+      expect([jobs.verbs(), jobs.started[0]!.yieldSignal.aborted]).toEqual([['backup'], true]);
       jobs.started[0]!.progress({ step: 'index' });
       expect(jobs.verbs()).toEqual(['backup', 'maintain']);
     });

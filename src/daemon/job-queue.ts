@@ -10,13 +10,13 @@ import type { ProgressEvent } from '../context.ts';
 import { WardenError, asError, type ErrorCode } from '../errors.ts';
 import { codeLabel, type Metrics } from '../telemetry/metrics.ts';
 import type { Clock } from './clock.ts';
-import { JOBS, type JobRequest, type JobResult, type Lane, type Verb } from './jobs.ts';
+import { JOBS, type JobRequest, type JobResult, type Lane, type JobKind } from './jobs.ts';
 
 export type Outcome = { readonly ok: true; readonly result: unknown } | { readonly ok: false; readonly error: WardenError };
 
 export interface JobView {
   readonly id: string;
-  readonly verb: Verb;
+  readonly kind: JobKind;
   readonly cluster: string;
   readonly state: 'queued' | 'running' | 'done' | 'failed';
   readonly queuedAtMs: number;
@@ -26,17 +26,17 @@ export interface JobView {
   readonly outcome: Outcome | undefined;
 }
 
-export interface Submitted<V extends Verb = Verb> {
+export interface Submitted<V extends JobKind = JobKind> {
   readonly id: string;
   /** The job's result or error. Never rejects. */
   readonly done: Promise<JobResult<V> | WardenError>;
 }
 
-export type Runner = (
+export type JobExecutor = (
   job: JobRequest,
   hooks: {
     signal: AbortSignal;
-    hurry: AbortSignal;
+    yieldSignal: AbortSignal;
     progress: (event: ProgressEvent) => void;
     alive: () => void;
     /** Reports that the job is blocked on a hung disk. */
@@ -44,20 +44,20 @@ export type Runner = (
   },
 ) => Promise<unknown>;
 
-const REMEMBERED = 100;
+const JOB_HISTORY_SIZE = 100;
 /** How many clusters may run a round concurrently. A round may wait a long time for a member that does not come back. */
-const MAINTENANCE_PLACES = 2;
+const MAINTENANCE_SLOTS = 2;
 /** Doctor runs share a process (job-executor.ts). Each takes seconds, and there may be hundreds of clusters, each due every 15 minutes. */
-const EXAMINATION_PLACES = 4;
+const DOCTOR_SLOTS = 4;
 /** An urgent round is retried every minute. Without this limit, the backup might never start. */
-const OVERTAKEN_AT_MOST = 2;
+const MAX_OVERTAKES = 2;
 /** A job that takes longer is probably waiting for a store. The next job in its lane may then start alongside it. */
-const PROMPT_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, examination: 60_000, copy: 5 * 60_000 };
+const SLOW_JOB_THRESHOLD_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, examination: 60_000, copy: 5 * 60_000 };
 /** Limits the slow jobs per lane, because each one is a process. */
-const PASSED_AT_MOST = 3;
+const MAX_SLOW_JOBS = 3;
 
 /** A daemon that is stopping does not wait for these jobs: they are read-only or never finish. */
-const STOPPED_AT_ONCE: ReadonlySet<Verb> = new Set<Verb>(['doctor', 'others', 'record']);
+const STOPPED_IMMEDIATELY: ReadonlySet<JobKind> = new Set<JobKind>(['doctor', 'others', 'record']);
 
 interface Entry extends JobView {
   state: JobView['state'];
@@ -78,7 +78,7 @@ interface Entry extends JobView {
   /** The job is blocked on a disk, so other jobs get its slot. */
   isStuck: boolean;
   readonly stop: AbortController;
-  readonly hurry: AbortController;
+  readonly yieldSignal: AbortController;
   readonly ended: AbortController;
   readonly settle: (outcome: Outcome) => void;
 }
@@ -90,18 +90,18 @@ interface SubmitOptions {
 }
 
 export class JobQueue {
-  readonly #run: Runner;
+  readonly #execute: JobExecutor;
   readonly #clock: Clock;
   readonly #metrics: Metrics;
   readonly #entries = new Map<string, Entry>();
-  readonly #places: Record<Lane, number> = {
+  readonly #slots: Record<Lane, number> = {
     backup: 1,
-    maintenance: MAINTENANCE_PLACES,
+    maintenance: MAINTENANCE_SLOTS,
     afterwards: 1,
     copy: 1,
     light: 1,
     // These jobs mostly sleep between two probes, and must not delay other jobs.
-    examination: EXAMINATION_PLACES,
+    examination: DOCTOR_SLOTS,
     // One per cluster.
     record: Infinity,
     apart: 0,
@@ -109,8 +109,8 @@ export class JobQueue {
   readonly #idle = Promise.withResolvers<void>();
   #closed = false;
 
-  constructor(run: Runner, clock: Clock, metrics: Metrics) {
-    this.#run = run;
+  constructor(run: JobExecutor, clock: Clock, metrics: Metrics) {
+    this.#execute = run;
     this.#clock = clock;
     this.#metrics = metrics;
     // Prometheus cannot see the first increase of a counter that did not exist before.
@@ -123,11 +123,14 @@ export class JobQueue {
    * @param options.onStep called when the job starts a new step
    * @param options.onProgress called for each progress event
    */
-  submit<V extends Verb>(job: JobRequest & { readonly verb: V }, { urgent = false, onStep, onProgress }: SubmitOptions = {}): Submitted<V> {
+  submit<V extends JobKind>(
+    job: JobRequest & { readonly verb: V },
+    { urgent = false, onStep, onProgress }: SubmitOptions = {},
+  ): Submitted<V> {
     const { promise: ended, resolve: settle } = Promise.withResolvers<Outcome>();
     const entry: Entry = {
       id: randomUUID(),
-      verb: job.verb,
+      kind: job.verb,
       cluster: job.request.cluster,
       state: 'queued',
       queuedAtMs: this.#clock.now(),
@@ -144,7 +147,7 @@ export class JobQueue {
       aliveMs: 0,
       isStuck: false,
       stop: new AbortController(),
-      hurry: new AbortController(),
+      yieldSignal: new AbortController(),
       ended: new AbortController(),
       settle,
     };
@@ -169,21 +172,21 @@ export class JobQueue {
   }
 
   /** Returns the longest time since a running job last sent a message, or 0 if no job is running. */
-  longestSilenceMs(): number {
+  maxIdleMs(): number {
     return Math.max(0, ...this.#inState('running').map(({ aliveMs }) => this.#clock.monotonicMs() - aliveMs));
   }
 
   /** Sets the concurrency limit for backups, and for the heavy jobs that follow them. */
   setHeavyLimit(limit: number): void {
-    this.#places.backup = this.#places.afterwards = Math.max(1, limit);
+    this.#slots.backup = this.#slots.afterwards = Math.max(1, limit);
     this.#update();
   }
 
   /** Drops the queued jobs, and resolves when no job is running anymore. */
   async close(): Promise<void> {
     this.#closed = true;
-    for (const { verb, stop } of this.#inState('running'))
-      if (STOPPED_AT_ONCE.has(verb)) stop.abort(new WardenError('interrupted', 'the daemon is stopping'));
+    for (const { kind, stop } of this.#inState('running'))
+      if (STOPPED_IMMEDIATELY.has(kind)) stop.abort(new WardenError('interrupted', 'the daemon is stopping'));
     for (const entry of this.#inState('queued')) this.#drop(entry);
     if (this.running > 0) await this.#idle.promise;
   }
@@ -212,7 +215,7 @@ export class JobQueue {
 
   #update(): void {
     if (!this.#closed) this.#startWaiting();
-    this.#makeWay();
+    this.#preempt();
     this.#metrics.set('etcd_warden_jobs_running', {}, this.running);
     this.#metrics.set('etcd_warden_jobs_queued', {}, this.#inState('queued').length);
     if (this.#closed && this.running === 0) this.#idle.resolve();
@@ -222,59 +225,60 @@ export class JobQueue {
     // With many clusters, hundreds of jobs may be waiting, so full lanes are cached.
     const full = new Set<Lane>();
     // The sort is stable, so jobs with the same order start in submission order.
-    for (const entry of this.#inState('queued').sort((a, b) => JOBS[a.verb].order - JOBS[b.verb].order)) {
-      const { lane } = JOBS[entry.verb];
-      if (!full.has(lane) && this.#placesTaken(lane) >= this.#places[lane]) full.add(lane);
+    for (const entry of this.#inState('queued').sort((a, b) => JOBS[a.kind].order - JOBS[b.kind].order)) {
+      const { lane } = JOBS[entry.kind];
+      if (!full.has(lane) && this.#slotsInUse(lane) >= this.#slots[lane]) full.add(lane);
       if ((entry.urgent || !full.has(lane)) && !this.#mustWait(entry)) void this.#start(entry);
     }
   }
 
-  #placesTaken(lane: Lane): number {
-    const running = this.#inState('running').filter(({ verb }) => JOBS[verb].lane === lane);
-    const passed = running.filter((entry) => entry.isStuck || this.#mayBePassed(entry)).length;
-    return running.length - (lane === 'backup' ? passed : Math.min(PASSED_AT_MOST, passed));
+  #slotsInUse(lane: Lane): number {
+    const running = this.#inState('running').filter(({ kind }) => JOBS[kind].lane === lane);
+    const bypassed = running.filter((entry) => entry.isStuck || this.#mayBeBypassed(entry)).length;
+    return running.length - (lane === 'backup' ? bypassed : Math.min(MAX_SLOW_JOBS, bypassed));
   }
 
   /** Whether the next job in the lane may start although this job is still running. */
-  #mayBePassed({ verb, progress, startedMs }: Entry): boolean {
+  #mayBeBypassed({ kind, progress, startedMs }: Entry): boolean {
     // A backup that is building its key index has released the lock and no longer needs a member.
-    if (verb === 'backup') return progress?.step === 'index';
-    return this.#clock.monotonicMs() - startedMs >= (PROMPT_MS[JOBS[verb].lane] ?? Infinity);
+    if (kind === 'backup') return progress?.step === 'index';
+    return this.#clock.monotonicMs() - startedMs >= (SLOW_JOB_THRESHOLD_MS[JOBS[kind].lane] ?? Infinity);
   }
 
   /** Whether another exclusive job of the same cluster comes first. */
-  #mustWait({ verb, cluster, urgent }: Entry): boolean {
-    if (!JOBS[verb].exclusive) return false;
-    const rivals = (state: JobView['state']): Entry[] =>
-      this.#inState(state).filter((other) => other.cluster === cluster && JOBS[other.verb].exclusive);
-    if (rivals('running').some((other) => !this.#mayBePassed(other))) return true;
-    if (verb === 'backup') return false;
-    return rivals('queued').some((other) => other.verb === 'backup' && !(urgent && other.overtaken < OVERTAKEN_AT_MOST));
+  #mustWait({ kind, cluster, urgent }: Entry): boolean {
+    if (!JOBS[kind].exclusive) return false;
+    const conflicting = (state: JobView['state']): Entry[] =>
+      this.#inState(state).filter((other) => other.cluster === cluster && JOBS[other.kind].exclusive);
+    if (conflicting('running').some((other) => !this.#mayBeBypassed(other))) return true;
+    if (kind === 'backup') return false;
+    return conflicting('queued').some((other) => other.kind === 'backup' && !(urgent && other.overtaken < MAX_OVERTAKES));
   }
 
   /** Cuts short the jobs that a backup or maintenance is waiting for. The daemon completes their work later. */
-  #makeWay(): void {
+  #preempt(): void {
     const queued = this.#inState('queued');
-    const backups = queued.filter(({ verb }) => verb === 'backup');
-    const noPlace = backups.length > 0 && this.#placesTaken('backup') >= this.#places.backup;
-    for (const { verb, cluster, hurry, stop } of this.#inState('running')) {
-      if (verb === 'backup' && (noPlace || queued.some((other) => other.verb === 'maintain' && other.cluster === cluster))) hurry.abort();
-      if (verb === 'prove' && backups.some((other) => other.cluster === cluster))
+    const backups = queued.filter(({ kind }) => kind === 'backup');
+    const noFreeSlot = backups.length > 0 && this.#slotsInUse('backup') >= this.#slots.backup;
+    for (const { kind, cluster, yieldSignal, stop } of this.#inState('running')) {
+      if (kind === 'backup' && (noFreeSlot || queued.some((other) => other.kind === 'maintain' && other.cluster === cluster)))
+        yieldSignal.abort();
+      if (kind === 'prove' && backups.some((other) => other.cluster === cluster))
         stop.abort(new WardenError('interrupted', 'a backup of the same cluster has priority; the proof will be retried after it'));
     }
   }
 
   async #start(entry: Entry): Promise<void> {
-    const { job, stop, hurry, ended } = entry;
+    const { job, stop, yieldSignal, ended } = entry;
     if (job === undefined) return;
     entry.state = 'running';
     entry.startedAtMs = this.#clock.now();
     entry.startedMs = entry.aliveMs = this.#clock.monotonicMs();
-    const promptMs = PROMPT_MS[JOBS[entry.verb].lane];
-    if (promptMs !== undefined)
-      void this.#clock.sleep(promptMs, ended.signal).then(() => (ended.signal.aborted ? undefined : this.#update()));
+    const slowThresholdMs = SLOW_JOB_THRESHOLD_MS[JOBS[entry.kind].lane];
+    if (slowThresholdMs !== undefined)
+      void this.#clock.sleep(slowThresholdMs, ended.signal).then(() => (ended.signal.aborted ? undefined : this.#update()));
     if (entry.urgent)
-      for (const other of this.#inState('queued')) if (other.verb === 'backup' && other.cluster === entry.cluster) other.overtaken += 1;
+      for (const other of this.#inState('queued')) if (other.kind === 'backup' && other.cluster === entry.cluster) other.overtaken += 1;
     const alive = (): void => void (entry.aliveMs = this.#clock.monotonicMs());
     const progress = (event: ProgressEvent): void => {
       const isNewStep = event.step !== entry.progress?.step;
@@ -288,10 +292,10 @@ export class JobQueue {
       if (entry.isStuck) return;
       entry.isStuck = true;
       // The job does not need to wait for this store if another store has the backup.
-      hurry.abort();
+      yieldSignal.abort();
       this.#update();
     };
-    const outcome = await this.#run(job, { signal: stop.signal, hurry: hurry.signal, progress, alive, stuck }).then(
+    const outcome = await this.#execute(job, { signal: stop.signal, yieldSignal: yieldSignal.signal, progress, alive, stuck }).then(
       (result): Outcome => ({ ok: true, result }),
       (thrown: unknown): Outcome => ({ ok: false, error: asWardenError(thrown) }),
     );
@@ -307,19 +311,19 @@ export class JobQueue {
     entry.state = outcome.ok ? 'done' : 'failed';
     entry.endedAtMs = this.#clock.now();
     // The daemon keeps the last hundred jobs. The results of these jobs have already been used, so they are dropped.
-    const isShort = outcome.ok && isQuiet(entry.verb);
-    entry.outcome = isShort ? { ok: true, result: undefined } : outcome;
+    const dropsResult = outcome.ok && isMinorJob(entry.kind);
+    entry.outcome = dropsResult ? { ok: true, result: undefined } : outcome;
     entry.job = undefined;
     const label = outcome.ok ? 'ok' : (FAILURES[outcome.error.code] ?? 'failed');
-    this.#metrics.add('etcd_warden_jobs_total', { verb: entry.verb, outcome: label });
+    this.#metrics.add('etcd_warden_jobs_total', { verb: entry.kind, outcome: label });
     entry.settle(outcome);
-    for (const { id } of this.#ended().slice(0, -REMEMBERED)) this.#entries.delete(id);
+    for (const { id } of this.#ended().slice(0, -JOB_HISTORY_SIZE)) this.#entries.delete(id);
     this.#update();
   }
 }
 
 /** Whether jobs of this kind are too minor to show on the status page. */
-export function isQuiet(verb: Verb): boolean {
+export function isMinorJob(verb: JobKind): boolean {
   const { lane } = JOBS[verb];
   return lane === 'light' || lane === 'examination';
 }

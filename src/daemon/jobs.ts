@@ -1,10 +1,10 @@
 /** The registry of all background jobs. A new job needs an entry here, the module that does the work, and a result type. */
 import { once } from 'node:events';
 import type { BackupRequest } from '../backup/backup.ts';
-import type { OthersRequest } from '../backup/other-clusters.ts';
+import type { OtherClustersRequest } from '../backup/other-clusters.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import type { Memory } from '../doctor/types.ts';
+import type { DoctorState } from '../doctor/types.ts';
 import type { MaintainRequest } from '../maintenance/maintain.ts';
 import type { DrillRequest } from '../restore/drill/drill.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
@@ -31,10 +31,10 @@ interface ClusterRequest {
 
 interface DoctorRequest extends ClusterRequest {
   readonly newestBackup: string | undefined;
-  readonly memory: Memory | undefined;
+  readonly memory: DoctorState | undefined;
 }
 
-interface LookRequest extends ClusterRequest, OthersRequest {
+interface DiscoveryRequest extends ClusterRequest, OtherClustersRequest {
   readonly cluster: typeof NO_CLUSTER;
 }
 
@@ -88,8 +88,11 @@ export const JOBS = {
     exclusive: false,
     run: (request: ClusterRequest, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
-        const [{ indexNewest }, { identityFor }] = await Promise.all([import('../backup/key-index.ts'), import('../archive/identity.ts')]);
-        return indexNewest(stores, cluster, await identityFor(cluster), context);
+        const [{ indexNewest }, { loadIdentities }] = await Promise.all([
+          import('../backup/key-index.ts'),
+          import('../archive/identity.ts'),
+        ]);
+        return indexNewest(stores, cluster, await loadIdentities(cluster), context);
       }),
   },
   copy: {
@@ -106,8 +109,8 @@ export const JOBS = {
     /** `patienceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
     run: (request: ClusterRequest & { readonly patienceMs?: number }, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
-        const { surveyStores } = await import('../backup/survey.ts');
-        return surveyStores(stores, cluster, context, request.patienceMs);
+        const { takeInventory } = await import('../backup/survey.ts');
+        return takeInventory(stores, cluster, context, request.patienceMs);
       }),
   },
   prune: {
@@ -137,8 +140,11 @@ export const JOBS = {
     order: 0,
     exclusive: false,
     run: async (request: ClusterRequest, context) => {
-      const [{ recordChanges }, { ordinaryMs }] = await Promise.all([import('../changes/job.ts'), import('../etcd/member-hash.ts')]);
-      return recordChanges(request, context, ordinaryMs);
+      const [{ recordChanges }, { predictHashStallMs }] = await Promise.all([
+        import('../changes/job.ts'),
+        import('../etcd/member-hash.ts'),
+      ]);
+      return recordChanges(request, context, predictHashStallMs);
     },
   },
   /** Runs on a standby. */
@@ -153,11 +159,11 @@ export const JOBS = {
     order: 2,
     exclusive: false,
     run: async ({ cluster }: ClusterRequest, context) => {
-      const [{ joinChanges }, { deletedObjects }] = await Promise.all([
+      const [{ joinChanges }, { checkDeletedObjects }] = await Promise.all([
         import('../changes/join-job.ts'),
         import('../doctor/backups/keeps-deleted.ts'),
       ]);
-      return joinChanges(clusterOf(context.config, cluster), deletedObjects, context);
+      return joinChanges(clusterOf(context.config, cluster), checkDeletedObjects, context);
     },
   },
   doctor: {
@@ -165,17 +171,17 @@ export const JOBS = {
     order: 0,
     exclusive: false,
     run: async ({ cluster, ...options }: DoctorRequest, context) => {
-      const [{ examine }, { CHECKS }] = await Promise.all([import('../doctor/examine.ts'), import('../doctor/types.ts')]);
+      const [{ runDoctor }, { CHECKS }] = await Promise.all([import('../doctor/examine.ts'), import('../doctor/types.ts')]);
       // The daemon evaluates backups itself whenever something changes.
       const checks = CHECKS.filter((check) => check !== 'backups');
-      return examine(clusterOf(context.config, cluster), { ...options, by: 'schedule', checks }, context);
+      return runDoctor(clusterOf(context.config, cluster), { ...options, by: 'schedule', checks }, context);
     },
   },
   others: {
     lane: 'examination',
     order: 1,
     exclusive: false,
-    run: async (request: LookRequest, context) => (await import('../backup/other-clusters.ts')).surveyOthers(request, context),
+    run: async (request: DiscoveryRequest, context) => (await import('../backup/other-clusters.ts')).scanOtherClusters(request, context),
   },
   /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
   host: {
@@ -195,13 +201,13 @@ export const JOBS = {
   },
 } satisfies Readonly<Record<string, Job>>;
 
-export type Verb = keyof typeof JOBS;
+export type JobKind = keyof typeof JOBS;
 
 /** A job kind and its request, as the daemon sends them to the job's process. */
-export type JobRequest = { [V in Verb]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[Verb];
+export type JobRequest = { [V in JobKind]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[JobKind];
 
 /** What the job sends back, as JSON. */
-export type JobResult<V extends Verb> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
+export type JobResult<V extends JobKind> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
 
 /** @throws WardenError */
 export function runJob({ verb, request }: JobRequest, context: JobContext): Promise<unknown> {
@@ -229,13 +235,13 @@ interface VerifyRequest extends ClusterRequest {
 
 function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine[]> {
   return withClusterStores(request, context, async (stores, cluster) => {
-    const [{ identityFor }, { loadCatalog, PATIENCE_MS }, { verifyCopy }] = await Promise.all([
+    const [{ loadIdentities }, { loadCatalog, SLOW_STORE_TIMEOUT_MS }, { verifyCopy }] = await Promise.all([
       import('../archive/identity.ts'),
       import('../catalog/load.ts'),
       import('../verify/verify.ts'),
     ]);
-    const identities = await identityFor(cluster);
-    const { backups } = await loadCatalog(stores, cluster.name, context, { patienceMs: PATIENCE_MS });
+    const identities = await loadIdentities(cluster);
+    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
     const lines: VerifyLine[] = [];
     for (const store of stores.filter(({ name }) => request.store === undefined || request.store === name)) {
       for (const backup of backups) {

@@ -27,7 +27,7 @@ export interface LeaderChange {
   readonly times?: number | undefined;
 }
 
-export interface LeaderMemory {
+export interface LeaderHistory {
   readonly last: { readonly clusterId: string; readonly leader: string; readonly term: string; readonly seenMs: number } | undefined;
   /** Oldest first. */
   readonly changes: readonly LeaderChange[];
@@ -41,35 +41,35 @@ export interface LeaderCounts {
 }
 
 export interface LeaderContext extends Pick<ClusterContext, 'clock' | 'logger' | 'metrics'> {
-  readonly memory: StateFile<LeaderMemory>;
+  readonly stateFile: StateFile<LeaderHistory>;
   /** When maintenance last requested a leadership transfer, on the monotonic clock. */
   readonly movedMs: () => number | undefined;
   /** Counts the changes since the last call from the members' metrics. Undefined if the metrics do not report them. */
   readonly countChanges?: ((view: ClusterView) => Promise<number | undefined>) | undefined;
 }
 
-const NO_LEADERS: LeaderMemory = { last: undefined, changes: [] };
+const EMPTY_HISTORY: LeaderHistory = { last: undefined, changes: [] };
 
 const HOUR_MS = 60 * 60_000;
 const DAY_MS = 24 * HOUR_MS;
-const KEPT_MS = 7 * DAY_MS;
+const RETENTION_MS = 7 * DAY_MS;
 /** Limits the size of the state file. */
-const MOST_CHANGES = 500;
+const MAX_CHANGES = 500;
 /** More changes per hour than a rolling restart causes. */
-const TROUBLE = 4;
+const WARNING_CHANGES_PER_HOUR = 4;
 /** A probe may have started before a leadership transfer took effect. */
-const MOVE_MS = 10_000;
+const TRANSFER_TOLERANCE_MS = 10_000;
 
 export class LeaderChanges {
   readonly #cluster: string;
   readonly #context: LeaderContext;
-  #memory: LeaderMemory = NO_LEADERS;
+  #history: LeaderHistory = EMPTY_HISTORY;
   #savedMs = -Infinity;
   #saving: Promise<void> = Promise.resolve();
   #saveFailed = false;
   #isCounting = false;
   /** This time and the next are on the monotonic clock. */
-  #lookedMs = -Infinity;
+  #probedMs = -Infinity;
   /** The leadership transfer by maintenance that has already explained a change. */
   #explainedMs: number | undefined;
 
@@ -80,29 +80,29 @@ export class LeaderChanges {
 
   /** Loads the saved state. Call this before the first probe. */
   async open(): Promise<void> {
-    const { memory, problem } = await this.#context.memory.read();
-    this.#memory = memory;
+    const { state, problem } = await this.#context.stateFile.read();
+    this.#history = state;
     if (problem !== undefined) this.#context.logger.warn({ reason: problem, error: problem }, 'cannot load the history of leader changes');
   }
 
   observe(view: ClusterView): void {
     const { clock, movedMs } = this.#context;
     const nowMs = clock.now();
-    const seen = leaderIn(view);
-    if (seen === undefined) return;
+    const observed = leaderIn(view);
+    if (observed === undefined) return;
     const moved = movedMs();
-    const isPlanned = moved !== undefined && moved !== this.#explainedMs && moved >= this.#lookedMs - MOVE_MS;
-    this.#lookedMs = clock.monotonicMs();
-    const { last, changes } = this.#memory;
+    const isPlanned = moved !== undefined && moved !== this.#explainedMs && moved >= this.#probedMs - TRANSFER_TOLERANCE_MS;
+    this.#probedMs = clock.monotonicMs();
+    const { last, changes } = this.#history;
     // After a long pause, the time of a change is unknown. A different cluster ID means a restore.
-    const isKnown = last !== undefined && last.clusterId === seen.clusterId && Math.abs(nowMs - last.seenMs) < DAY_MS;
+    const isKnown = last !== undefined && last.clusterId === observed.clusterId && Math.abs(nowMs - last.seenMs) < DAY_MS;
     // A lower term is reported during an election, or by a lagging member.
-    if (isKnown && seen.term < BigInt(last.term) && !seen.certain) return;
-    const next = { clusterId: seen.clusterId, leader: seen.leader, term: String(seen.term), seenMs: nowMs };
-    if (isKnown && seen.term > BigInt(last.term)) {
-      const change = { atMs: nowMs, from: last.leader, to: seen.leader, term: next.term, planned: isPlanned };
-      const kept = changes.filter(({ atMs }) => atMs <= nowMs && nowMs - atMs < KEPT_MS);
-      this.#memory = { last: next, changes: [...kept, change].slice(-MOST_CHANGES) };
+    if (isKnown && observed.term < BigInt(last.term) && !observed.certain) return;
+    const next = { clusterId: observed.clusterId, leader: observed.leader, term: String(observed.term), seenMs: nowMs };
+    if (isKnown && observed.term > BigInt(last.term)) {
+      const change = { atMs: nowMs, from: last.leader, to: observed.leader, term: next.term, planned: isPlanned };
+      const kept = changes.filter(({ atMs }) => atMs <= nowMs && nowMs - atMs < RETENTION_MS);
+      this.#history = { last: next, changes: [...kept, change].slice(-MAX_CHANGES) };
       if (isPlanned) this.#explainedMs = moved;
       void this.#count(view, change, last.term);
       return;
@@ -110,8 +110,8 @@ export class LeaderChanges {
     // This sets the baseline for the next count.
     if (!this.#isCounting) void this.#count(view);
     // During an election, the new leader is known before its term. The next probe counts the change.
-    if (isKnown && seen.term === BigInt(last.term)) this.#memory = { last: { ...last, seenMs: nowMs }, changes };
-    else this.#memory = { last: next, changes };
+    if (isKnown && observed.term === BigInt(last.term)) this.#history = { last: { ...last, seenMs: nowMs }, changes };
+    else this.#history = { last: next, changes };
     if (!isKnown || Math.abs(nowMs - this.#savedMs) >= HOUR_MS) this.#save(nowMs);
   }
 
@@ -124,20 +124,20 @@ export class LeaderChanges {
     const times = counting === undefined ? undefined : await counting;
     if (change === undefined) return;
     const counted = times === undefined || times < 2 || change.planned ? change : { ...change, times };
-    this.#memory = { ...this.#memory, changes: this.#memory.changes.map((one) => (one === change ? counted : one)) };
-    this.#tell(counted, before);
+    this.#history = { ...this.#history, changes: this.#history.changes.map((one) => (one === change ? counted : one)) };
+    this.#report(counted, before);
     this.#save(clock.now());
   }
 
   counts(): LeaderCounts {
-    return countChanges(this.#memory, this.#context.clock.now());
+    return countChanges(this.#history, this.#context.clock.now());
   }
 
   async close(): Promise<void> {
     await this.#saving;
   }
 
-  #tell({ from, to, term, planned, times = 1 }: LeaderChange, before: string): void {
+  #report({ from, to, term, planned, times = 1 }: LeaderChange, before: string): void {
     const { logger, metrics } = this.#context;
     const { hour, day } = this.counts();
     const fields = { before: from, now: to, terms: `${before} to ${term}`, lastHour: hour, lastDay: day };
@@ -146,16 +146,16 @@ export class LeaderChanges {
       return;
     }
     metrics.add('etcd_warden_etcd_leader_changes_total', { cluster: this.#cluster }, times);
-    if (hour >= TROUBLE) logger.warn(fields, 'the etcd leader keeps changing; run `etcd-warden doctor` to find the cause');
+    if (hour >= WARNING_CHANGES_PER_HOUR) logger.warn(fields, 'the etcd leader keeps changing; run `etcd-warden doctor` to find the cause');
     else logger.info(fields, from === to ? 'the etcd leader was re-elected' : 'etcd has a new leader');
   }
 
   #save(nowMs: number): void {
-    const { logger, memory } = this.#context;
-    const state = this.#memory;
+    const { logger, stateFile } = this.#context;
+    const state = this.#history;
     this.#savedMs = nowMs;
     this.#saving = this.#saving
-      .then(() => memory.write(state))
+      .then(() => stateFile.write(state))
       .then(() => void (this.#saveFailed = false))
       .catch((error: unknown) => {
         if (!this.#saveFailed)
@@ -181,24 +181,24 @@ function leaderIn(view: ClusterView): { clusterId: string; leader: string; term:
   };
 }
 
-export function countChanges({ changes }: LeaderMemory, nowMs: number): LeaderCounts {
+export function countChanges({ changes }: LeaderHistory, nowMs: number): LeaderCounts {
   const unplanned = changes.filter(({ planned, atMs }) => !planned && atMs <= nowMs);
   const within = (ms: number): number => unplanned.reduce((sum, { atMs, times = 1 }) => sum + (nowMs - atMs < ms ? times : 0), 0);
   return { hour: within(HOUR_MS), day: within(DAY_MS), newest: unplanned.at(-1) };
 }
 
-export function leaderMemoryFile(stateDir: string, cluster: string): StateFile<LeaderMemory> {
+export function leaderHistoryFile(stateDir: string, cluster: string): StateFile<LeaderHistory> {
   return stateFile(join(stateDir, 'leaders', `${cluster}.json`), cluster, {
-    empty: NO_LEADERS,
+    empty: EMPTY_HISTORY,
     encode: ({ last, changes }) => ({ last: last ?? null, changes }),
     decode: ({ last, changes }) => {
       if (!(last === null || isLastLeader(last)) || !Array.isArray(changes) || !changes.every(isLeaderChange)) return undefined;
-      return { last: last ?? undefined, changes: changes.slice(-MOST_CHANGES) };
+      return { last: last ?? undefined, changes: changes.slice(-MAX_CHANGES) };
     },
   });
 }
 
-function isLastLeader(value: unknown): value is NonNullable<LeaderMemory['last']> {
+function isLastLeader(value: unknown): value is NonNullable<LeaderHistory['last']> {
   if (!isRecord(value)) return false;
   const { clusterId, leader, term, seenMs } = value;
   return typeof clusterId === 'string' && typeof leader === 'string' && isTerm(term) && isTime(seenMs);

@@ -18,7 +18,7 @@ export type ElectionState =
 /** `watcher`: only the backups of the cluster are known, so there is no election. */
 export type LeadershipState = ElectionState | { readonly role: 'watcher' };
 
-export function worksHere(state: LeadershipState | undefined): boolean {
+export function isActive(state: LeadershipState | undefined): boolean {
   return state !== undefined && state.role !== 'standby';
 }
 
@@ -31,7 +31,7 @@ export type StartLeadership = (
 ) => () => Promise<void>;
 
 /** Resigning writes to etcd. Without quorum that fails, but the lease expires anyway. */
-const RESIGN_MS = 2_000;
+const RESIGN_TIMEOUT_MS = 2_000;
 
 export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
   if (!cluster.coordinate) {
@@ -42,7 +42,7 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
   let stopped = false;
   let coordination: Coordination | undefined;
 
-  function become(elected: Elected): void {
+  function setState(elected: Elected): void {
     const state: ElectionState = elected.role === 'unknown' ? { role: 'alone', reason: elected.reason } : elected;
     // The reason for `alone` may differ from poll to poll. That is not a change.
     const key = state.role === 'standby' ? `standby ${state.leader}` : state.role;
@@ -56,17 +56,17 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
       // The etcd client is the daemon's largest dependency, so it is loaded only for a coordinated cluster.
       const [{ openCoordination }, { accessOf }] = await Promise.all([import('../etcd/coordination.ts'), import('../etcd/access.ts')]);
       coordination = openCoordination(accessOf(cluster), { keyPrefix: cluster.keyPrefix, logger });
-      if (!stopped) coordination.campaign('daemon').onChange(become);
+      if (!stopped) coordination.campaign('daemon').onChange(setState);
     } catch (error) {
-      become({ role: 'unknown', reason: asError(error).message });
+      setState({ role: 'unknown', reason: asError(error).message });
     }
   })();
 
   return async () => {
     stopped = true;
     await opened;
-    const limit = new Promise<void>((resolve) => setTimeout(resolve, RESIGN_MS).unref());
+    const timeout = new Promise<void>((resolve) => setTimeout(resolve, RESIGN_TIMEOUT_MS).unref());
     const closed = coordination?.close().catch((error: unknown) => logger.debug({ error: asError(error) }, 'the daemon could not resign'));
-    await Promise.race([limit, closed]);
+    await Promise.race([timeout, closed]);
   };
 };

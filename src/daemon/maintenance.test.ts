@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, maintenanceConfig, settle } from '../../test/support/daemon-fakes.ts';
 import type { MaintenanceConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { Maintenance } from './maintenance.ts';
+import { MaintenanceSchedule } from './maintenance.ts';
 import type { ClusterSignals } from './observer.ts';
 
 const MINUTE = 60_000;
@@ -33,7 +33,7 @@ function maintenance(part: Partial<MaintenanceConfig> = {}, options: { startMs?:
   let saved = 0;
   const make = (changes: Partial<MaintenanceConfig>) =>
     clusterConfig({ coordinate, maintenance: maintenanceConfig({ enabled: true, ...part, ...changes }) });
-  const it = new Maintenance(
+  const it = new MaintenanceSchedule(
     make({}),
     context,
     () => (ended += 1),
@@ -56,9 +56,9 @@ function maintenance(part: Partial<MaintenanceConfig> = {}, options: { startMs?:
     }
     await tick();
   };
-  const end = async (answer: unknown = round()): Promise<void> => {
-    if (answer instanceof Error) jobs.started.at(-1)!.reject(answer);
-    else jobs.started.at(-1)!.resolve(answer);
+  const end = async (result: unknown = round()): Promise<void> => {
+    if (result instanceof Error) jobs.started.at(-1)!.reject(result);
+    else jobs.started.at(-1)!.resolve(result);
     await settle();
   };
   return {
@@ -106,7 +106,7 @@ describe('a maintenance round starts', () => {
 
   test('again immediately after the backup that NOSPACE recovery needs while a member is down, and takes no second backup within five minutes', async () => {
     const { it, tick, pass, count, end, saved } = maintenance({ schedule: OFF });
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     await tick();
     await end(refused('not-saved', { noSpace: true }));
     expect(saved()).toBe(1);
@@ -120,43 +120,43 @@ describe('a maintenance round starts', () => {
 
   test('once for each newly crossed threshold', async () => {
     const { it, tick, pass, count, end, woken } = maintenance({ schedule: OFF });
-    it.observed(QUIET);
+    it.onSignals(QUIET);
     await pass(30);
     expect([count(), woken()]).toEqual([0, 0]);
-    it.observed(FULL);
+    it.onSignals(FULL);
     expect(woken()).toBe(1);
     await tick();
     expect(count()).toBe(1);
     await end(refused('nothing-to-gain'));
-    it.observed(FULL);
+    it.onSignals(FULL);
     await pass(30);
     expect(count()).toBe(1);
-    it.observed({ ...FULL, crossed: ['quota m1', 'free m2'] });
+    it.onSignals({ ...FULL, crossed: ['quota m1', 'free m2'] });
     await tick();
     expect(count()).toBe(2);
     await end(refused('cooldown'));
-    it.observed(QUIET);
-    it.observed(FULL);
+    it.onSignals(QUIET);
+    it.onSignals(FULL);
     await tick();
     expect(count()).toBe(3);
   });
 
   test('when a member comes back while a threshold is crossed', async () => {
     const { it, tick, count, end } = maintenance({ schedule: OFF });
-    it.observed({ ...FULL, reachable: ['a', 'b'] });
+    it.onSignals({ ...FULL, reachable: ['a', 'b'] });
     await tick();
     await end(refused('member-down'));
-    it.observed({ ...FULL, reachable: ['a', 'b'] });
+    it.onSignals({ ...FULL, reachable: ['a', 'b'] });
     await tick();
     expect(count()).toBe(1);
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(count()).toBe(2);
   });
 
   test('when the planner wants to run again, and no sooner', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(refused('cooldown', { againMs: START + 7 * MINUTE }));
     await pass(6);
@@ -172,7 +172,7 @@ describe('a maintenance round starts', () => {
 
   test('again after an error, with backoff, but only while a threshold is crossed', async () => {
     const { it, tick, pass, count, end, lines } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     const at: number[] = [];
     for (let attempt = 0; attempt < 4; attempt += 1) {
@@ -187,7 +187,7 @@ describe('a maintenance round starts', () => {
     }
     expect(at).toEqual([0.5, 1, 2, 4]);
     expect(lines.filter(({ level, message }) => level === 'warn' && message.startsWith('maintenance failed'))).toHaveLength(1);
-    it.observed(QUIET);
+    it.onSignals(QUIET);
     await end(new WardenError('unreachable', 'no member responds'));
     await pass(60);
     expect(count()).toBe(5);
@@ -195,7 +195,7 @@ describe('a maintenance round starts', () => {
 
   test('again after a transient refusal, with backoff, but not after a permanent one', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(refused('foreign-snapshot'));
     await pass(0.5);
@@ -212,7 +212,7 @@ describe('a maintenance round starts', () => {
 
   test('soon after a failed round, because the planner determines how long to wait', async () => {
     const { it, tick, pass, count, end, lines } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(round({ outcome: 'failed', failure: { code: 'timeout', message: 'm2 did not come back' } }));
     expect(lines.find(({ level }) => level === 'error')?.fields).toMatchObject({ error: { code: 'timeout' } });
@@ -227,7 +227,7 @@ describe('a maintenance round starts', () => {
 
   test('never after the daemon has stopped', async () => {
     const { it, tick, pass, count, end, lines, observed, stop } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     stop();
     const closed = it.close();
@@ -240,7 +240,7 @@ describe('a maintenance round starts', () => {
 
   test('again after an operator has stopped its job', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(new WardenError('interrupted', 'stopped by SIGTERM'));
     expect(it.status().error).toBeUndefined();
@@ -253,7 +253,7 @@ describe('the daemon', () => {
   test('does nothing as a standby, and starts with the current signals when it is elected', async () => {
     const { it, lead, pass, tick, count } = maintenance();
     lead({ role: 'standby', leader: 'x' });
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     await pass(30);
     expect(count()).toBe(0);
     lead({ role: 'leader' });
@@ -264,7 +264,7 @@ describe('the daemon', () => {
   test('does nothing before the election', async () => {
     const { it, lead, pass, count } = maintenance();
     lead(undefined);
-    it.observed(FULL);
+    it.onSignals(FULL);
     await pass(30);
     expect(count()).toBe(0);
   });
@@ -272,7 +272,7 @@ describe('the daemon', () => {
   test('waits for a random delay if no election is possible, as under NOSPACE', async () => {
     const { it, lead, tick, clock, jobs } = maintenance();
     lead({ role: 'alone', reason: 'the NOSPACE alarm is active' });
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     expect(await tick()).toBe(START + 2_500);
     expect(jobs.started).toEqual([]);
     await clock.advance(2_500);
@@ -283,7 +283,7 @@ describe('the daemon', () => {
   test('does not wait if coordination is disabled', async () => {
     const { it, lead, tick, count } = maintenance({}, { coordinate: false });
     lead({ role: 'alone', reason: 'coordination is off' });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(count()).toBe(1);
   });
@@ -291,7 +291,7 @@ describe('the daemon', () => {
   test('drops a waiting round when another daemon is elected', async () => {
     const { it, lead, tick, clock, count } = maintenance();
     lead({ role: 'alone', reason: 'no quorum' });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     lead({ role: 'standby', leader: 'x' });
     await clock.advance(5_000);
@@ -301,7 +301,7 @@ describe('the daemon', () => {
 
   test('does nothing while maintenance is disabled, until a reload enables it', async () => {
     const { it, make, pass, tick, count } = maintenance({ enabled: false });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await pass(30);
     expect([count(), it.status()]).toMatchObject([0, { enabled: false, nextMs: undefined, signals: FULL }]);
     it.configure(make({ enabled: true }));
@@ -311,7 +311,7 @@ describe('the daemon', () => {
 
   test('requests another round after a reload only if the thresholds have changed', async () => {
     const { it, make, pass, tick, count, end } = maintenance({ schedule: OFF });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(refused('freeze-too-long'));
     it.configure(make({}));
@@ -325,26 +325,26 @@ describe('the daemon', () => {
 
 describe('NOSPACE', () => {
   test('starts a round immediately, before a waiting backup', async () => {
-    const { it, tick, queue, jobs, said } = maintenance();
+    const { it, tick, queue, jobs, said: warnings } = maintenance();
     const backup = (cluster: string) => ({ verb: 'backup', request: { cluster, acceptCluster: false, onNewGeneration: 'open' } }) as const;
     queue.submit(backup('other'));
     queue.submit(backup('prod'));
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     await tick();
     expect(jobs.verbs()).toEqual(['backup', 'maintain']);
-    expect(said('the NOSPACE alarm is active')).toBe(true);
+    expect(warnings('the NOSPACE alarm is active')).toBe(true);
   });
 
   test('starts a round every minute, even without a schedule and with an unset clock', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF }, { startMs: 3_600_000 });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(count()).toBe(0);
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     await tick();
     expect(count()).toBe(1);
     await end(refused('member-down', { noSpace: true }));
-    it.observed(NO_SPACE);
+    it.onSignals(NO_SPACE);
     await tick();
     expect(count()).toBe(1);
     await pass(1);
@@ -353,13 +353,14 @@ describe('NOSPACE', () => {
 
   test('and CORRUPT are logged each time that they appear', () => {
     const { it, lines } = maintenance();
-    const shouts = (): number => lines.filter(({ level, message }) => level === 'error' && message.startsWith('the CORRUPT alarm')).length;
-    it.observed({ ...QUIET, corrupt: true });
-    it.observed({ ...QUIET, corrupt: true });
-    expect(shouts()).toBe(1);
-    it.observed(QUIET);
-    it.observed({ ...QUIET, corrupt: true });
-    expect(shouts()).toBe(2);
+    const corruptErrors = (): number =>
+      lines.filter(({ level, message }) => level === 'error' && message.startsWith('the CORRUPT alarm')).length;
+    it.onSignals({ ...QUIET, corrupt: true });
+    it.onSignals({ ...QUIET, corrupt: true });
+    expect(corruptErrors()).toBe(1);
+    it.onSignals(QUIET);
+    it.onSignals({ ...QUIET, corrupt: true });
+    expect(corruptErrors()).toBe(2);
   });
 });
 
@@ -395,7 +396,7 @@ describe('the results', () => {
 
   test('appear in the metrics', async () => {
     const { it, tick, end, metric } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(await metric('etcd_warden_maintenance_running{')).toEqual(['etcd_warden_maintenance_running{cluster="prod"} 1']);
     await end(DONE);
@@ -417,7 +418,7 @@ describe('the results', () => {
     expect(await values('etcd_warden_defrag_predicted_seconds')).toBe(0.7);
     expect(await values('etcd_warden_defrag_seconds_count')).toBe(2);
     expect(await metric('etcd_warden_maintenance_last_timestamp_seconds{')).toHaveLength(2);
-    it.observed({ ...FULL, crossed: ['free m1'] });
+    it.onSignals({ ...FULL, crossed: ['free m1'] });
     await tick();
     // `done` does not count as a refusal.
     await end(refused('cooldown', { refusals: [refusal('cooldown'), refusal('done')] }));
@@ -426,7 +427,7 @@ describe('the results', () => {
 
   test('include work that another process has done', async () => {
     const { it, tick, end, metric } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(round({ last: { compact: START - 60_000, defrag: START - 7_200_000 } }));
     expect(await metric('etcd_warden_maintenance_last_timestamp_seconds{')).toEqual([
@@ -437,7 +438,7 @@ describe('the results', () => {
 
   test('of a round without a plan count by error code', async () => {
     const { it, tick, end, metric } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(new WardenError('locked', 'another process'));
     expect(await metric('etcd_warden_maintenance_rounds_total')).toEqual([
@@ -458,7 +459,7 @@ describe('the results', () => {
       last: undefined,
       error: undefined,
     });
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(it.status().running).toMatchObject({ sinceMs: START, cause: 'threshold' });
     await end(DONE);
@@ -473,7 +474,7 @@ describe('the results', () => {
   test('show a defragmentation that takes much longer than predicted', async () => {
     const { it, tick, end, metric, jobs } = maintenance();
     const overdue = (): Promise<string[]> => metric('etcd_warden_defrag_overdue{');
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     jobs.started[0]!.progress({ step: 'defrag', subject: 'm2' });
     await tick();
@@ -488,7 +489,7 @@ describe('the results', () => {
 
   test('trigger a new probe of the members', async () => {
     const { it, tick, end, observed } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     expect(observed()).toBe(0);
     await end();
@@ -497,15 +498,15 @@ describe('the results', () => {
 
   test('log a repeated refusal once', async () => {
     const { it, pass, tick, end, lines } = maintenance();
-    it.observed(FULL);
+    it.onSignals(FULL);
     await tick();
     await end(refused('member-down'));
     await pass(10);
     await end(refused('member-down'));
     await pass(10);
     await end(refused('member-lagging'));
-    const said = lines.filter(({ level, message }) => level === 'warn' && message === 'maintenance refused');
-    expect(said).toMatchObject([
+    const warnings = lines.filter(({ level, message }) => level === 'warn' && message === 'maintenance refused');
+    expect(warnings).toMatchObject([
       { fields: { refusals: [{ rule: 'member-down' }] } },
       { fields: { refusals: [{ rule: 'member-lagging' }] } },
     ]);

@@ -9,7 +9,7 @@ import type { Rule } from '../maintenance/planner/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { retryDelayMs } from './clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './cluster-context.ts';
-import { worksHere } from './leadership.ts';
+import { isActive } from './leadership.ts';
 import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './job-metrics.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
@@ -37,13 +37,13 @@ const NOT_ELECTED_JITTER_MS = 5_000;
 /** While the NOSPACE alarm is active, the cluster accepts no writes, so the daemon retries often. */
 const NO_SPACE_INTERVAL_MS = 60_000;
 /** Rate-limits the backup that NOSPACE recovery waits for, which may fail repeatedly. */
-const SAVE_INTERVAL_MS = 5 * 60_000;
+const RECOVERY_BACKUP_INTERVAL_MS = 5 * 60_000;
 /** The time that the planner returns may already have passed when the result arrives. */
-const SOONEST_MS = 10_000;
-const FIRST_RETRY_MS = 30_000;
-const LONGEST_RETRY_MS = 10 * 60_000;
+const MIN_REPLAN_DELAY_MS = 10_000;
+const INITIAL_RETRY_DELAY_MS = 30_000;
+const MAX_RETRY_DELAY_MS = 10 * 60_000;
 /** These refusals clear when other work finishes. The planner cannot predict when, so the daemon retries. */
-const PASSING: ReadonlySet<Rule> = new Set<Rule>([
+const TRANSIENT_RULES: ReadonlySet<Rule> = new Set<Rule>([
   'lock-elsewhere',
   'own-read',
   'foreign-snapshot',
@@ -59,12 +59,12 @@ const PASSING: ReadonlySet<Rule> = new Set<Rule>([
   'raft-snapshot',
 ]);
 
-export class Maintenance {
+export class MaintenanceSchedule {
   readonly #context: ClusterContext;
   /** Called after a round, to probe the members again. */
-  readonly #ended: () => void;
+  readonly #onRoundEnd: () => void;
   /** Takes a backup now. Resolves when it has finished, whatever the result. */
-  readonly #save: () => Promise<unknown>;
+  readonly #takeBackup: () => Promise<unknown>;
   #config: ClusterConfig;
   #slots: Slots | undefined;
   /** Infinity until the first tick, so that no slot is due at the start. */
@@ -73,11 +73,11 @@ export class Maintenance {
   /** The reasons for which the daemon has already requested a round. */
   #handled: ReadonlySet<string> = new Set();
   /** When the planner wants to run again. */
-  #againMs = Infinity;
+  #replanMs = Infinity;
   /** This time and the next four are on the monotonic clock. */
   #retryMs = Infinity;
   #endedMs = -Infinity;
-  #savedMs = -Infinity;
+  #backupMs = -Infinity;
   #leaderMovedMs: number | undefined;
   #pending: { readonly cause: Cause; readonly startMs: number } | undefined;
   #run: { readonly job: string; readonly sinceMs: number; readonly cause: Cause; readonly done: Promise<void> } | undefined;
@@ -86,10 +86,10 @@ export class Maintenance {
   #last: MaintenanceStatus['last'];
   #error: Failure | undefined;
 
-  constructor(config: ClusterConfig, context: ClusterContext, ended: () => void, save: () => Promise<unknown>) {
+  constructor(config: ClusterConfig, context: ClusterContext, ended: () => void, takeBackup: () => Promise<unknown>) {
     this.#context = context;
-    this.#ended = ended;
-    this.#save = save;
+    this.#onRoundEnd = ended;
+    this.#takeBackup = takeBackup;
     this.#config = config;
     this.#slots = slotsOf(config.maintenance.schedule);
   }
@@ -102,12 +102,12 @@ export class Maintenance {
     this.#slotMs = Infinity;
     // The planner may decide differently with the new settings.
     this.#handled = new Set();
-    this.#againMs = Infinity;
+    this.#replanMs = Infinity;
     this.#context.metrics.remove('etcd_warden_maintenance_next_timestamp_seconds', { cluster: config.name });
   }
 
   /** Called after each probe of the cluster. */
-  observed(signals: ClusterSignals): void {
+  onSignals(signals: ClusterSignals): void {
     const { logger, wake } = this.#context;
     const before = this.#signals;
     if (signals.corrupt && before?.corrupt !== true)
@@ -129,9 +129,9 @@ export class Maintenance {
     const { clock, leadership, random, stopping } = this.#context;
     const isSlotDue = nowMs >= this.#slotMs;
     this.#slotMs = this.#slots?.next(nowMs) ?? Infinity;
-    this.#measure();
+    this.#recordMetrics();
     if (stopping.aborted || !this.#config.maintenance.enabled) return Infinity;
-    if (!worksHere(leadership())) {
+    if (!isActive(leadership())) {
       // If this daemon is elected later, it starts with a round for all signals at that time.
       this.#handled = new Set();
       this.#pending = undefined;
@@ -152,14 +152,14 @@ export class Maintenance {
     const isWaiting = this.#signals?.noSpace === true && this.#pending === undefined;
     const noSpaceMs = isWaiting ? this.#endedMs + NO_SPACE_INTERVAL_MS : Infinity;
     const nextMs = Math.min(this.#pending?.startMs ?? Infinity, this.#retryMs, noSpaceMs);
-    return Math.min(this.#slotMs, this.#againMs, nowMs + nextMs - monotonicMs);
+    return Math.min(this.#slotMs, this.#replanMs, nowMs + nextMs - monotonicMs);
   }
 
   status(): MaintenanceStatus {
     const { enabled } = this.#config.maintenance;
     const run = this.#run;
     const progress = this.#progress();
-    const nextMs = Math.min(this.#slotMs, this.#againMs);
+    const nextMs = Math.min(this.#slotMs, this.#replanMs);
     return {
       enabled,
       signals: this.#signals,
@@ -190,7 +190,7 @@ export class Maintenance {
     if (!clockIsSet(nowMs)) return undefined;
     if (isNew) return 'threshold';
     if (isSlotDue) return 'schedule';
-    if (nowMs >= this.#againMs) return 'again';
+    if (nowMs >= this.#replanMs) return 'again';
     return monotonicMs >= this.#retryMs ? 'retry' : undefined;
   }
 
@@ -198,7 +198,7 @@ export class Maintenance {
     const { queue, clock, logger, stopping, wake } = this.#context;
     const signals = this.#signals;
     this.#pending = undefined;
-    this.#againMs = Infinity;
+    this.#replanMs = Infinity;
     this.#retryMs = Infinity;
     if (signals !== undefined) this.#handled = reasonsIn(signals);
     logger[cause === 'schedule' ? 'debug' : 'info']({ cause, crossed: signals?.crossed ?? [] }, 'maintenance started');
@@ -209,23 +209,23 @@ export class Maintenance {
     const submitted = queue.submit({ verb: 'maintain', request }, { urgent: signals?.noSpace === true, onStep });
     const done = submitted.done
       .then((round) => {
-        if (round instanceof WardenError) this.#failed(round);
-        else this.#finished(summaryOf(round), cause);
+        if (round instanceof WardenError) this.#handleError(round);
+        else this.#handleRound(summaryOf(round), cause);
       })
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during maintenance'))
       .finally(() => {
         this.#run = undefined;
         this.#endedMs = clock.monotonicMs();
-        this.#measure();
+        this.#recordMetrics();
         if (stopping.aborted) return;
-        this.#ended();
+        this.#onRoundEnd();
         wake();
       });
     this.#run = { job: submitted.id, sinceMs: clock.now(), cause, done };
-    this.#measure();
+    this.#recordMetrics();
   }
 
-  #finished(round: RoundSummary, cause: Cause): void {
+  #handleRound(round: RoundSummary, cause: Cause): void {
     const { clock, logger, metrics } = this.#context;
     const nowMs = clock.now();
     const before = this.#last;
@@ -233,12 +233,12 @@ export class Maintenance {
     this.#last = { ...round, atMs: nowMs, cause };
     this.#error = undefined;
     const { outcome, actions, failure, refusals, againMs } = round;
-    if (againMs !== undefined) this.#againMs = Math.max(againMs, nowMs + SOONEST_MS);
-    const isPassing = outcome === 'refused' && refusals.some(({ rule }) => PASSING.has(rule));
-    this.#attempts = isPassing ? this.#attempts + 1 : 0;
+    if (againMs !== undefined) this.#replanMs = Math.max(againMs, nowMs + MIN_REPLAN_DELAY_MS);
+    const isTransient = outcome === 'refused' && refusals.some(({ rule }) => TRANSIENT_RULES.has(rule));
+    this.#attempts = isTransient ? this.#attempts + 1 : 0;
     // After a failed round, the planner determines how long to back off, so run it again soon.
-    if (isPassing || outcome === 'failed') this.#retryLater(Math.max(1, this.#attempts));
-    if (refusals.some(({ rule }) => rule === 'not-saved')) this.#saveFirst();
+    if (isTransient || outcome === 'failed') this.#retryLater(Math.max(1, this.#attempts));
+    if (refusals.some(({ rule }) => rule === 'not-saved')) this.#backUpForRecovery();
     const fields = {
       outcome,
       ...(actions.length > 0 ? { actions: actions.map(({ action, member, tookMs }) => ({ action, member, tookMs })) } : {}),
@@ -252,14 +252,14 @@ export class Maintenance {
   }
 
   /** Without this backup, NOSPACE recovery does not pause a member while another member is down. */
-  #saveFirst(): void {
+  #backUpForRecovery(): void {
     const { clock, logger, wake } = this.#context;
-    if (clock.monotonicMs() - this.#savedMs < SAVE_INTERVAL_MS || this.#config.backup.stores.length === 0) return;
-    this.#savedMs = clock.monotonicMs();
+    if (clock.monotonicMs() - this.#backupMs < RECOVERY_BACKUP_INTERVAL_MS || this.#config.backup.stores.length === 0) return;
+    this.#backupMs = clock.monotonicMs();
     logger.info({}, 'NOSPACE recovery needs a backup, which the daemon is taking now');
-    void this.#save().then(() => {
+    void this.#takeBackup().then(() => {
       // A round that is already waiting for the backup to finish will find it.
-      if (this.#run === undefined) this.#againMs = 0;
+      if (this.#run === undefined) this.#replanMs = 0;
       wake();
     });
   }
@@ -268,10 +268,10 @@ export class Maintenance {
   #retryLater(attempt: number): void {
     const { clock, random } = this.#context;
     if (this.#signals === undefined || reasonsIn(this.#signals).size === 0) return;
-    this.#retryMs = clock.monotonicMs() + Math.min(LONGEST_RETRY_MS, retryDelayMs(FIRST_RETRY_MS, attempt, random));
+    this.#retryMs = clock.monotonicMs() + Math.min(MAX_RETRY_DELAY_MS, retryDelayMs(INITIAL_RETRY_DELAY_MS, attempt, random));
   }
 
-  #failed(error: WardenError): void {
+  #handleError(error: WardenError): void {
     const { clock, logger, metrics } = this.#context;
     if (error.code === 'interrupted') {
       // Either the daemon is stopping, or an operator stopped only this job.
@@ -290,7 +290,7 @@ export class Maintenance {
     return this.#run && this.#context.queue.get(this.#run.job)?.progress;
   }
 
-  #measure(): void {
+  #recordMetrics(): void {
     const { metrics } = this.#context;
     const { name: cluster, maintenance } = this.#config;
     metrics.set('etcd_warden_maintenance_running', { cluster }, this.#run === undefined ? 0 : 1);

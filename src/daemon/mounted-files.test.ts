@@ -33,7 +33,7 @@ function node() {
   let expired = false;
   const files = new MountedFiles({
     mounts: async () => Promise.resolve(parseMounts(state.mounts.join('\n'))),
-    shown: async () => Promise.resolve((handshakes++, state.shown)),
+    fetchFingerprint: async () => Promise.resolve((handshakes++, state.shown)),
     hasExpired: async () => Promise.resolve(expired),
     monotonicMs: () => clock.ms,
   });
@@ -42,59 +42,59 @@ function node() {
     clock,
     handshakes: () => handshakes,
     expire: () => (expired = true),
-    look: async (of = cluster()) => (await files.look([of], new AbortController().signal))?.message,
+    look: async (of = cluster()) => (await files.check([of], new AbortController().signal))?.message,
   };
 }
 
 const rotated = [mount('/'), mount(`${PKI}/client.crt`, true), mount(`${PKI}/client.key`, true)];
 
 test('the container exits when a certificate was deleted on the node, but not before the member presents a new one', async () => {
-  const { state, look } = node();
-  expect(await look()).toBeUndefined();
+  const { state, look: check } = node();
+  expect(await check()).toBeUndefined();
   state.mounts = rotated;
-  expect(await look()).toBeUndefined();
+  expect(await check()).toBeUndefined();
   state.shown = undefined; // k3s is stopped
-  expect(await look()).toBeUndefined();
+  expect(await check()).toBeUndefined();
   state.shown = 'new';
-  expect(await look()).toBe(`${PKI}/client.crt was replaced on the node, and this container still sees the old file`);
+  expect(await check()).toBe(`${PKI}/client.crt was replaced on the node, and this container still sees the old file`);
 });
 
 test('the container also exits when a deleted certificate has expired', async () => {
-  const { state, look, expire } = node();
-  await look();
+  const { state, look: check, expire } = node();
+  await check();
   state.mounts = rotated;
   expire();
-  expect(await look()).toContain('was replaced on the node');
+  expect(await check()).toContain('was replaced on the node');
 });
 
 test('the container keeps running when a member renews only its own certificate', async () => {
-  const { state, clock, look } = node();
-  await look();
+  const { state, clock, look: check } = node();
+  await check();
   state.shown = 'other names';
   clock.ms = HOUR;
-  expect(await look()).toBeUndefined();
+  expect(await check()).toBeUndefined();
   state.mounts = rotated;
-  expect(await look()).toBeUndefined();
+  expect(await check()).toBeUndefined();
 });
 
 test('the container exits immediately when the encryption configuration is replaced', async () => {
-  const { state, look } = node();
+  const { state, look: check } = node();
   const path = '/var/lib/rancher/k3s/server/cred/my config.json';
   state.mounts = [mount(path.replace(' ', String.raw`\040`))];
-  expect(await look(cluster(path))).toBeUndefined();
+  expect(await check(cluster(path))).toBeUndefined();
   state.mounts = [mount(path.replace(' ', String.raw`\040`), true)];
-  expect(await look(cluster(path))).toContain(`${path} was replaced`);
+  expect(await check(cluster(path))).toContain(`${path} was replaced`);
 });
 
 test('members are probed once an hour, and never if the files are not individual mounts', async () => {
-  const { state, clock, look, handshakes } = node();
+  const { state, clock, look: check, handshakes } = node();
   for (const ms of [0, HOUR / 2, HOUR]) {
     clock.ms = ms;
-    await look();
+    await check();
   }
   expect(handshakes()).toBe(2);
   state.mounts = [mount('/')];
   clock.ms = 3 * HOUR;
-  await look();
+  await check();
   expect(handshakes()).toBe(2);
 });

@@ -17,13 +17,13 @@ export type MountedCluster = Pick<ClusterConfig, 'name' | 'endpoints' | 'dialTim
 export interface MountedFilesPorts {
   readonly mounts: () => Promise<readonly Mount[]>;
   /** Returns the fingerprint of the certificate that the member presents, or undefined if it currently presents none. */
-  readonly shown: (cluster: MountedCluster, signal: AbortSignal) => Promise<string | undefined>;
+  readonly fetchFingerprint: (cluster: MountedCluster, signal: AbortSignal) => Promise<string | undefined>;
   readonly hasExpired: (certFile: string) => Promise<boolean>;
   readonly monotonicMs: () => number;
 }
 
 /** etcd logs each of these handshakes as rejected, because they send no client certificate. */
-const HANDSHAKE_EVERY_MS = 60 * 60_000;
+const HANDSHAKE_INTERVAL_MS = 60 * 60_000;
 
 export class MountedFiles {
   readonly #ports: MountedFilesPorts;
@@ -31,36 +31,42 @@ export class MountedFiles {
   readonly #before = new Map<string, { readonly shown: string; readonly atMs: number }>();
 
   constructor(ports: Partial<MountedFilesPorts> = {}) {
-    this.#ports = { mounts: readMounts, shown: shownByMember, hasExpired, monotonicMs: () => performance.now(), ...ports };
+    this.#ports = {
+      mounts: readMounts,
+      fetchFingerprint: fetchMemberFingerprint,
+      hasExpired,
+      monotonicMs: () => performance.now(),
+      ...ports,
+    };
   }
 
   /** @returns why this container must exit, or undefined if it can keep running */
-  async look(clusters: readonly MountedCluster[], signal: AbortSignal): Promise<WardenError | undefined> {
+  async check(clusters: readonly MountedCluster[], signal: AbortSignal): Promise<WardenError | undefined> {
     const mounts = new Map((await this.#ports.mounts()).map((mount) => [mount.path, mount]));
     // Daemon startup waits for this, so one unreachable member must not delay the check of the next.
-    const reasons = await Promise.all(clusters.map((cluster) => this.#reasonIn(cluster, mounts, signal)));
+    const reasons = await Promise.all(clusters.map((cluster) => this.#checkCluster(cluster, mounts, signal)));
     return reasons.find((reason) => reason !== undefined);
   }
 
-  async #reasonIn(cluster: MountedCluster, mounts: ReadonlyMap<string, Mount>, signal: AbortSignal): Promise<WardenError | undefined> {
+  async #checkCluster(cluster: MountedCluster, mounts: ReadonlyMap<string, Mount>, signal: AbortSignal): Promise<WardenError | undefined> {
     const { tls, kubernetes } = cluster;
     const { encryptionConfig } = kubernetes;
     // This file is replaced by an atomic rename, so the new file always exists.
-    if (encryptionConfig !== undefined && mounts.get(encryptionConfig)?.isDeleted === true) return ending(encryptionConfig);
+    if (encryptionConfig !== undefined && mounts.get(encryptionConfig)?.isDeleted === true) return fileReplacedError(encryptionConfig);
     const files = [tls.caFile, tls.certFile, tls.keyFile].filter((file) => file !== undefined && mounts.has(file));
     if (files.length === 0) return undefined;
     const deleted = files.find((file) => mounts.get(file!)?.isDeleted === true);
-    return (await this.#isReplaced(cluster, deleted !== undefined, signal)) ? ending(deleted!) : undefined;
+    return (await this.#isReplaced(cluster, deleted !== undefined, signal)) ? fileReplacedError(deleted!) : undefined;
   }
 
   async #isReplaced(cluster: MountedCluster, isDeleted: boolean, signal: AbortSignal): Promise<boolean> {
     const { name, tls } = cluster;
     const before = this.#before.get(name);
     const atMs = this.#ports.monotonicMs();
-    if (!isDeleted && before !== undefined && atMs - before.atMs < HANDSHAKE_EVERY_MS) return false;
+    if (!isDeleted && before !== undefined && atMs - before.atMs < HANDSHAKE_INTERVAL_MS) return false;
     // The old certificate is no longer usable, and it may be the only one that was replaced.
     if (isDeleted && tls.certFile !== undefined && (await this.#ports.hasExpired(tls.certFile))) return true;
-    const shown = await this.#ports.shown(cluster, signal);
+    const shown = await this.#ports.fetchFingerprint(cluster, signal);
     if (shown === undefined) return false;
     if (isDeleted && before !== undefined) return shown !== before.shown;
     this.#before.set(name, { shown, atMs });
@@ -68,24 +74,24 @@ export class MountedFiles {
   }
 }
 
-function ending(file: string): WardenError {
+function fileReplacedError(file: string): WardenError {
   return new WardenError('failed', `${file} was replaced on the node, and this container still sees the old file`, {
     hint: 'the daemon exits so that Kubernetes starts a new container with the new file',
   });
 }
 
-async function shownByMember({ endpoints, tls, dialTimeoutMs }: MountedCluster, signal: AbortSignal): Promise<string | undefined> {
-  const { shownCertificate } = await import('../doctor/certificates/handshake.ts');
-  const answer = await shownCertificate(parseEndpoint(endpoints[0]!, true), {
+async function fetchMemberFingerprint({ endpoints, tls, dialTimeoutMs }: MountedCluster, signal: AbortSignal): Promise<string | undefined> {
+  const { fetchCertificate } = await import('../doctor/certificates/handshake.ts');
+  const response = await fetchCertificate(parseEndpoint(endpoints[0]!, true), {
     signal,
     timeoutMs: dialTimeoutMs,
     serverName: tls.serverName,
   });
-  return typeof answer === 'string' ? undefined : answer.fingerprint256;
+  return typeof response === 'string' ? undefined : response.fingerprint256;
 }
 
 async function hasExpired(certFile: string): Promise<boolean> {
-  const { certificatesIn } = await import('../doctor/certificates/chain.ts');
-  const [own] = certificatesIn(certFile);
+  const { readCertificateFile } = await import('../doctor/certificates/chain.ts');
+  const [own] = readCertificateFile(certFile);
   return own !== undefined && Date.parse(own.validTo) < Date.now();
 }

@@ -5,21 +5,21 @@ import { hex } from '../etcd/ids.ts';
 import type { ClusterView, MemberStatus } from '../etcd/types.ts';
 import { knownQuorum } from '../etcd/quorum.ts';
 import { absentOf, statusesOf } from '../etcd/view.ts';
-import { crossed, type Crossing } from '../maintenance/planner/thresholds.ts';
+import { crossedThresholds, type Crossing } from '../maintenance/planner/thresholds.ts';
 import { forecast, soonest } from '../maintenance/planner/forecast.ts';
 import type { AlarmState, Quota } from '../maintenance/planner/types.ts';
 import type { SamplesFile } from '../maintenance/samples.ts';
 import type { Samples } from '../maintenance/types.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import { Quotas, type ReadQuota } from './quotas.ts';
+import { QuotaCache, type ReadQuota } from './quotas.ts';
 
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal) => Promise<ClusterView>;
 
 /** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
 export const observeWithClient: Observe = async (cluster, signal) => {
-  const [{ lookAtCluster }, { accessOf }] = await Promise.all([import('../etcd/look.ts'), import('../etcd/access.ts')]);
-  return lookAtCluster(accessOf(cluster), { signal });
+  const [{ probeCluster }, { accessOf }] = await Promise.all([import('../etcd/look.ts'), import('../etcd/access.ts')]);
+  return probeCluster(accessOf(cluster), { signal });
 };
 
 /** What a probe indicates about the need for maintenance. */
@@ -66,17 +66,17 @@ export interface ObserverContext extends ClusterContext {
   readonly onView: (view: ClusterView) => void;
 }
 
-const LOOK_TIMEOUT_MS = 30_000;
+const PROBE_TIMEOUT_MS = 30_000;
 /** Longer than an election. */
 const NO_QUORUM_MS = 30_000;
 const SAMPLE_INTERVAL_MS = 10 * 60_000;
 
 export class Observer {
   readonly #context: ObserverContext;
-  readonly #quotas: Quotas;
+  readonly #quotas: QuotaCache;
   #config: ClusterConfig;
-  #looking: Promise<void> | undefined;
-  #again = false;
+  #probing: Promise<void> | undefined;
+  #rerunRequested = false;
   #observation: Observation | undefined;
   #forecast: QuotaForecast | undefined;
   #signals: ClusterSignals | undefined;
@@ -88,7 +88,7 @@ export class Observer {
   constructor(config: ClusterConfig, context: ObserverContext) {
     this.#context = context;
     this.#config = config;
-    this.#quotas = new Quotas(context.readQuota, context.logger);
+    this.#quotas = new QuotaCache(context.readQuota, context.logger);
   }
 
   configure(config: ClusterConfig): void {
@@ -108,34 +108,34 @@ export class Observer {
    * Probes the cluster. If a probe is already running, one more follows it. Never rejects.
    * @param sample take a sample even if none is due
    */
-  look(sample = false): Promise<void> {
+  probe(sample = false): Promise<void> {
     if (sample) this.#sampledMs = -Infinity;
-    this.#again = this.#looking !== undefined;
-    this.#looking ??= this.#lookWhileAsked().finally(() => (this.#looking = undefined));
-    return this.#looking;
+    this.#rerunRequested = this.#probing !== undefined;
+    this.#probing ??= this.#probeWhileRequested().finally(() => (this.#probing = undefined));
+    return this.#probing;
   }
 
-  async #lookWhileAsked(): Promise<void> {
+  async #probeWhileRequested(): Promise<void> {
     do {
-      this.#again = false;
+      this.#rerunRequested = false;
       try {
-        await this.#lookOnce();
+        await this.#probeOnce();
       } catch (error) {
         this.#context.logger.error({ error: asError(error) }, 'unexpected error while probing the cluster');
       }
       // TypeScript does not know that a concurrent call may have changed this flag.
-    } while (this.#again as boolean);
+    } while (this.#rerunRequested as boolean);
   }
 
-  async #lookOnce(): Promise<void> {
+  async #probeOnce(): Promise<void> {
     const { clock, metrics, onSignals, onView, stopping } = this.#context;
     const config = this.#config;
     const view = await this.#observe();
     if (stopping.aborted) return;
-    const lookedMs = clock.monotonicMs();
-    const hasLost = view === undefined || knownQuorum(view) === false;
-    this.#noQuorumSinceMs = hasLost ? (this.#noQuorumSinceMs ?? lookedMs) : undefined;
-    const noQuorum = lookedMs - (this.#noQuorumSinceMs ?? Infinity) >= NO_QUORUM_MS;
+    const probedMs = clock.monotonicMs();
+    const isQuorumLost = view === undefined || knownQuorum(view) === false;
+    this.#noQuorumSinceMs = isQuorumLost ? (this.#noQuorumSinceMs ?? probedMs) : undefined;
+    const noQuorum = probedMs - (this.#noQuorumSinceMs ?? Infinity) >= NO_QUORUM_MS;
     if (view === undefined) {
       this.#observation = undefined;
       // The alarms are probably still active.
@@ -143,7 +143,7 @@ export class Observer {
       return;
     }
     const members = await Promise.all(
-      statusesOf(view).map(async (status) => ({ status, quota: await this.#quotas.of(config, status, lookedMs, stopping) })),
+      statusesOf(view).map(async (status) => ({ status, quota: await this.#quotas.fetch(config, status, probedMs, stopping) })),
     );
     const alarms = view.alarms.map(({ type, memberId }): AlarmState => ({ type, memberId: hex(memberId) }));
     const sizes = members.map(({ status: { memberId, name, role, dbSize, dbSizeInUse }, quota }) => ({
@@ -154,7 +154,7 @@ export class Observer {
       dbSizeInUse,
       quotaBytes: quota.bytes,
     }));
-    const crossings = crossed(sizes, alarms, config.maintenance);
+    const crossings = crossedThresholds(sizes, alarms, config.maintenance);
     this.#observation = { view, members, alarms, crossings };
     recordQuota(metrics, config.name, members);
     await this.#sample(view, members);
@@ -173,7 +173,7 @@ export class Observer {
     const { observe, logger, metrics, stopping } = this.#context;
     const cluster = this.#config.name;
     try {
-      const view = await observe(this.#config, AbortSignal.any([stopping, AbortSignal.timeout(LOOK_TIMEOUT_MS)]));
+      const view = await observe(this.#config, AbortSignal.any([stopping, AbortSignal.timeout(PROBE_TIMEOUT_MS)]));
       recordView(metrics, cluster, view);
       return view;
     } catch (error) {
@@ -233,12 +233,12 @@ function forecastOf(samples: Samples, members: readonly MemberWithQuota[], nowMs
 function recordView(metrics: Metrics, cluster: string, view: ClusterView): void {
   const statuses = statusesOf(view);
   const largest = statuses.toSorted((a, b) => b.dbSize - a.dbSize)[0];
-  const armed = (type: 'NOSPACE' | 'CORRUPT'): number => view.alarms.filter((alarm) => alarm.type === type).length;
+  const countAlarms = (type: 'NOSPACE' | 'CORRUPT'): number => view.alarms.filter((alarm) => alarm.type === type).length;
   metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, statuses.length);
   metrics.set('etcd_warden_etcd_members', { cluster, state: 'unreachable' }, absentOf(view).length);
   metrics.set('etcd_warden_etcd_quorum', { cluster }, knownQuorum(view) === false ? 0 : 1);
-  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'nospace' }, armed('NOSPACE'));
-  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'corrupt' }, armed('CORRUPT'));
+  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'nospace' }, countAlarms('NOSPACE'));
+  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'corrupt' }, countAlarms('CORRUPT'));
   if (largest === undefined) return;
   metrics.set('etcd_warden_etcd_db_size_bytes', { cluster }, largest.dbSize);
   metrics.set('etcd_warden_etcd_db_in_use_bytes', { cluster }, largest.dbSizeInUse);

@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { clusterConfig, daemonConfig, fakeContext, NEVER, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
-import type { OtherCluster, OthersResult } from '../backup/found-clusters.ts';
-import type { SurveyResult } from '../backup/survey.ts';
+import { clusterConfig, daemonConfig, fakeContext, NEVER, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
+import type { OtherCluster, OtherClustersResult } from '../backup/found-clusters.ts';
+import type { BackupInventory } from '../backup/survey.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { findingsOf } from './findings.ts';
 import type { JobRequest } from './jobs.ts';
-import { OtherClusters } from './other-clusters.ts';
+import { ClusterDiscovery } from './other-clusters.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -18,55 +18,58 @@ const START = Date.parse('2026-11-22T12:00:30Z');
 const DAILY = { cron: '0 * * * *', timeZone: 'UTC', jitterMs: 0 };
 
 describe('clusters that are known only from the stores', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'others-'))));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'others-'))));
   afterEach(async () => {
     // A write to the state directory may still be pending.
     await settle();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const found = (name: string, ageMs: number, part: Partial<OtherCluster> = {}): OtherCluster => ({
     name,
     mark: String(ageMs),
-    survey: surveyResult(START - ageMs, { maxAgeMs: 2 * HOUR, stores: [{ store: 'bucket', newestVerifiedMs: START - ageMs, missing: 0 }] }),
+    survey: inventoryResult(START - ageMs, {
+      maxAgeMs: 2 * HOUR,
+      stores: [{ store: 'bucket', newestVerifiedMs: START - ageMs, missing: 0 }],
+    }),
     ...part,
   });
   const watching = (part: Partial<ClusterConfig> = {}): Config => ({
-    ...daemonConfig(folder, []),
+    ...daemonConfig(directory, []),
     watch: true,
     watched: { ...clusterConfig(part), endpoints: [] },
   });
 
   /**
-   * @param answers the scan results; the last one is repeated
+   * @param results the scan results; the last one is repeated
    * @param other the result of all other jobs
    */
   async function watch(
-    answers: (readonly OtherCluster[] | Partial<OthersResult> | WardenError)[],
+    results: (readonly OtherCluster[] | Partial<OtherClustersResult> | WardenError)[],
     config = watching(),
     other: unknown = [],
   ) {
     const fake = fakeContext(START, ({ verb }: JobRequest) => {
       if (verb !== 'others') return other;
-      const answer = answers.length > 1 ? answers.shift()! : answers[0]!;
-      if (answer instanceof WardenError) throw answer;
-      return { clusters: [], failed: {}, empty: [], isCut: false, ...('length' in answer ? { clusters: answer } : answer) };
+      const result = results.length > 1 ? results.shift()! : results[0]!;
+      if (result instanceof WardenError) throw result;
+      return { clusters: [], failed: {}, empty: [], isCut: false, ...('length' in result ? { clusters: result } : result) };
     });
-    const others = new OtherClusters(fake.context);
+    const others = new ClusterDiscovery(fake.context);
     await others.configure(config);
     const pass = async (ms: number): Promise<void> => {
       await fake.clock.advance(ms);
       others.tick(true);
-      await others.looked();
+      await others.waitForScan();
       await settle();
       others.tick(true);
     };
     await pass(0);
     const problems = () =>
       others.watched().flatMap((status) => findingsOf(status, fake.clock.now()).map(({ code }) => `${status.cluster} ${code}`));
-    const looks = () => fake.jobs.started.filter(({ job }) => job.verb === 'others').map(({ job }) => job.request);
-    return { ...fake, others, pass, problems, looks };
+    const scans = () => fake.jobs.started.filter(({ job }) => job.verb === 'others').map(({ job }) => job.request);
+    return { ...fake, others, pass, problems, looks: scans };
   }
 
   test('with `watch`, a cluster without recent backups is a problem, with steps for its owner', async () => {
@@ -79,18 +82,18 @@ describe('clusters that are known only from the stores', () => {
   });
 
   test('without `watch`, they have no age limit and no metrics', async () => {
-    const { others, metrics } = await watch([[found('silent', 30 * DAY)]], daemonConfig(folder, []));
+    const { others, metrics } = await watch([[found('silent', 30 * DAY)]], daemonConfig(directory, []));
     expect(others.watched()).toEqual([]);
     expect(findingsOf(others.statuses()[0]!, START)).toEqual([]);
     expect(await metrics.text()).not.toContain('silent');
   });
 
   test('are scanned every 15 minutes, with a new inventory only after a change', async () => {
-    const { pass, looks, problems } = await watch([[found('a', HOUR)], [{ name: 'a', mark: 'x' }]]);
+    const { pass, looks: scans, problems } = await watch([[found('a', HOUR)], [{ name: 'a', mark: 'x' }]]);
     await pass(10 * MINUTE);
-    expect(looks()).toHaveLength(1);
+    expect(scans()).toHaveLength(1);
     await pass(6 * MINUTE);
-    expect(looks()).toMatchObject([{ known: {} }, { known: { a: String(HOUR) } }]);
+    expect(scans()).toMatchObject([{ known: {} }, { known: { a: String(HOUR) } }]);
     expect(problems()).toEqual([]);
     await pass(2 * HOUR);
     expect(problems()).toEqual(['a too-old']);
@@ -119,14 +122,14 @@ describe('clusters that are known only from the stores', () => {
   });
 
   test('a truncated scan resumes immediately if it made progress, otherwise after a minute', async () => {
-    const { pass, looks, others } = await watch([{ clusters: [found('a', HOUR)], isCut: true }, { isCut: true }, []]);
+    const { pass, looks: scans, others } = await watch([{ clusters: [found('a', HOUR)], isCut: true }, { isCut: true }, []]);
     await pass(1);
-    expect(looks()).toHaveLength(2);
+    expect(scans()).toHaveLength(2);
     expect(others.findings()[0]!.measured).toMatch('could not be listed completely');
     await pass(1);
-    expect(looks()).toHaveLength(2);
+    expect(scans()).toHaveLength(2);
     await pass(MINUTE);
-    expect(looks()).toHaveLength(3);
+    expect(scans()).toHaveLength(3);
   });
 
   test('a dismissed cluster has neither problems nor metrics until it writes again', async () => {
@@ -146,8 +149,10 @@ describe('clusters that are known only from the stores', () => {
   test('a cluster that has lost all its backups is reported, even after a restart', async () => {
     const first = await watch([[found('a', HOUR)]]);
     await first.others.close();
-    const { looks, problems } = await watch([[{ name: 'a', mark: '', survey: surveyResult(undefined, { maxAgeMs: DAY, stores: [] }) }]]);
-    expect(looks()).toMatchObject([{ known: { a: '' } }]);
+    const { looks: scans, problems } = await watch([
+      [{ name: 'a', mark: '', survey: inventoryResult(undefined, { maxAgeMs: DAY, stores: [] }) }],
+    ]);
+    expect(scans()).toMatchObject([{ known: { a: '' } }]);
     expect(problems()).toEqual(['a no-backup']);
   });
 
@@ -172,16 +177,21 @@ describe('clusters that are known only from the stores', () => {
   });
 
   test('a bug in a task for one cluster stops neither the other clusters nor the scans', async () => {
-    const odd = found('a', HOUR);
-    const verification = { ...odd.survey!.verification, due: null } as unknown as SurveyResult['verification'];
+    const malformed = found('a', HOUR);
+    const verification = { ...malformed.survey!.verification, due: null } as unknown as BackupInventory['verification'];
     const { verify } = clusterConfig();
-    const { pass, said, looks, metrics } = await watch(
-      [[{ ...odd, survey: { ...odd.survey!, verification } }, found('b', HOUR)]],
+    const {
+      pass,
+      said,
+      looks: scans,
+      metrics,
+    } = await watch(
+      [[{ ...malformed, survey: { ...malformed.survey!, verification } }, found('b', HOUR)]],
       watching({ verify: { ...verify, schedule: DAILY } }),
     );
     await pass(16 * MINUTE);
     expect(said('unexpected error in a task for this cluster')).toBe(true);
-    expect(looks()).toHaveLength(2);
+    expect(scans()).toHaveLength(2);
     expect(await metrics.text()).toMatch(/etcd_warden_backup_max_age_seconds\{cluster="b"\}/);
   });
 

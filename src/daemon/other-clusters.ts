@@ -2,13 +2,13 @@
  * Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
  * the daemon also evaluates, verifies and drills their backups.
  */
-import { gapsOf, isProgress, isSurveyed, type OthersResult } from '../backup/found-clusters.ts';
+import { gapsOf, madeProgress, hasInventory, type OtherClustersResult } from '../backup/found-clusters.ts';
 import type { Config } from '../config/types.ts';
 import type { Finding } from '../doctor/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { ClusterContext } from './cluster-context.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
-import { FoundCluster } from './found-cluster.ts';
+import { DiscoveredCluster } from './found-cluster.ts';
 import { NO_CLUSTER } from './jobs.ts';
 import { knownClustersFile } from './known-clusters.ts';
 import type { StateFile } from './state-files.ts';
@@ -19,28 +19,28 @@ const RETRY_MS = 60_000;
 /** Configured clusters are listed first, but only for this long, because their stores may hang. */
 const FIRST_WAIT_MS = 60_000;
 /** This many names fit into the state file. A bucket with more contains unrelated directories, or has another writer. */
-const MOST_CLUSTERS = 5_000;
+const MAX_CLUSTERS = 5_000;
 
 /** Why some clusters may be unknown until the first scan finishes. */
-export const FIRST_LOOK = 'the stores are being listed';
+export const FIRST_SCAN_MESSAGE = 'the stores are being listed';
 
 type Ports = Omit<ClusterContext, 'leadership' | 'stopping'>;
 
-export class OtherClusters {
+export class ClusterDiscovery {
   readonly #ports: Ports;
   readonly #openedMs: number;
-  readonly #found = new Map<string, FoundCluster>();
+  readonly #discovered = new Map<string, DiscoveredCluster>();
   /** Per cluster: the marker of its last inventory. Empty for clusters that are known only from before a restart. */
   #marks: Readonly<Record<string, string>> = {};
   #config: Config | undefined;
   #settings = '';
-  #memory: StateFile<readonly string[]> | undefined;
+  #stateFile: StateFile<readonly string[]> | undefined;
   /** On the monotonic clock. */
   #dueMs = -Infinity;
-  #look: Promise<void> | undefined;
+  #pendingScan: Promise<void> | undefined;
   #stopped = false;
   /** Why some clusters may be unknown. Undefined if all stores were listed. */
-  #gap: string | undefined = FIRST_LOOK;
+  #gap: string | undefined = FIRST_SCAN_MESSAGE;
   /** The number of consecutive incomplete scans. A single one is not reported, because it is retried right away. */
   #gaps = Infinity;
 
@@ -56,21 +56,22 @@ export class OtherClusters {
     this.#config = config;
     // After a reload, a store may be new, or a cluster may have been removed from the configuration.
     this.#dueMs = -Infinity;
-    for (const name of [...this.#found.keys()].filter((name) => Object.hasOwn(clusters, name) || watched === undefined)) this.#drop(name);
-    for (const cluster of this.#found.values()) await cluster.configure(config);
+    for (const name of [...this.#discovered.keys()].filter((name) => Object.hasOwn(clusters, name) || watched === undefined))
+      this.#drop(name);
+    for (const cluster of this.#discovered.values()) await cluster.configure(config);
     // Changed options or stores can affect every inventory.
     const settings = JSON.stringify([watched, config.stores]);
-    if (settings !== this.#settings) this.#marks = Object.fromEntries(Array.from(this.#found.keys(), (name) => [name, '']));
+    if (settings !== this.#settings) this.#marks = Object.fromEntries(Array.from(this.#discovered.keys(), (name) => [name, '']));
     this.#settings = settings;
     if (watched === undefined) return;
-    this.#memory ??= knownClustersFile(stateDir);
-    if (isFirst) this.#marks = Object.fromEntries((await this.#memory.read()).memory.map((name) => [name, '']));
+    this.#stateFile ??= knownClustersFile(stateDir);
+    if (isFirst) this.#marks = Object.fromEntries((await this.#stateFile.read()).state.map((name) => [name, '']));
   }
 
   /** Includes the clusters that the daemon only lists. */
   statuses(): ClusterStatus[] {
     const nowMs = this.#ports.clock.now();
-    return Array.from(this.#found.values())
+    return Array.from(this.#discovered.values())
       .filter(({ isDismissed }) => !isDismissed)
       .map((cluster) => cluster.status(nowMs));
   }
@@ -81,7 +82,7 @@ export class OtherClusters {
   }
 
   get dismissed(): readonly string[] {
-    return Array.from(this.#found).flatMap(([name, { isDismissed }]) => (isDismissed ? [name] : []));
+    return Array.from(this.#discovered).flatMap(([name, { isDismissed }]) => (isDismissed ? [name] : []));
   }
 
   /**
@@ -98,7 +99,7 @@ export class OtherClusters {
     const { clock, logger } = this.#ports;
     if (this.#config === undefined || this.#stopped) return;
     const [nowMs, { http, watched }] = [clock.now(), this.#config];
-    for (const [cluster, found] of this.#found) {
+    for (const [cluster, found] of this.#discovered) {
       try {
         found.tick(nowMs);
       } catch (error) {
@@ -108,84 +109,84 @@ export class OtherClusters {
     // Without `watch`, only the status page shows them.
     if (watched === undefined && http.listen === undefined) return;
     const atMs = clock.monotonicMs();
-    if (this.#look !== undefined || atMs < this.#dueMs) return;
+    if (this.#pendingScan !== undefined || atMs < this.#dueMs) return;
     if (!areListed && atMs - this.#openedMs < FIRST_WAIT_MS) return;
     this.#dueMs = atMs + (watched === undefined ? INTERVAL_MS : WATCH_INTERVAL_MS);
-    this.#look = this.#lookAt(this.#config)
+    this.#pendingScan = this.#scan(this.#config)
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while discovering clusters'))
       .finally(() => {
-        this.#look = undefined;
+        this.#pendingScan = undefined;
         this.#ports.wake();
       });
   }
 
   /** Waits for the scan in progress. */
-  async looked(): Promise<void> {
-    await this.#look;
+  async waitForScan(): Promise<void> {
+    await this.#pendingScan;
   }
 
   async close(): Promise<void> {
     this.#stopped = true;
-    await this.#look;
-    await Promise.all(Array.from(this.#found.values(), (cluster) => cluster.close()));
+    await this.#pendingScan;
+    await Promise.all(Array.from(this.#discovered.values(), (cluster) => cluster.close()));
   }
 
-  async #lookAt(config: Config): Promise<void> {
+  async #scan(config: Config): Promise<void> {
     const { queue, logger, clock } = this.#ports;
     const request = { cluster: NO_CLUSTER, configured: Object.keys(config.clusters), known: this.#marks } as const;
     const result = await queue.submit({ verb: 'others', request }).done;
     // After a reload, the next scan lists the right stores.
     if (this.#config !== config) return;
-    if (!(result instanceof WardenError)) await this.#learn(result, config);
+    if (!(result instanceof WardenError)) await this.#applyScan(result, config);
     else if (result.code !== 'interrupted') {
-      this.#explain(result.message);
+      this.#reportGap(result.message);
       logger.warn({ error: result }, 'cannot scan the stores for clusters that are not in the configuration');
     }
     if (this.#gap !== undefined && config.watched !== undefined) this.#dueMs = Math.min(this.#dueMs, clock.monotonicMs() + RETRY_MS);
   }
 
-  async #learn(result: OthersResult, config: Config): Promise<void> {
+  async #applyScan(result: OtherClustersResult, config: Config): Promise<void> {
     const { clusters, failed, isCut } = result;
     const { logger } = this.#ports;
     const { watched } = config;
-    const isNew = ({ name }: { readonly name: string }): boolean => !this.#found.has(name);
-    const begun = clusters
-      .filter(isSurveyed)
+    const isNew = ({ name }: { readonly name: string }): boolean => !this.#discovered.has(name);
+    const opening = clusters
+      .filter(hasInventory)
       .filter(isNew)
-      .slice(0, MOST_CLUSTERS - this.#found.size)
-      .map(async (seen): Promise<[string, FoundCluster]> => {
-        const cluster = new FoundCluster(seen, { ...this.#ports, logger: logger.child({ cluster: seen.name }) });
+      .slice(0, MAX_CLUSTERS - this.#discovered.size)
+      .map(async (scanned): Promise<[string, DiscoveredCluster]> => {
+        const cluster = new DiscoveredCluster(scanned, { ...this.#ports, logger: logger.child({ cluster: scanned.name }) });
         await cluster.configure(config);
-        return [seen.name, cluster];
+        return [scanned.name, cluster];
       });
-    const added = await Promise.all(begun);
+    const added = await Promise.all(opening);
     if (this.#config !== config) {
       await Promise.all(added.map(([, cluster]) => cluster.close()));
       return;
     }
-    for (const seen of clusters) this.#found.get(seen.name)?.learn(seen, Object.keys(failed));
-    for (const [name, cluster] of added) this.#found.set(name, cluster);
+    for (const scanned of clusters) this.#discovered.get(scanned.name)?.update(scanned, Object.keys(failed));
+    for (const [name, cluster] of added) this.#discovered.set(name, cluster);
     const names = new Set(clusters.map(({ name }) => name));
-    const troubles = gapsOf(result, config.stores);
+    const problems = gapsOf(result, config.stores);
     // A watched cluster that has lost all its backups is still included in the result.
     if (watched === undefined && !isCut && Object.keys(failed).length === 0)
-      for (const name of [...this.#found.keys()].filter((name) => !names.has(name))) this.#drop(name);
+      for (const name of [...this.#discovered.keys()].filter((name) => !names.has(name))) this.#drop(name);
     this.#marks = { ...this.#marks, ...Object.fromEntries(clusters.map(({ name, mark }) => [name, mark])) };
     if (isCut) {
-      troubles.push(`${this.#found.size} clusters have been discovered so far, and the scan continues`);
-      if (isProgress(clusters)) this.#dueMs = -Infinity;
+      problems.push(`${this.#discovered.size} clusters have been discovered so far, and the scan continues`);
+      if (madeProgress(clusters)) this.#dueMs = -Infinity;
     }
-    if (names.size > MOST_CLUSTERS) troubles.push(`there are more than ${MOST_CLUSTERS} clusters`);
-    this.#explain(troubles.length === 0 ? undefined : troubles.join('; '));
-    await this.#remember();
+    if (names.size > MAX_CLUSTERS) problems.push(`there are more than ${MAX_CLUSTERS} clusters`);
+    this.#reportGap(problems.length === 0 ? undefined : problems.join('; '));
+    await this.#saveNames();
   }
 
   /** Logs each reason once. */
-  #explain(gap: string | undefined): void {
+  #reportGap(gap: string | undefined): void {
     const { logger } = this.#ports;
     if (gap !== this.#gap && this.#config?.watched !== undefined) {
       if (gap !== undefined) logger.warn({ reason: gap }, 'not all clusters in the stores can be watched');
-      else logger.info({ clusters: this.#found.size, dismissed: this.dismissed.length }, 'all clusters in the stores are watched');
+      else logger.info({ clusters: this.#discovered.size, dismissed: this.dismissed.length }, 'all clusters in the stores are watched');
     }
     this.#gap = gap;
     this.#gaps = gap === undefined ? 0 : this.#gaps + 1;
@@ -193,20 +194,20 @@ export class OtherClusters {
 
   #drop(name: string): void {
     const { metrics } = this.#ports;
-    const found = this.#found.get(name);
-    this.#found.delete(name);
+    const found = this.#discovered.get(name);
+    this.#discovered.delete(name);
     this.#marks = Object.fromEntries(Object.entries(this.#marks).filter(([each]) => each !== name));
     metrics.forgetCluster(name);
     // A drill may keep running for hours, and set metrics when it finishes.
     void found?.close().then(() => {
-      if (!this.#found.has(name) && !Object.hasOwn(this.#config?.clusters ?? {}, name)) metrics.forgetCluster(name);
+      if (!this.#discovered.has(name) && !Object.hasOwn(this.#config?.clusters ?? {}, name)) metrics.forgetCluster(name);
     });
   }
 
-  async #remember(): Promise<void> {
-    if (this.#memory === undefined) return;
-    await this.#memory
-      .write([...this.#found.keys()])
+  async #saveNames(): Promise<void> {
+    if (this.#stateFile === undefined) return;
+    await this.#stateFile
+      .write([...this.#discovered.keys()])
       .catch((error: unknown) => this.#ports.logger.debug({ error: asError(error) }, 'cannot save the names of the watched clusters'));
   }
 }

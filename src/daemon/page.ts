@@ -1,19 +1,19 @@
 /** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
-import type { SurveyResult } from '../backup/survey.ts';
-import { DAY_MS, startOfDay, TIMELINE_DAYS, type SurveyedDay } from '../backup/timeline.ts';
+import type { BackupInventory } from '../backup/survey.ts';
+import { DAY_MS, startOfDay, TIMELINE_DAYS, type TimelineDay } from '../backup/timeline.ts';
 import { worst } from '../doctor/report.ts';
 import type { Finding, Verdict } from '../doctor/types.ts';
 import { hex } from '../etcd/ids.ts';
 import { knownQuorum } from '../etcd/quorum.ts';
 import { absentOf } from '../etcd/view.ts';
-import { needsInWords } from '../kubernetes/encryption/words.ts';
+import { describeNeeds } from '../kubernetes/encryption/words.ts';
 import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../http/page/model.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import type { DrillStatus } from './drills.ts';
 import { findingsOf } from './findings.ts';
 import { isListing } from './health.ts';
-import { isQuiet, type JobView } from './job-queue.ts';
+import { isMinorJob, type JobView } from './job-queue.ts';
 
 export interface PageParts {
   readonly version: string;
@@ -55,83 +55,89 @@ export function pageModel({
 }
 
 function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
-  const { cluster, survey, examination, drills, leadership, maxAgeMs, isFound = false } = status;
+  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false } = status;
   const listing = isListing(status);
   // Before the stores are listed, it is not known whether there is a backup.
   const findings = advise(findingsOf(status, nowMs, 'once'), status).filter(({ code }) => !listing || code !== 'no-backup');
-  const examined = examination?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
+  const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
   return {
     name: cluster,
-    configured: !isFound,
+    configured: !isDiscovered,
     ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
     ...(listing ? { listing } : {}),
-    verdict: worst([...verdictsOf(findings), ...examined, survey === undefined ? 'unknown' : 'ok']),
+    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, inventory === undefined ? 'unknown' : 'ok']),
     sinceMs: status.protectionSinceMs,
     findings,
-    examinedMs: examination?.atMs,
+    doctorRunMs: doctorRun?.atMs,
     backups: {
-      ...backupsOf(survey, drills.stores, nowMs),
+      ...backupsOf(inventory, drills.stores, nowMs),
       needs: needsOf(status.newest),
       newestMs: status.newestComplete?.timeMs,
       maxAgeMs: maxAgeMs === Infinity ? undefined : maxAgeMs,
       nextMs: status.nextSlotMs,
-      anyMoment: anyMomentOf(status),
+      recoveryWindow: recoveryWindowOf(status),
     },
-    stores: storesOf(survey),
+    stores: storesOf(inventory),
     etcd: etcdOf(status),
     running: jobs.filter((job) => job.cluster === cluster && isShown(job)).map(jobOf),
-    role: leadership?.role ?? (isFound ? undefined : 'undecided'),
+    role: leadership?.role ?? (isDiscovered ? undefined : 'undecided'),
   };
 }
 
 /** Returns the point-in-time recovery window since the last gap. */
-function anyMomentOf({ survey, recording }: ClusterStatus): PageCluster['backups']['anyMoment'] {
-  const { window } = survey ?? {};
+function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster['backups']['recoveryWindow'] {
+  const { window } = inventory ?? {};
   if (window === undefined) return undefined;
   const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
   // Changes that are still only on this host can be restored too.
   return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
 }
 
-function needsOf(newest: SurveyResult['newest']): readonly string[] {
-  return newest?.kubernetes === undefined ? [] : needsInWords(newest.kubernetes);
+function needsOf(newest: BackupInventory['newest']): readonly string[] {
+  return newest?.kubernetes === undefined ? [] : describeNeeds(newest.kubernetes);
 }
 
 function verdictsOf(findings: readonly Finding[]): Verdict[] {
   return findings.map(({ code }) => FINDINGS[code].verdict);
 }
 
-function backupsOf(survey: SurveyResult | undefined, drills: DrillStatus['stores'], nowMs: number) {
-  const { complete = 0, partial = 0, damaged = 0 } = survey?.backups ?? {};
-  const sound = survey?.verification.sound ?? [];
-  const drilled = drills.flatMap(({ sound }) => sound?.atMs ?? []);
+function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['stores'], nowMs: number) {
+  const { complete = 0, partial = 0, damaged = 0 } = inventory?.backups ?? {};
+  const succeeded = inventory?.verification.sound ?? [];
+  const drilled = drills.flatMap(({ sound: succeeded }) => succeeded?.atMs ?? []);
   return {
     complete,
     partial,
     damaged,
-    oldestMs: survey?.oldestMs,
-    provedMs: survey?.proof.newestProvedMs,
+    oldestMs: inventory?.oldestMs,
+    provedMs: inventory?.proof.newestProvedMs,
     drilledMs: drilled.length === 0 ? undefined : Math.max(...drilled),
-    verifiedMs: sound.length === 0 ? undefined : Math.max(...sound.map(({ atMs }) => atMs)),
-    days: survey === undefined ? [] : daysOf(survey.days, drills, nowMs),
+    verifiedMs: succeeded.length === 0 ? undefined : Math.max(...succeeded.map(({ atMs }) => atMs)),
+    days: inventory === undefined ? [] : daysOf(inventory.days, drills, nowMs),
   };
 }
 
 /** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
-function daysOf(known: readonly SurveyedDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
+function daysOf(known: readonly TimelineDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
   const byStart = new Map(known.map((day) => [day.startMs, day]));
   const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
     new Set(drills.flatMap((entry) => (entry[outcome] === undefined ? [] : [startOfDay(entry[outcome].atMs)])));
-  const [sound, failed] = [drilled('sound'), drilled('failed')];
+  const [succeeded, failed] = [drilled('sound'), drilled('failed')];
   return Array.from({ length: TIMELINE_DAYS }, (_, index) => {
     const startMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1 - index) * DAY_MS;
     const { backups = 0, faulty = 0, proved = 0, drill } = byStart.get(startMs) ?? {};
-    return { startMs, backups, faulty, proved, drill: failed.has(startMs) ? 'failed' : (drill ?? (sound.has(startMs) ? 'ok' : undefined)) };
+    return {
+      startMs,
+      backups,
+      faulty,
+      proved,
+      drill: failed.has(startMs) ? 'failed' : (drill ?? (succeeded.has(startMs) ? 'ok' : undefined)),
+    };
   });
 }
 
-function storesOf(survey: SurveyResult | undefined): PageStore[] {
-  return (survey?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, missing, error }) => ({
+function storesOf(inventory: BackupInventory | undefined): PageStore[] {
+  return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, missing, error }) => ({
     name: store,
     backups,
     bytes,
@@ -185,12 +191,12 @@ function byName(members: readonly PageMember[]): PageMember[] {
 }
 
 /** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */
-function isShown({ verb, state }: JobView): boolean {
-  return state === 'running' && !isQuiet(verb) && verb !== 'record';
+function isShown({ kind, state }: JobView): boolean {
+  return state === 'running' && !isMinorJob(kind) && kind !== 'record';
 }
 
-function jobOf({ verb, startedAtMs, progress }: JobView): PageJob {
+function jobOf({ kind, startedAtMs, progress }: JobView): PageJob {
   const { message, bytes, totalBytes = 0 } = progress ?? {};
   const share = bytes === undefined || totalBytes <= 0 ? undefined : Math.min(1, bytes / totalBytes);
-  return { verb, sinceMs: startedAtMs, message, share };
+  return { kind, sinceMs: startedAtMs, message, progress: share };
 }

@@ -2,39 +2,39 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { clusterStatus, recordingLogger, surveyResult } from '../../test/support/daemon-fakes.ts';
-import { Protection, protectionMemoryFile } from './protection.ts';
+import { clusterStatus, recordingLogger, inventoryResult } from '../../test/support/daemon-fakes.ts';
+import { ProtectionTracker, protectionStateFile } from './protection.ts';
 
 const HOUR = 3_600_000;
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 
 describe('the time since which backups have been healthy', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'protection-'))));
-  const opened: Protection[] = [];
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'protection-'))));
+  const opened: ProtectionTracker[] = [];
   afterEach(async () => {
     // A pending state write would recreate the directory.
     await Promise.all(opened.splice(0).map((each) => each.close()));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   async function start() {
-    const it = new Protection({ logger: recordingLogger().logger, memory: protectionMemoryFile(folder, 'prod') });
+    const it = new ProtectionTracker({ logger: recordingLogger().logger, state: protectionStateFile(directory, 'prod') });
     opened.push(it);
     await it.open();
     return it;
   }
-  const good = (atMs: number) => clusterStatus(atMs, { survey: surveyResult(atMs, { unbrokenMs: NOW - 24 * HOUR }) });
+  const good = (atMs: number) => clusterStatus(atMs, { inventory: inventoryResult(atMs, { unbrokenMs: NOW - 24 * HOUR }) });
 
   test('comes from the stores at first, and then from the saved state', async () => {
     const first = await start();
-    first.tick(clusterStatus(undefined, { survey: undefined }), NOW);
+    first.tick(clusterStatus(undefined, { inventory: undefined }), NOW);
     expect(first.sinceMs).toBeUndefined();
     first.tick(good(NOW), NOW);
     expect(first.sinceMs).toBe(NOW - 24 * HOUR);
     await first.close();
     const second = await start();
-    second.tick({ ...good(NOW + HOUR), survey: surveyResult(NOW + HOUR, { unbrokenMs: NOW }) }, NOW + HOUR);
+    second.tick({ ...good(NOW + HOUR), inventory: inventoryResult(NOW + HOUR, { unbrokenMs: NOW }) }, NOW + HOUR);
     expect(second.sinceMs).toBe(NOW - 24 * HOUR);
   });
 

@@ -3,52 +3,54 @@
  * stores alone, because retention removes most old backups.
  */
 import { join } from 'node:path';
-import type { SurveyResult } from '../backup/survey.ts';
-import { judgeBackups } from '../doctor/backups/judge.ts';
+import type { BackupInventory } from '../backup/survey.ts';
+import { evaluateBackups } from '../doctor/backups/judge.ts';
 import type { BackupFacts } from '../doctor/backups/facts.ts';
 import { asError } from '../errors.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import type { ClusterContext } from './cluster-context.ts';
 import { isTime, stateFile, type StateFile } from './state-files.ts';
 
-export interface ProtectionMemory {
+export interface ProtectionState {
   readonly inOrder: boolean;
   /** In Unix milliseconds. */
   readonly sinceMs: number;
 }
 
-type Facts = Omit<BackupFacts, 'survey'> & { readonly survey: SurveyResult | undefined };
+type Facts = Omit<BackupFacts, 'inventory'> & { readonly inventory: BackupInventory | undefined };
 
-export class Protection {
-  readonly #context: Pick<ClusterContext, 'logger'> & { readonly memory: StateFile<ProtectionMemory | undefined> };
-  #memory: ProtectionMemory | undefined;
+export class ProtectionTracker {
+  readonly #context: Pick<ClusterContext, 'logger'> & { readonly state: StateFile<ProtectionState | undefined> };
+  #state: ProtectionState | undefined;
   #saving: Promise<void> = Promise.resolve();
 
-  constructor(context: Pick<ClusterContext, 'logger'> & { readonly memory: StateFile<ProtectionMemory | undefined> }) {
+  constructor(context: Pick<ClusterContext, 'logger'> & { readonly state: StateFile<ProtectionState | undefined> }) {
     this.#context = context;
   }
 
   /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
-    this.#memory = (await this.#context.memory.read()).memory;
+    this.#state = (await this.#context.state.read()).state;
   }
 
   get sinceMs(): number | undefined {
-    return this.#memory?.sinceMs;
+    return this.#state?.sinceMs;
   }
 
   /** Never throws, because the status page must not stop the backups. */
   tick(facts: Facts, nowMs: number): void {
-    if (facts.survey === undefined) return;
+    if (facts.inventory === undefined) return;
     try {
       // This is the same rule as for the headline of the status page.
-      const inOrder = judgeBackups(facts, nowMs).every(({ code }) => FINDINGS[code].verdict !== 'bad' || FINDINGS[code].unready !== true);
-      if (this.#memory?.inOrder === inOrder) return;
-      this.#memory = {
+      const inOrder = evaluateBackups(facts, nowMs).every(
+        ({ code }) => FINDINGS[code].verdict !== 'bad' || FINDINGS[code].unready !== true,
+      );
+      if (this.#state?.inOrder === inOrder) return;
+      this.#state = {
         inOrder,
-        sinceMs: this.#memory === undefined ? firstSince(facts, inOrder, nowMs) : changedMs(facts, inOrder, nowMs),
+        sinceMs: this.#state === undefined ? firstSince(facts, inOrder, nowMs) : changedMs(facts, inOrder, nowMs),
       };
-      this.#save(this.#memory);
+      this.#save(this.#state);
     } catch (error) {
       this.#context.logger.error({ error: asError(error) }, 'unexpected error while evaluating the backups');
     }
@@ -58,8 +60,8 @@ export class Protection {
     await this.#saving;
   }
 
-  #save(state: ProtectionMemory): void {
-    const { logger, memory } = this.#context;
+  #save(state: ProtectionState): void {
+    const { logger, state: memory } = this.#context;
     this.#saving = this.#saving
       .then(() => memory.write(state))
       .catch((error: unknown) => logger.debug({ error: asError(error) }, 'cannot save the protection state of the cluster'));
@@ -68,7 +70,7 @@ export class Protection {
 
 /** Without saved state, the remaining backups give a lower bound for the duration. */
 function firstSince(facts: Facts, inOrder: boolean, nowMs: number): number {
-  return inOrder ? (facts.survey?.unbrokenMs ?? nowMs) : changedMs(facts, inOrder, nowMs);
+  return inOrder ? (facts.inventory?.unbrokenMs ?? nowMs) : changedMs(facts, inOrder, nowMs);
 }
 
 /** The daemon may not have been running when the newest backup became too old. */
@@ -77,8 +79,8 @@ function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs:
   return inOrder ? nowMs : Math.min(nowMs, lateMs);
 }
 
-export function protectionMemoryFile(stateDir: string, cluster: string): StateFile<ProtectionMemory | undefined> {
-  return stateFile<ProtectionMemory | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
+export function protectionStateFile(stateDir: string, cluster: string): StateFile<ProtectionState | undefined> {
+  return stateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
     empty: undefined,
     encode: (memory) => ({ ...memory }),
     decode: ({ inOrder, sinceMs }) => (typeof inOrder === 'boolean' && isTime(sinceMs) ? { inOrder, sinceMs } : undefined),

@@ -19,13 +19,13 @@ export const readQuotaFromMetrics: ReadQuota = async (cluster, endpoint, signal)
 };
 
 /** A quota changes only when its member restarts, and reading the metrics takes several milliseconds. */
-const INTERVAL_MS = 10 * 60_000;
+const CACHE_TTL_MS = 10 * 60_000;
 
-export class Quotas {
+export class QuotaCache {
   readonly #read: ReadQuota;
   readonly #logger: Logger;
   /** Per member. Failed attempts are cached too, so that unavailable metrics are not requested every minute. */
-  readonly #known = new Map<bigint, { readonly atMs: number; readonly quotaBytes?: number | undefined }>();
+  readonly #cache = new Map<bigint, { readonly atMs: number; readonly quotaBytes?: number | undefined }>();
 
   constructor(read: ReadQuota, logger: Logger) {
     this.#read = read;
@@ -36,10 +36,10 @@ export class Quotas {
    * Never rejects.
    * @returns the configured quota, or etcd's default, if the member does not report one
    */
-  async of(cluster: ClusterConfig, status: MemberStatus, monotonicMs: number, signal: AbortSignal): Promise<Quota> {
+  async fetch(cluster: ClusterConfig, status: MemberStatus, monotonicMs: number, signal: AbortSignal): Promise<Quota> {
     const { endpoint, memberId: id, dbSizeQuota } = status;
-    const before = this.#known.get(id);
-    if (dbSizeQuota === undefined && (before === undefined || monotonicMs - before.atMs >= INTERVAL_MS)) {
+    const before = this.#cache.get(id);
+    if (dbSizeQuota === undefined && (before === undefined || monotonicMs - before.atMs >= CACHE_TTL_MS)) {
       let quotaBytes = before?.quotaBytes;
       try {
         const found = await this.#read(cluster, endpoint, signal);
@@ -48,8 +48,8 @@ export class Quotas {
       } catch (error) {
         this.#logger.debug({ endpoint, error: asError(error) }, "cannot read a member's metrics, so its quota is unknown");
       }
-      this.#known.set(id, { atMs: monotonicMs, quotaBytes });
+      this.#cache.set(id, { atMs: monotonicMs, quotaBytes });
     }
-    return quotaOf(status, { quotaBytes: this.#known.get(id)?.quotaBytes }, cluster.maintenance.quota);
+    return quotaOf(status, { quotaBytes: this.#cache.get(id)?.quotaBytes }, cluster.maintenance.quota);
   }
 }

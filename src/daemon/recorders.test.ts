@@ -5,29 +5,35 @@ import { WardenError } from '../errors.ts';
 import { parseMounts } from '../local-data/mounts.ts';
 import { JobKilled } from './child.ts';
 import type { ChildMessage, ParentMessage } from './messages.ts';
-import { disksOf, Recorders } from './recorders.ts';
+import { disksOf, RecorderPool } from './recorders.ts';
 
 interface FakeProcess {
   /** The job IDs by cluster, including those of finished jobs. */
   readonly jobs: Map<string, string>;
-  readonly told: ParentMessage[];
+  readonly received: ParentMessage[];
   readonly signal: AbortSignal;
-  say(cluster: string, message: ChildMessage): void;
+  send(cluster: string, message: ChildMessage): void;
   end(error: Error): void;
 }
 
 function fakes() {
   const processes: FakeProcess[] = [];
   let nowMs = 0;
-  const recorders = new Recorders(
-    ({ guests, signal }) => {
+  const recorders = new RecorderPool(
+    ({ hostedJobs, signal }) => {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
       const jobs = new Map<string, string>();
-      const told: ParentMessage[] = [];
-      processes.push({ jobs, told, signal, say: (cluster, message) => guests.take(jobs.get(cluster)!, message), end: reject });
+      const received: ParentMessage[] = [];
+      processes.push({
+        jobs,
+        received,
+        signal,
+        send: (cluster, message) => hostedJobs.handleMessage(jobs.get(cluster)!, message),
+        end: reject,
+      });
       signal.addEventListener('abort', () => resolve());
-      guests.connected((message) => {
-        told.push(message);
+      hostedJobs.connected((message) => {
+        received.push(message);
         if (message.type === 'to' && message.message.type === 'start') jobs.set(message.message.job.request.cluster, message.id);
       });
       return promise;
@@ -66,22 +72,25 @@ test('one process records all clusters, each with its own configuration, log, pr
   const [a, b] = [record('a'), record('b')];
   expect(clustersOf(processes)).toEqual([['a', 'b']]);
   const [process] = processes;
-  expect(process!.told).toMatchObject([{ message: { configuration: 'settings of a' } }, { message: { configuration: 'settings of b' } }]);
-  process!.say('a', { type: 'progress', event: { step: 'record' } });
-  process!.say('b', { type: 'log', level: 'warn', fields: {}, message: 'a store is slow' });
+  expect(process!.received).toMatchObject([
+    { message: { configuration: 'settings of a' } },
+    { message: { configuration: 'settings of b' } },
+  ]);
+  process!.send('a', { type: 'progress', event: { step: 'record' } });
+  process!.send('b', { type: 'log', level: 'warn', fields: {}, message: 'a store is slow' });
   expect([a.progress.length, b.progress.length, a.lines.length]).toEqual([1, 0, 0]);
   expect(b.lines).toMatchObject([{ message: 'a store is slow' }]);
 
   a.stop();
-  expect(process!.told.at(-1)).toEqual({ type: 'to', id: process!.jobs.get('a'), message: { type: 'stop' } });
-  process!.say('a', DONE);
+  expect(process!.received.at(-1)).toEqual({ type: 'to', id: process!.jobs.get('a'), message: { type: 'stop' } });
+  process!.send('a', DONE);
   expect(await a.ended).toBe('done');
   record('c');
   expect(clustersOf(processes)).toEqual([['a', 'b', 'c']]);
   expect(process!.signal.aborted).toBe(false);
-  process!.say('b', { type: 'error', code: 'store-unavailable', message: 'no store responds' });
+  process!.send('b', { type: 'error', code: 'store-unavailable', message: 'no store responds' });
   expect(await b.ended).toBe('store-unavailable');
-  process!.say('c', DONE);
+  process!.send('c', DONE);
   await settle();
   expect(process!.signal.aborted).toBe(true);
   record('a');
@@ -121,12 +130,12 @@ test('once a day, the jobs move to a new process when they restart', async () =>
   const { processes, record, pass } = fakes();
   const [a, b] = [record('a'), record('b')];
   pass(24 * 3_600_000);
-  processes[0]!.say('a', DONE);
+  processes[0]!.send('a', DONE);
   await a.ended;
   record('a');
   expect(clustersOf(processes)).toEqual([['a', 'b'], ['a']]);
   expect(processes[0]!.signal.aborted).toBe(false);
-  processes[0]!.say('b', DONE);
+  processes[0]!.send('b', DONE);
   await b.ended;
   record('b');
   expect(clustersOf(processes).slice(1)).toEqual([['a', 'b']]);
@@ -152,13 +161,13 @@ test('clusters that record to a different disk, or have their certificates there
       '4 1 0:60 / /run/secrets/b rw - tmpfs tmpfs rw',
     ].join('\n'),
   );
-  const disks = (folder: string | undefined, caFile?: string): string => {
+  const disks = (directory: string | undefined, caFile?: string): string => {
     const config = clusterConfig();
     const tls =
       caFile === undefined
         ? config.tls
         : { caFile, certFile: undefined, keyFile: undefined, serverName: undefined, insecureSkipVerify: false };
-    return disksOf({ stateDir: '/var/lib/etcd-warden' }, { ...config, tls, changes: { ...config.changes, folder } }, mounts);
+    return disksOf({ stateDir: '/var/lib/etcd-warden' }, { ...config, tls, changes: { ...config.changes, folder: directory } }, mounts);
   };
   expect(disks(undefined)).toBe('08:10');
   expect(disks(undefined, '/etc/etcd/ca.crt')).toBe('08:10');

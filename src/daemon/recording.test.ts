@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, NEVER, settle } from '../../test/support/daemon-fakes.ts';
 import type { RecordingReport } from '../changes/report.ts';
 import { WardenError } from '../errors.ts';
-import { judgeRecording, Recording } from './recording.ts';
+import { evaluateRecording, RecorderSupervisor } from './recording.ts';
 
 const START_MS = Date.UTC(2026, 10, 22);
 const MINUTE_MS = 60_000;
@@ -22,7 +22,7 @@ const need = { reason: 'compacted', sinceMs: START_MS } as const;
 function open(cluster = config) {
   const fakes = fakeContext(START_MS, ({ verb }) => (verb === 'backup' ? {} : NEVER));
   const { queue, clock, jobs } = fakes;
-  const recording = new Recording(cluster, fakes.context, {
+  const recording = new RecorderSupervisor(cluster, fakes.context, {
     backupNow: () => ({
       joined: false,
       job: queue.submit({ verb: 'backup', request: { cluster: 'prod', acceptCluster: false, onNewGeneration: 'open' } }),
@@ -30,9 +30,9 @@ function open(cluster = config) {
     changed: () => undefined,
   });
   const tick = (): number => recording.tick(clock.now());
-  const tell = (part: Partial<RecordingReport>): void =>
+  const sendReport = (part: Partial<RecordingReport>): void =>
     jobs.started.findLast(({ job }) => job.verb === 'record')!.progress({ step: 'record', changes: { ...report, ...part } });
-  return { ...fakes, recording, tick, tell };
+  return { ...fakes, recording, tick, tell: sendReport };
 }
 
 describe('change log recording', () => {
@@ -74,9 +74,9 @@ describe('change log recording', () => {
   });
 
   test('takes a backup immediately when the change log needs one, and another ten minutes later if that did not help', async () => {
-    const { tick, tell, jobs, clock, metrics } = open();
+    const { tick, tell: sendReport, jobs, clock, metrics } = open();
     tick();
-    tell({ need, broken: { reason: 'compacted', count: 1 } });
+    sendReport({ need, broken: { reason: 'compacted', count: 1 } });
     tick();
     expect(jobs.backups()).toHaveLength(1);
     await clock.advance(9 * MINUTE_MS);
@@ -85,7 +85,7 @@ describe('change log recording', () => {
     await clock.advance(MINUTE_MS);
     tick();
     expect(jobs.backups()).toHaveLength(2);
-    tell({});
+    sendReport({});
     await clock.advance(20 * MINUTE_MS);
     tick();
     expect(jobs.backups()).toHaveLength(2);
@@ -94,17 +94,17 @@ describe('change log recording', () => {
 
   test('reports changes that do not reach a store, and gaps that are within the retention period', () => {
     const status = { everyMs: 20_000, keepMs: 86_400_000, sinceMs: START_MS - 86_400_000, report };
-    expect(judgeRecording(status, undefined, START_MS + MINUTE_MS)).toEqual([]);
-    expect(judgeRecording({ ...status, report: { ...report, problem: 'no route' } }, undefined, START_MS + 10 * MINUTE_MS)).toEqual([
+    expect(evaluateRecording(status, undefined, START_MS + MINUTE_MS)).toEqual([]);
+    expect(evaluateRecording({ ...status, report: { ...report, problem: 'no route' } }, undefined, START_MS + 10 * MINUTE_MS)).toEqual([
       { code: 'changes-behind', measured: 'changes of the last 10m have not reached any store: no route' },
     ]);
     const at = (timeMs: number) => ({ time: new Date(timeMs).toISOString(), revision: '1', lineage: 'L' });
     const gap = { after: at(START_MS - MINUTE_MS), before: at(START_MS), reason: 'compacted' } as const;
     const window = { first: at(0), last: at(START_MS), gaps: [gap] };
-    expect(judgeRecording(status, window, START_MS)).toMatchObject([{ code: 'changes-gap' }]);
+    expect(evaluateRecording(status, window, START_MS)).toMatchObject([{ code: 'changes-gap' }]);
     const restored = { ...window, gaps: [{ ...gap, reason: 'other-history' as const }] };
-    expect(judgeRecording(status, restored, START_MS)).toEqual([]);
+    expect(evaluateRecording(status, restored, START_MS)).toEqual([]);
     const later = START_MS + 2 * 86_400_000;
-    expect(judgeRecording({ ...status, report: { ...report, storedMs: later } }, window, later)).toEqual([]);
+    expect(evaluateRecording({ ...status, report: { ...report, storedMs: later } }, window, later)).toEqual([]);
   });
 });

@@ -2,7 +2,7 @@
  * Records the change log of one cluster, with a job that runs as long as this daemon is active for it. Takes a full
  * backup when the job needs one.
  */
-import { BREAKS, type RecordingReport } from '../changes/report.ts';
+import { BREAK_REASONS, type RecordingReport } from '../changes/report.ts';
 import type { RecoveryWindowJson } from '../changes/window.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { formatDurationShort } from '../config/units.ts';
@@ -11,7 +11,7 @@ import { WardenError } from '../errors.ts';
 import { retryDelayMs } from './clock.ts';
 import type { ClusterContext } from './cluster-context.ts';
 import type { Submitted } from './job-queue.ts';
-import { worksHere } from './leadership.ts';
+import { isActive } from './leadership.ts';
 
 export interface RecordingStatus {
   /** How often changes are uploaded to the stores. */
@@ -23,14 +23,14 @@ export interface RecordingStatus {
   readonly report: RecordingReport | undefined;
 }
 
-const FIRST_RETRY_MS = 2_000;
-const LONGEST_RETRY_MS = 5 * 60_000;
+const INITIAL_RETRY_DELAY_MS = 2_000;
+const MAX_RETRY_DELAY_MS = 5 * 60_000;
 /** The minimum interval between two backups triggered by a break in the change log. */
 const BACKUP_INTERVAL_MS = 10 * 60_000;
 /** The job finds a new backup in the stores within this time. */
-const NOTICE_MS = 30_000;
+const BACKUP_DISCOVERY_MS = 30_000;
 /** The lag that is tolerated on top of `changes.every`. */
-const LATE_MS = 5 * 60_000;
+const LAG_TOLERANCE_MS = 5 * 60_000;
 
 const GAUGES = [
   'etcd_warden_changes_revision',
@@ -46,7 +46,7 @@ interface Backups {
   readonly changed: () => void;
 }
 
-export class Recording {
+export class RecorderSupervisor {
   readonly #context: ClusterContext;
   readonly #backups: Backups;
   #config: ClusterConfig;
@@ -65,18 +65,18 @@ export class Recording {
     this.#context = context;
     this.#backups = backups;
     this.#config = config;
-    this.#beginCounters();
+    this.#initCounters();
   }
 
-  /** @param isOther whether the job must restart because its settings or secrets have changed */
-  configure(config: ClusterConfig, isOther: boolean): void {
+  /** @param settingsChanged whether the job must restart because its settings or secrets have changed */
+  configure(config: ClusterConfig, settingsChanged: boolean): void {
     this.#config = config;
-    this.#beginCounters();
-    if (isOther || this.#run === undefined) this.begin('the configuration was reloaded');
+    this.#initCounters();
+    if (settingsChanged || this.#run === undefined) this.restart('the configuration was reloaded');
   }
 
   /** Restarts the job with the current configuration. No changes are lost in between. */
-  begin(reason: string): void {
+  restart(reason: string): void {
     this.#stop(reason);
     this.#startMs = -Infinity;
   }
@@ -84,9 +84,9 @@ export class Recording {
   /** Starts and stops the job, and takes a backup if the job needs one. @returns when to call this again */
   tick(nowMs: number): number {
     const { clock, leadership, stopping } = this.#context;
-    if (this.#config.changes.keepMs === undefined || !worksHere(leadership()) || stopping.aborted) {
+    if (this.#config.changes.keepMs === undefined || !isActive(leadership()) || stopping.aborted) {
       this.#stop('this daemon no longer records the change log');
-      this.#forget();
+      this.#reset();
       return Infinity;
     }
     this.#sinceMs ??= nowMs;
@@ -94,7 +94,7 @@ export class Recording {
     if (this.#run === undefined && monotonicMs >= this.#startMs) this.#start();
     const isNeeded = this.#report?.need !== undefined && this.#backup === undefined;
     if (isNeeded && monotonicMs >= this.#backupMs) this.#takeBackup(monotonicMs);
-    this.#measure(nowMs);
+    this.#recordMetrics(nowMs);
     const waits = [this.#run === undefined ? this.#startMs : Infinity, isNeeded && this.#backup === undefined ? this.#backupMs : Infinity];
     return nowMs + Math.min(...waits) - monotonicMs;
   }
@@ -116,16 +116,16 @@ export class Recording {
     const startedMs = clock.monotonicMs();
     const submitted = queue.submit(
       { verb: 'record', request: { cluster: this.#config.name } },
-      { onProgress: ({ changes }) => this.#learn(changes as RecordingReport | undefined) },
+      { onProgress: ({ changes }) => this.#handleReport(changes as RecordingReport | undefined) },
     );
     const run = { id: submitted.id, stopped: false, done: Promise.resolve() };
     run.done = submitted.done.then((result) => {
       this.#run = undefined;
       const isFailure = result instanceof WardenError && !run.stopped;
-      const wasWell = clock.monotonicMs() - startedMs > LONGEST_RETRY_MS;
-      this.#failures = isFailure ? (wasWell ? 1 : this.#failures + 1) : 0;
+      const wasStable = clock.monotonicMs() - startedMs > MAX_RETRY_DELAY_MS;
+      this.#failures = isFailure ? (wasStable ? 1 : this.#failures + 1) : 0;
       this.#startMs = isFailure
-        ? clock.monotonicMs() + Math.min(LONGEST_RETRY_MS, retryDelayMs(FIRST_RETRY_MS, this.#failures, random))
+        ? clock.monotonicMs() + Math.min(MAX_RETRY_DELAY_MS, retryDelayMs(INITIAL_RETRY_DELAY_MS, this.#failures, random))
         : -Infinity;
       if (isFailure) logger.warn({ error: result }, 'change log recording has stopped; the daemon will restart it');
       wake();
@@ -139,7 +139,7 @@ export class Recording {
     this.#context.queue.stopJob(this.#run.id, reason);
   }
 
-  #learn(report: RecordingReport | undefined): void {
+  #handleReport(report: RecordingReport | undefined): void {
     if (report === undefined || this.#run?.stopped === true) return;
     const { metrics, wake } = this.#context;
     const isNew = report.need !== undefined && this.#report?.need?.sinceMs !== report.need.sinceMs;
@@ -160,19 +160,20 @@ export class Recording {
     if (!joined) this.#backupMs = monotonicMs + BACKUP_INTERVAL_MS;
     logger.info({ reason, joined }, 'taking a backup, because the change log needs one');
     this.#backup = job.done
-      .then(() => clock.sleep(NOTICE_MS, stopping))
+      .then(() => clock.sleep(BACKUP_DISCOVERY_MS, stopping))
       .finally(() => {
         this.#backup = undefined;
         wake();
       });
   }
 
-  #beginCounters(): void {
+  #initCounters(): void {
     if (this.#config.changes.keepMs === undefined) return;
-    for (const reason of BREAKS) this.#context.metrics.add('etcd_warden_changes_breaks_total', { cluster: this.#config.name, reason }, 0);
+    for (const reason of BREAK_REASONS)
+      this.#context.metrics.add('etcd_warden_changes_breaks_total', { cluster: this.#config.name, reason }, 0);
   }
 
-  #measure(nowMs: number): void {
+  #recordMetrics(nowMs: number): void {
     if (this.#report === undefined) return;
     const { metrics } = this.#context;
     const cluster = { cluster: this.#config.name };
@@ -185,7 +186,7 @@ export class Recording {
     metrics.set('etcd_warden_changes_lag_seconds', cluster, Math.max(0, nowMs - storedMs) / 1000);
   }
 
-  #forget(): void {
+  #reset(): void {
     if (this.#sinceMs === undefined) return;
     this.#sinceMs = undefined;
     this.#report = undefined;
@@ -194,12 +195,12 @@ export class Recording {
 }
 
 /** @param window the recovery window from the last inventory */
-export function judgeRecording(status: RecordingStatus | undefined, window: RecoveryWindowJson | undefined, nowMs: number): Finding[] {
+export function evaluateRecording(status: RecordingStatus | undefined, window: RecoveryWindowJson | undefined, nowMs: number): Finding[] {
   if (status === undefined) return [];
   const { everyMs, keepMs, sinceMs, report } = status;
   const findings: Finding[] = [];
   // After a start, the recorder gets the same amount of time to catch up.
-  if (nowMs - Math.max(report?.storedMs ?? 0, sinceMs) > 2 * everyMs + LATE_MS) {
+  if (nowMs - Math.max(report?.storedMs ?? 0, sinceMs) > 2 * everyMs + LAG_TOLERANCE_MS) {
     const lagMs = nowMs - (report?.storedMs ?? sinceMs);
     const why = report?.problem ?? (report?.need === undefined ? undefined : 'they are waiting for a full backup');
     const measured = `changes of the last ${formatDurationShort(lagMs)} have not reached any store${why === undefined ? '' : `: ${why}`}`;

@@ -13,14 +13,14 @@ import {
   NEVER,
   recordingLogger,
   settle,
-  surveyResult,
+  inventoryResult,
 } from '../../test/support/daemon-fakes.ts';
 import { viewOfStatuses } from '../../test/support/membership.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { MemberStatus } from '../etcd/types.ts';
 import type { JobRequest } from './jobs.ts';
-import { ProgramReplaced } from './child.ts';
+import { BinaryReplaced } from './child.ts';
 import { runDaemon } from './run.ts';
 
 const MINUTE = 60_000;
@@ -28,12 +28,12 @@ const HOUR = 60 * MINUTE;
 const START = Date.parse('2026-11-22T11:59:30Z');
 
 describe('the daemon', () => {
-  let folder = '';
+  let directory = '';
   const stopping: (() => Promise<void>)[] = [];
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'daemon-'))));
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'daemon-'))));
   afterEach(async () => {
     for (const stop of stopping.splice(0)) await stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   async function start(
@@ -49,21 +49,21 @@ describe('the daemon', () => {
     } = {},
   ) {
     const clock = fakeClock(START);
-    const { logger, lines, said } = recordingLogger();
+    const { logger, lines, logged } = recordingLogger();
     const jobs = fakeJobs((job) => {
-      const answer = options.answer?.(job);
-      if (answer !== undefined) return answer;
-      return job.verb === 'survey' ? surveyResult(START - 20 * MINUTE) : job.verb === 'backup' ? NEVER : (EMPTY[job.verb] ?? {});
+      const response = options.answer?.(job);
+      if (response !== undefined) return response;
+      return job.verb === 'survey' ? inventoryResult(START - 20 * MINUTE) : job.verb === 'backup' ? NEVER : (EMPTY[job.verb] ?? {});
     });
     const stop = new AbortController();
     const notices: string[] = [];
     const campaigns: string[] = [];
     let hangup = (): void => {};
-    let next: () => Config = options.early ?? (() => daemonConfig(folder));
+    let next: () => Config = options.early ?? (() => daemonConfig(directory));
     const ready = Promise.withResolvers<string>();
     let ended = false;
     const daemon = runDaemon({
-      config: options.config ?? daemonConfig(folder),
+      config: options.config ?? daemonConfig(directory),
       reload: async () => Promise.resolve(next()),
       logger,
       signal: stop.signal,
@@ -72,9 +72,9 @@ describe('the daemon', () => {
       ports: {
         clock,
         random: options.random ?? (() => 0.5),
-        runner: () => (job, hooks) => jobs.run(job, hooks),
-        probe: () => async (store, asked) => {
-          asked(process.ppid);
+        createExecutor: () => (job, hooks) => jobs.run(job, hooks),
+        probe: () => async (store, onStarted) => {
+          onStarted(process.ppid);
           await options.probe?.(store.name);
         },
         startLeadership: (cluster, _logger, onChange) => {
@@ -89,7 +89,11 @@ describe('the daemon', () => {
             viewOfStatuses(options.members?.() ?? [], { clusterId: 1n, silent: options.members === undefined ? [down] : [] }),
           );
         },
-        notifier: { active: true, watchdogMs: options.watchdogMs, send: async (...words) => Promise.resolve(void notices.push(...words)) },
+        notifier: {
+          active: true,
+          watchdogMs: options.watchdogMs,
+          send: async (...assignments) => Promise.resolve(void notices.push(...assignments)),
+        },
         onHangup: (reload) => {
           hangup = reload;
           if (options.early !== undefined) reload();
@@ -110,7 +114,7 @@ describe('the daemon', () => {
       clock,
       jobs,
       lines,
-      said,
+      said: logged,
       notices,
       campaigns,
       url,
@@ -150,7 +154,7 @@ describe('the daemon', () => {
   test('exits with an error after the binary is upgraded, so that systemd starts the new version', async () => {
     const { daemon, clock, notices } = await start({
       answer: () => {
-        throw new ProgramReplaced('failed', 'another version is installed');
+        throw new BinaryReplaced('failed', 'another version is installed');
       },
     });
     stopping.pop();
@@ -163,15 +167,15 @@ describe('the daemon', () => {
     const { url, clock } = await start({
       answer: (job) =>
         job.verb === 'survey'
-          ? surveyResult(START - 9 * HOUR, { unaccepted: { lineage: 'abc', clusterId: 'f00' } })
+          ? inventoryResult(START - 9 * HOUR, { unaccepted: { lineage: 'abc', clusterId: 'f00' } })
           : job.verb === 'backup'
             ? fail('unreachable')
             : undefined,
     });
     await clock.advance(MINUTE);
-    const answer = await fetch(`${url}/readyz`);
-    const body = (await answer.json()) as { reasons: { code: string; message: string }[] };
-    expect(answer.status).toBe(503);
+    const response = await fetch(`${url}/readyz`);
+    const body = (await response.json()) as { reasons: { code: string; message: string }[] };
+    expect(response.status).toBe(503);
     expect(body.reasons.map(({ code }) => code)).toEqual(['too-old', 'generation-unaccepted']);
     expect(body.reasons[0]!.message).toMatch(
       /the newest complete backup is .* old, the limit is 3h; the last attempt failed: .*unreachable/,
@@ -180,7 +184,7 @@ describe('the daemon', () => {
   });
 
   test('takes one backup at a time', async () => {
-    const config = daemonConfig(folder, [clusterConfig({ name: 'a' }), clusterConfig({ name: 'b' })]);
+    const config = daemonConfig(directory, [clusterConfig({ name: 'a' }), clusterConfig({ name: 'b' })]);
     const { clock, jobs } = await start({ config });
     await clock.advance(MINUTE);
     expect(jobs.backups()).toHaveLength(1);
@@ -192,7 +196,7 @@ describe('the daemon', () => {
   test("logs an exception in one cluster's tick, and the schedules of all clusters continue", async () => {
     let calls = 0;
     const { clock, jobs, lines, ended } = await start({
-      config: daemonConfig(folder, [clusterConfig({ name: 'a' }), clusterConfig({ name: 'b' })], {
+      config: daemonConfig(directory, [clusterConfig({ name: 'a' }), clusterConfig({ name: 'b' })], {
         daemon: { graceMs: 10_000, heavyJobs: 2, sweepAgeMs: 3_600_000 },
       }),
       random: () => {
@@ -213,9 +217,9 @@ describe('the daemon', () => {
   });
 
   test('starts maintenance immediately under NOSPACE, and is not ready until the cluster has recovered', async () => {
-    let armed = true;
-    const members = (): readonly MemberStatus[] => [memberStatus(armed)];
-    const config = daemonConfig(folder, [clusterConfig({ maintenance: maintenanceConfig({ enabled: true }) })]);
+    let isAlarmActive = true;
+    const members = (): readonly MemberStatus[] => [memberStatus(isAlarmActive)];
+    const config = daemonConfig(directory, [clusterConfig({ maintenance: maintenanceConfig({ enabled: true }) })]);
     const { jobs, url, clock, notices } = await start({
       config,
       members,
@@ -231,7 +235,7 @@ describe('the daemon', () => {
     rounds()[0]!.progress({ step: 'defrag', subject: 'm1' });
     await clock.advance(MINUTE);
     expect(notices.join('\n')).toContain('defragmenting m1');
-    armed = false;
+    isAlarmActive = false;
     rounds()[0]!.resolve({ outcome: 'done', actions: [], plan: { refusals: [], steps: [], noSpace: false } });
     await expect.poll(async () => (await ready()).reasons).toEqual([]);
     expect(rounds()).toHaveLength(1);
@@ -239,12 +243,12 @@ describe('the daemon', () => {
 
   test('reloads new, changed and removed clusters without touching running jobs', async () => {
     const { clock, jobs, campaigns, reload, url, said, notices } = await start({
-      config: daemonConfig(folder, [clusterConfig({ name: 'goes' }), clusterConfig({ name: 'stays' })]),
+      config: daemonConfig(directory, [clusterConfig({ name: 'goes' }), clusterConfig({ name: 'stays' })]),
     });
     await clock.advance(MINUTE);
     const running = jobs.backups()[0]!;
     await reload(() =>
-      daemonConfig(folder, [
+      daemonConfig(directory, [
         clusterConfig({ name: 'stays', backup: { schedule: { cron: '*/10 * * * *', timeZone: 'UTC', jitterMs: 0 } } }),
         clusterConfig({ name: 'comes' }),
       ]),
@@ -262,14 +266,16 @@ describe('the daemon', () => {
   test('takes a backup immediately if a reload moves the store to an empty location', async () => {
     let newestMs: number | undefined = START + MINUTE;
     const { clock, jobs, reload, notices } = await start({
-      answer: ({ verb }) => (verb === 'survey' ? surveyResult(newestMs) : undefined),
+      answer: ({ verb }) => (verb === 'survey' ? inventoryResult(newestMs) : undefined),
     });
     await clock.advance(MINUTE);
     jobs.backups()[0]!.resolve(backupResult());
     await clock.advance(MINUTE);
     expect(jobs.backups()).toHaveLength(1);
     newestMs = undefined;
-    await reload(() => daemonConfig(folder, undefined, { stores: { local: { type: 'local', name: 'local', path: join(folder, 'new') } } }));
+    await reload(() =>
+      daemonConfig(directory, undefined, { stores: { local: { type: 'local', name: 'local', path: join(directory, 'new') } } }),
+    );
     await clock.advance(1_000);
     expect(jobs.backups()).toHaveLength(2);
     await clock.advance(MINUTE);
@@ -278,7 +284,7 @@ describe('the daemon', () => {
 
   test('starts a new election after a change of endpoints', async () => {
     const { campaigns, reload } = await start();
-    await reload(() => daemonConfig(folder, [clusterConfig({ endpoints: ['http://127.0.0.1:9999'] })]));
+    await reload(() => daemonConfig(directory, [clusterConfig({ endpoints: ['http://127.0.0.1:9999'] })]));
     expect(campaigns).toEqual(['+prod', '-prod', '+prod']);
   });
 
@@ -295,7 +301,7 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 1$/m);
     await clock.advance(MINUTE);
     expect(jobs.backups()).toHaveLength(1);
-    await reload(() => daemonConfig(folder));
+    await reload(() => daemonConfig(directory));
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 
@@ -313,7 +319,7 @@ describe('the daemon', () => {
     const { reload, said, url } = await start();
     const token = { origin: 'test', read: () => 'x' };
     await reload(() =>
-      daemonConfig(folder, undefined, { api: { listen: '0.0.0.0:0', token, certFile: undefined, keyFile: undefined, hosts: [] } }),
+      daemonConfig(directory, undefined, { api: { listen: '0.0.0.0:0', token, certFile: undefined, keyFile: undefined, hosts: [] } }),
     );
     expect(said('refused')).toBe(true);
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
@@ -321,31 +327,31 @@ describe('the daemon', () => {
 
   test('refuses a different state directory, which needs a restart, and names both directories', async () => {
     const { clock, jobs, reload, lines, url } = await start();
-    await reload(() => daemonConfig(join(folder, 'other'), [clusterConfig(), clusterConfig({ name: 'new' })]));
+    await reload(() => daemonConfig(join(directory, 'other'), [clusterConfig(), clusterConfig({ name: 'new' })]));
     expect(lines.find(({ message }) => message.includes('refused'))?.fields['error']).toMatchObject({
       code: 'config-invalid',
-      message: `stateDir cannot change from ${folder} to ${folder}/other while the daemon runs`,
+      message: `stateDir cannot change from ${directory} to ${directory}/other while the daemon runs`,
       hint: expect.stringContaining('restart the daemon'),
     });
-    expect(existsSync(join(folder, 'other'))).toBe(false);
+    expect(existsSync(join(directory, 'other'))).toBe(false);
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 1$/m);
     await clock.advance(MINUTE);
     expect(jobs.backups().map(({ job }) => job.request.cluster)).toEqual(['prod']);
-    await reload(() => daemonConfig(`${folder}/`));
+    await reload(() => daemonConfig(`${directory}/`));
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 
   test('warns that a different log level needs a restart', async () => {
     const { reload, said } = await start();
-    await reload(() => daemonConfig(folder, undefined, { log: { level: 'debug', format: 'json' } }));
+    await reload(() => daemonConfig(directory, undefined, { log: { level: 'debug', format: 'json' } }));
     expect(said('changes to log.level and log.format require a restart')).toBe(true);
   });
 
   test("is not ready while a store's disk hangs, reports what is stuck, and lists the stores again when it responds", async () => {
-    const frozen = Promise.withResolvers<void>();
-    const { clock, jobs, url } = await start({ probe: async () => frozen.promise });
+    const hungDisk = Promise.withResolvers<void>();
+    const { clock, jobs, url } = await start({ probe: async () => hungDisk.promise });
     await clock.advance(5 * MINUTE);
-    const measured = `the disk of ${folder} has not responded for 5m`;
+    const measured = `the disk of ${directory} has not responded for 5m`;
     expect(await (await fetch(`${url}/readyz`)).json()).toMatchObject({
       ready: false,
       reasons: [{ code: 'store-hangs', message: measured }],
@@ -353,7 +359,7 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_store_hangs\{store="local"\} 1$/m);
     const surveys = (): number => jobs.started.filter(({ job }) => job.verb === 'survey').length;
     const before = surveys();
-    frozen.resolve();
+    hungDisk.resolve();
     await settle();
     expect(surveys()).toBe(before + 1);
     expect(await (await fetch(`${url}/readyz`)).json()).toMatchObject({ reasons: [] });
@@ -388,30 +394,30 @@ describe('the daemon', () => {
   test('notifies the systemd watchdog, and reports its status', async () => {
     const { clock, notices } = await start({ watchdogMs: 60_000 });
     await clock.advance(2 * MINUTE);
-    const fed = notices.filter((line) => line === 'WATCHDOG=1').length;
-    expect(fed).toBeGreaterThanOrEqual(6);
+    const keepAlives = notices.filter((line) => line === 'WATCHDOG=1').length;
+    expect(keepAlives).toBeGreaterThanOrEqual(6);
     expect(notices.find((line) => line.startsWith('STATUS=protected; prod: newest'))).toBeDefined();
     expect(notices.find((line) => line.includes('backing up'))).toBeDefined();
   });
 
   test('does not start if its address is in use', async () => {
     const { url } = await start();
-    const config = daemonConfig(folder, undefined, { http: { details: 'loopback', listen: url.replace('http://', '') } });
+    const config = daemonConfig(directory, undefined, { http: { details: 'loopback', listen: url.replace('http://', '') } });
     await expect(start({ config })).rejects.toMatchObject({ code: 'address-unusable' });
   });
 
   test('serves the API, which refuses backups during shutdown', async () => {
     const token = { origin: 'test', read: () => 'let-me-in' };
     const port = await freePort();
-    const config = daemonConfig(folder, undefined, {
+    const config = daemonConfig(directory, undefined, {
       api: { listen: `127.0.0.1:${port}`, token, certFile: undefined, keyFile: undefined, hosts: [] },
     });
     const { jobs, stop, clock, daemon } = await start({ config });
     const call = async (method: string, path: string) =>
       fetch(`http://127.0.0.1:${port}/api/v1${path}`, { method, headers: { authorization: 'Bearer let-me-in' } });
-    const answer = await call('POST', '/clusters/prod/backup');
-    const { job } = (await answer.json()) as { job: string };
-    expect(answer.status).toBe(202);
+    const response = await call('POST', '/clusters/prod/backup');
+    const { job } = (await response.json()) as { job: string };
+    expect(response.status).toBe(202);
     expect(await (await call('GET', `/jobs/${job}`)).json()).toMatchObject({ id: job, verb: 'backup', state: 'running', error: null });
     jobs.backups()[0]!.resolve(backupResult());
     await settle();

@@ -7,34 +7,34 @@ import { formatAddress } from '../http/address.ts';
 import { Listeners } from '../http/listeners.ts';
 import type { PageModel } from '../http/page/model.ts';
 import type { ApiSource, ProbeSource, ReadyReport } from '../http/types.ts';
-import { Messenger } from '../notify/messenger.ts';
+import { Notifier } from '../notify/messenger.ts';
 import { send } from '../notify/send.ts';
 import type { Finding } from '../doctor/types.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
-import { fromDisk, nameDisk } from '../store/local/wait.ts';
+import { withDiskTimeout, registerDisk } from '../store/local/wait.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
-import { ProgramReplaced, STALL_MS } from './child.ts';
+import { BinaryReplaced, STALL_TIMEOUT_MS } from './child.ts';
 import { systemClock, type Clock } from './clock.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import { Advisor } from './advisor.ts';
-import { countElections, type ElectionCounter } from './elections.ts';
+import { createElectionCounter, type ElectionCounter } from './elections.ts';
 import { conditionsOf } from './conditions.ts';
-import { Disks, type ProbeDisk } from './disks.ts';
+import { DiskMonitor, type ProbeDisk } from './disks.ts';
 import { FindingMetrics } from './finding-metrics.ts';
 import { findingsOf } from './findings.ts';
-import { GivenUpJobs } from './given-up-jobs.ts';
+import { AbandonedJobs } from './given-up-jobs.ts';
 import { isListing, readiness, SCHEDULER_STUCK_MS, statusText } from './health.ts';
-import { JobQueue, type Runner } from './job-queue.ts';
+import { JobQueue, type JobExecutor } from './job-queue.ts';
 import { NO_CLUSTER } from './jobs.ts';
-import { startLeadership, worksHere, type StartLeadership } from './leadership.ts';
+import { startLeadership, isActive, type StartLeadership } from './leadership.ts';
 import { MountedFiles } from './mounted-files.ts';
-import { OtherClusters } from './other-clusters.ts';
+import { ClusterDiscovery } from './other-clusters.ts';
 import { pageModel } from './page.ts';
 import { readQuotaFromMetrics, type ReadQuota } from './quotas.ts';
-import { childProbe, childRunner, type Hanging } from './runner.ts';
+import { createDiskProbe, createJobExecutor, type HangTrackers } from './runner.ts';
 import { Scheduler } from './scheduler.ts';
-import { reloadingNow, reportStatus, statusLine, type SystemdStatus, systemdNotifier, type Notifier } from './systemd.ts';
+import { reloadingNow, reportStatus, statusLine, type SystemdStatus, systemdNotifier, type SystemdNotifier } from './systemd.ts';
 import { jobJson, statusJson } from './views.ts';
 import { observeWithClient, type Observe } from './observer.ts';
 
@@ -54,14 +54,14 @@ export interface DaemonOptions {
 
 export interface DaemonPorts {
   readonly clock: Clock;
-  readonly runner: (config: () => Config, logger: Logger, hanging: Hanging) => Runner;
+  readonly createExecutor: (config: () => Config, logger: Logger, hanging: HangTrackers) => JobExecutor;
   readonly probe: (config: () => Config, logger: Logger) => ProbeDisk;
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
   /** If undefined, each probe counts at most one election. */
   readonly electionCounter: ElectionCounter | undefined;
-  readonly notifier: Notifier;
+  readonly notifier: SystemdNotifier;
   readonly send: typeof send;
   readonly random: () => number;
   /** Calls `reload` on every SIGHUP. @returns a function that removes the handler */
@@ -69,7 +69,7 @@ export interface DaemonPorts {
 }
 
 /** If the disk hangs for this long, the daemon starts without its state directory. */
-const STATE_MS = 20_000;
+const STATE_DIRECTORY_TIMEOUT_MS = 20_000;
 /** How often the listeners re-read their certificate and token, and the daemon checks for replaced files. */
 const REFRESH_INTERVAL_MS = 60_000;
 /** Running jobs may use this share of the grace period before the daemon stops them. */
@@ -92,36 +92,36 @@ class Daemon {
   readonly #logger: Logger;
   readonly #metrics: Metrics = createMetrics();
   readonly #ports: DaemonPorts;
-  readonly #disks: Disks;
-  readonly #givenUp: GivenUpJobs;
+  readonly #disks: DiskMonitor;
+  readonly #abandonedJobs: AbandonedJobs;
   readonly #queue: JobQueue;
   readonly #listeners: Listeners;
-  readonly #messenger: Messenger;
+  readonly #notifications: Notifier;
   readonly #scheduler: Scheduler;
-  readonly #others: OtherClusters;
+  readonly #discovery: ClusterDiscovery;
   readonly #advisor: Advisor;
   readonly #findingMetrics = new FindingMetrics(this.#metrics);
   readonly #mountedFiles = new MountedFiles();
-  readonly #end: (error: WardenError) => void;
+  readonly #exit: (error: WardenError) => void;
   #config: Config;
   #loadedMs: number;
   #reloading: Promise<void> = Promise.resolve();
 
-  /** @param end called when the daemon must be restarted to continue */
-  constructor(options: DaemonOptions, end: (error: WardenError) => void) {
+  /** @param exit called when the daemon must be restarted to continue */
+  constructor(options: DaemonOptions, exit: (error: WardenError) => void) {
     const { config, logger, signal } = options;
-    this.#end = end;
+    this.#exit = exit;
     this.#options = options;
     this.#logger = logger;
     this.#config = config;
     this.#ports = {
       clock: systemClock,
-      runner: childRunner,
-      probe: childProbe,
+      createExecutor: createJobExecutor,
+      probe: createDiskProbe,
       startLeadership,
       observe: observeWithClient,
       readQuota: readQuotaFromMetrics,
-      electionCounter: countElections,
+      electionCounter: createElectionCounter,
       notifier: systemdNotifier(process.env, logger),
       send,
       random: Math.random,
@@ -133,34 +133,34 @@ class Daemon {
     };
     const { clock } = this.#ports;
     const metrics = this.#metrics;
-    nameDisk(config.stateDir);
+    registerDisk(config.stateDir);
     const current = (): Config => this.#config;
-    this.#givenUp = new GivenUpJobs({ clock, logger, metrics, stateDir: config.stateDir });
-    this.#disks = new Disks({
+    this.#abandonedJobs = new AbandonedJobs({ clock, logger, metrics, stateDir: config.stateDir });
+    this.#disks = new DiskMonitor({
       clock,
       logger,
       metrics,
-      probe: this.#givenUp.probeWith(this.#ports.probe(current, logger)),
-      hangs: ({ path, pid, sinceMs }) => this.#givenUp.note({ pid, verb: 'probe', cluster: NO_CLUSTER, stores: [path], sinceMs }),
-      answers: ({ store, pid }) => {
-        this.#givenUp.forget(pid);
-        void this.#givenUp.tick();
-        this.#scheduler.storeAnswers(store);
+      probe: this.#abandonedJobs.probeWith(this.#ports.probe(current, logger)),
+      onHung: ({ path, pid, sinceMs }) => this.#abandonedJobs.note({ pid, verb: 'probe', cluster: NO_CLUSTER, stores: [path], sinceMs }),
+      onRecovered: ({ store, pid }) => {
+        this.#abandonedJobs.forget(pid);
+        void this.#abandonedJobs.tick();
+        this.#scheduler.onStoreRecovered(store);
       },
     });
-    const runner = this.#ports.runner(current, logger, { disks: this.#disks, givenUp: this.#givenUp });
+    const runner = this.#ports.createExecutor(current, logger, { disks: this.#disks, abandonedJobs: this.#abandonedJobs });
     this.#loadedMs = clock.now();
-    const run: Runner = (job, hooks) =>
+    const run: JobExecutor = (job, hooks) =>
       runner(job, hooks).catch((error: unknown) => {
-        if (error instanceof ProgramReplaced) end(error);
+        if (error instanceof BinaryReplaced) exit(error);
         throw error;
       });
     this.#queue = new JobQueue(run, clock, metrics);
     this.#scheduler = new Scheduler({ ...this.#ports, queue: this.#queue, logger, metrics });
-    this.#others = new OtherClusters({ ...this.#ports, queue: this.#queue, logger, metrics, wake: () => this.#scheduler.wake() });
+    this.#discovery = new ClusterDiscovery({ ...this.#ports, queue: this.#queue, logger, metrics, wake: () => this.#scheduler.wake() });
     this.#listeners = new Listeners({ probes: this.#probeSource(), api: this.#apiSource() }, logger);
     this.#advisor = new Advisor(logger, signal);
-    this.#messenger = new Messenger(config.notify, { clock, logger, metrics, send: this.#ports.send, signal });
+    this.#notifications = new Notifier(config.notify, { clock, logger, metrics, send: this.#ports.send, signal });
   }
 
   async run(): Promise<void> {
@@ -173,11 +173,11 @@ class Daemon {
     const removeHangup = onHangup(() => this.#hangup());
     const refreshing = setInterval(() => {
       void this.#listeners.refresh();
-      void this.#lookAtMounts();
+      void this.#checkMounts();
     }, REFRESH_INTERVAL_MS);
     try {
       this.#metrics.set('etcd_warden_build_info', { version, node: process.versions.node }, 1);
-      await this.#givenUp.tick();
+      await this.#abandonedJobs.tick();
       await this.#apply(this.#config);
       started.resolve();
       const [probes, api] = (['probes', 'api'] as const).map((name) => {
@@ -200,20 +200,20 @@ class Daemon {
 
   #report(): void {
     this.#disks.tick();
-    void this.#givenUp.tick();
+    void this.#abandonedJobs.tick();
     const configured = this.#scheduler.statuses();
-    this.#others.tick(configured.every(({ survey }) => survey !== undefined));
-    const statuses = [...configured, ...this.#others.watched()];
+    this.#discovery.tick(configured.every(({ inventory }) => inventory !== undefined));
+    const statuses = [...configured, ...this.#discovery.watched()];
     const ready = this.#ready(statuses);
     // The problems of a dismissed cluster are resolved. They have not passed to another daemon.
-    const ours = new Set([
-      ...statuses.filter(({ leadership }) => worksHere(leadership)).map(({ cluster }) => cluster),
-      ...this.#others.dismissed,
+    const activeClusters = new Set([
+      ...statuses.filter(({ leadership }) => isActive(leadership)).map(({ cluster }) => cluster),
+      ...this.#discovery.dismissed,
     ]);
     const findings = new Map(statuses.map((status) => [status.cluster, this.#findingsOf(status)]));
     this.#findingMetrics.update(new Map([...findings, ['', ownFindings(ready)]]));
     const advised = statuses.map((status) => [status.cluster, this.#advise(findings.get(status.cluster) ?? [], status)] as const);
-    this.#messenger.update(conditionsOf(statuses, ready, Object.fromEntries(advised)), (cluster) => ours.has(cluster));
+    this.#notifications.update(conditionsOf(statuses, ready, Object.fromEntries(advised)), (cluster) => activeClusters.has(cluster));
   }
 
   /** A bug in the evaluation must not stop the backups. */
@@ -241,7 +241,7 @@ class Daemon {
       const config = await this.#options.reload();
       this.#requireSameState(config);
       await this.#listeners.apply(config);
-      this.#messenger.configure(config.notify);
+      this.#notifications.configure(config.notify);
       this.#loadedMs = this.#ports.clock.now();
       await this.#apply(config);
       this.#logger.info({ clusters: Object.keys(config.clusters) }, 'the configuration was reloaded');
@@ -272,7 +272,7 @@ class Daemon {
     const { stateDir, daemon } = config;
     this.#config = config;
     try {
-      await fromDisk(stateDir, () => mkdir(stateDir, { recursive: true, mode: 0o700 }), { limitMs: STATE_MS });
+      await withDiskTimeout(stateDir, () => mkdir(stateDir, { recursive: true, mode: 0o700 }), { timeoutMs: STATE_DIRECTORY_TIMEOUT_MS });
     } catch (error) {
       this.#logger.warn(
         { error: asError(error) },
@@ -281,19 +281,19 @@ class Daemon {
     }
     this.#queue.setHeavyLimit(daemon.heavyJobs);
     this.#disks.configure(config.stores);
-    await this.#others.configure(config);
+    await this.#discovery.configure(config);
     await this.#scheduler.apply(config);
     this.#metrics.set('etcd_warden_config_loaded_timestamp_seconds', {}, this.#loadedMs / 1000);
     this.#metrics.set('etcd_warden_config_reload_failed', {}, 0);
     // Records the baseline before the daemon is ready, so that a file that is replaced later is detected.
-    await this.#lookAtMounts();
+    await this.#checkMounts();
   }
 
-  async #lookAtMounts(): Promise<void> {
+  async #checkMounts(): Promise<void> {
     const { signal } = this.#options;
     try {
-      const reason = await this.#mountedFiles.look(Object.values(this.#config.clusters), signal);
-      if (reason !== undefined && !signal.aborted) this.#end(reason);
+      const reason = await this.#mountedFiles.check(Object.values(this.#config.clusters), signal);
+      if (reason !== undefined && !signal.aborted) this.#exit(reason);
     } catch (error) {
       this.#logger.warn({ error: asError(error) }, 'cannot determine whether the node has replaced its certificates');
     }
@@ -307,7 +307,7 @@ class Daemon {
     void notifier.send('STOPPING=1', statusLine(running > 0 ? 'stopping; waiting for running jobs' : 'stopping'));
     this.#disks.close();
     const ended = new AbortController();
-    const closed = Promise.all([this.#queue.close(), this.#scheduler.close(), this.#others.close()]).finally(() => ended.abort());
+    const closed = Promise.all([this.#queue.close(), this.#scheduler.close(), this.#discovery.close()]).finally(() => ended.abort());
     await clock.sleep(graceMs * FINISH_SHARE, ended.signal);
     if (!ended.signal.aborted) {
       this.#logger.warn({ running: this.#queue.running }, 'stopping the running jobs, because half of the grace period has elapsed');
@@ -323,10 +323,11 @@ class Daemon {
   #systemdStatus(): SystemdStatus {
     const sinceTickMs = this.#scheduler.sinceTickMs();
     // The daemon kills a stalled job after STALL_TIMEOUT_MS. If the job is still running, the daemon itself is stuck.
-    const works = sinceTickMs < SCHEDULER_STUCK_MS && this.#queue.longestSilenceMs() < STALL_MS + SCHEDULER_STUCK_MS;
-    if (!works) this.#logger.error({ sinceTickMs }, 'the daemon is making no progress, so it has stopped notifying the systemd watchdog');
+    const isHealthy = sinceTickMs < SCHEDULER_STUCK_MS && this.#queue.maxIdleMs() < STALL_TIMEOUT_MS + SCHEDULER_STUCK_MS;
+    if (!isHealthy)
+      this.#logger.error({ sinceTickMs }, 'the daemon is making no progress, so it has stopped notifying the systemd watchdog');
     const statuses = this.#statuses();
-    return { works, text: statusText(statuses, this.#ready(), this.#ports.clock.now()), passing: statuses.some(isListing) };
+    return { isHealthy, text: statusText(statuses, this.#ready(), this.#ports.clock.now()), isTransient: statuses.some(isListing) };
   }
 
   #probeSource(): ProbeSource {
@@ -341,16 +342,16 @@ class Daemon {
   }
 
   #page(): PageModel {
-    this.#scheduler.watched();
+    this.#scheduler.onPageViewed();
     const configured = this.#scheduler.statuses();
     return pageModel({
       version: this.#options.version,
       nowMs: this.#ports.clock.now(),
-      findings: ownFindings(this.#ready([...configured, ...this.#others.watched()])),
-      clusters: [...configured, ...this.#others.statuses()],
-      starting: this.#awaited().length > 0,
+      findings: ownFindings(this.#ready([...configured, ...this.#discovery.watched()])),
+      clusters: [...configured, ...this.#discovery.statuses()],
+      starting: this.#pendingClusters().length > 0,
       watching: this.#config.watch,
-      dismissed: this.#others.dismissed,
+      dismissed: this.#discovery.dismissed,
       jobs: this.#queue.list(),
       advise: this.#advise,
     });
@@ -385,17 +386,17 @@ class Daemon {
           ready: this.#ready(),
           clusters: this.#statuses(),
           jobs: this.#queue.list(),
-          stuck: this.#givenUp.known,
+          stuck: this.#abandonedJobs.known,
         }),
     };
   }
 
   /** Returns the status of all clusters that this daemon is responsible for. */
   #statuses(): ClusterStatus[] {
-    return [...this.#scheduler.statuses(), ...this.#others.watched()];
+    return [...this.#scheduler.statuses(), ...this.#discovery.watched()];
   }
 
-  #awaited(): string[] {
+  #pendingClusters(): string[] {
     return Object.keys(this.#config.clusters).filter((name) => this.#scheduler.get(name) === undefined);
   }
 
@@ -404,9 +405,9 @@ class Daemon {
       nowMs: this.#ports.clock.now(),
       sinceTickMs: this.#scheduler.sinceTickMs(),
       stopping: this.#options.signal.aborted,
-      stuck: this.#givenUp.known,
-      awaited: this.#awaited(),
-      others: this.#others.findings(this.#config),
+      stuck: this.#abandonedJobs.known,
+      awaited: this.#pendingClusters(),
+      others: this.#discovery.findings(this.#config),
       advise: this.#advise,
     });
   }

@@ -4,16 +4,16 @@ import { asError } from '../errors.ts';
 import type { ClusterContext } from './cluster-context.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 
-export class ScheduledWork {
+export class ScheduledTask {
   readonly #context: Pick<ClusterContext, 'logger' | 'stopping'>;
   /** Called after each run. */
-  readonly #ended: () => void;
+  readonly #onRunEnd: () => void;
   #slots: Slots | undefined;
   #run: Promise<void> | undefined;
 
-  constructor(schedule: Schedule, context: Pick<ClusterContext, 'logger' | 'stopping'>, ended: () => void) {
+  constructor(schedule: Schedule, context: Pick<ClusterContext, 'logger' | 'stopping'>, onRunEnd: () => void) {
     this.#context = context;
-    this.#ended = ended;
+    this.#onRunEnd = onRunEnd;
     this.#slots = slotsOf(schedule);
   }
 
@@ -41,7 +41,7 @@ export class ScheduledWork {
         .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a scheduled task'))
         .finally(() => {
           this.#run = undefined;
-          this.#ended();
+          this.#onRunEnd();
         });
     }
     return this.#slots.next(nowMs) ?? Infinity;

@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import { packConfig } from '../config/pack.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
-import { LONGEST_SLEEP_MS } from './clock.ts';
-import { ClusterRunner, type ClusterStatus, type RunnerPorts } from './cluster-runner.ts';
+import { MAX_SLEEP_MS } from './clock.ts';
+import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster-runner.ts';
 import { configurationFor } from './environment.ts';
-import { beginCounters } from './job-metrics.ts';
+import { initCounters } from './job-metrics.ts';
 
 const OBSERVE_INTERVAL_MS = 60_000;
 /**
@@ -14,28 +14,28 @@ const OBSERVE_INTERVAL_MS = 60_000;
  * still reacts within a second.
  */
 const PAUSE_FACTOR = 20;
-const LONGEST_PAUSE_MS = 1_000;
+const MAX_PAUSE_MS = 1_000;
 /** At this rate, hundreds of clusters are probed within seconds. */
-const LOOKS_AT_ONCE = 8;
-const LOOKS_EVERY_MS = 100;
+const PROBE_BATCH_SIZE = 8;
+const PROBE_BATCH_INTERVAL_MS = 100;
 /** For this long after a request for the status page, the members are probed as often as the page polls the daemon. */
-const WATCHED_MS = 60_000;
-const WATCHED_INTERVAL_MS = 10_000;
+const PAGE_VIEW_WINDOW_MS = 60_000;
+const PAGE_VIEW_INTERVAL_MS = 10_000;
 
 export class Scheduler {
-  readonly #ports: Omit<RunnerPorts, 'wake'>;
-  readonly #runners = new Map<string, ClusterRunner>();
+  readonly #ports: Omit<ControllerPorts, 'wake'>;
+  readonly #controllers = new Map<string, ClusterController>();
   /** Per cluster: the locations of its stores. */
-  readonly #places = new Map<string, string>();
+  readonly #storeLocations = new Map<string, string>();
   /** Per cluster: a hash of the configuration that its recorder receives. */
   readonly #settings = new Map<string, string>();
   #wake = new AbortController();
   /** This time and the next are on the monotonic clock. */
   #tickedMs: number;
   #observedMs = -Infinity;
-  #watchedMs = -Infinity;
+  #pageViewedMs = -Infinity;
 
-  constructor(ports: Omit<RunnerPorts, 'wake'>) {
+  constructor(ports: Omit<ControllerPorts, 'wake'>) {
     this.#ports = ports;
     this.#tickedMs = ports.clock.monotonicMs();
   }
@@ -44,25 +44,25 @@ export class Scheduler {
   async apply(config: Config): Promise<void> {
     const { clusters, stores, stateDir } = config;
     const { logger, metrics } = this.#ports;
-    for (const [name, runner] of this.#runners) if (clusters[name] === undefined) await this.#remove(name, runner);
+    for (const [name, controller] of this.#controllers) if (clusters[name] === undefined) await this.#remove(name, controller);
     for (const cluster of Object.values(clusters)) {
       const { name } = cluster;
-      const places = placesOf(cluster, stores);
-      const otherStores = this.#places.get(name) !== places;
-      this.#places.set(name, places);
+      const locations = storeLocationsOf(cluster, stores);
+      const otherStores = this.#storeLocations.get(name) !== locations;
+      this.#storeLocations.set(name, locations);
       const settings = cluster.changes.keepMs === undefined ? '' : settingsOf(name, config);
       const otherSettings = this.#settings.get(name) !== settings;
       this.#settings.set(name, settings);
-      const existing = this.#runners.get(name);
+      const existing = this.#controllers.get(name);
       if (existing !== undefined) {
         await existing.configure(cluster, { otherStores, otherSettings });
         continue;
       }
       const ports = { ...this.#ports, logger: logger.child({ cluster: name }), wake: () => this.wake() };
-      const runner = new ClusterRunner(cluster, stateDir, ports);
-      beginCounters(metrics, cluster);
-      await runner.open();
-      this.#runners.set(name, runner);
+      const controller = new ClusterController(cluster, stateDir, ports);
+      initCounters(metrics, cluster);
+      await controller.open();
+      this.#controllers.set(name, controller);
     }
     this.wake();
   }
@@ -75,13 +75,13 @@ export class Scheduler {
       this.#tickedMs = clock.monotonicMs();
       const nowMs = clock.now();
       metrics.set('etcd_warden_scheduler_last_tick_timestamp_seconds', {}, nowMs / 1000);
-      const runners = [...this.#runners.values()];
-      const nextMs = Math.min(...runners.map((runner) => runner.tick()));
-      const isWatched = this.#tickedMs - this.#watchedMs < WATCHED_MS;
-      const intervalMs = isWatched ? WATCHED_INTERVAL_MS : OBSERVE_INTERVAL_MS;
+      const controllers = [...this.#controllers.values()];
+      const nextMs = Math.min(...controllers.map((controller) => controller.tick()));
+      const isPageViewed = this.#tickedMs - this.#pageViewedMs < PAGE_VIEW_WINDOW_MS;
+      const intervalMs = isPageViewed ? PAGE_VIEW_INTERVAL_MS : OBSERVE_INTERVAL_MS;
       if (this.#tickedMs - this.#observedMs >= intervalMs) {
         this.#observedMs = this.#tickedMs;
-        void this.#observe(runners, signal);
+        void this.#observe(controllers, signal);
       }
       try {
         afterTick();
@@ -89,27 +89,27 @@ export class Scheduler {
         logger.error({ error: asError(error) }, 'unexpected error while reporting the state of the clusters; the schedules continue');
       }
       // Each cluster wakes the loop several times a minute, and every iteration ticks all clusters.
-      const pauseMs = Math.min(LONGEST_PAUSE_MS, (clock.monotonicMs() - this.#tickedMs) * PAUSE_FACTOR);
+      const pauseMs = Math.min(MAX_PAUSE_MS, (clock.monotonicMs() - this.#tickedMs) * PAUSE_FACTOR);
       if (pauseMs > 0) await clock.sleep(pauseMs, signal);
       // The lower limit prevents a busy loop if a wrong time is ever returned.
-      const sleepMs = Math.max(10, Math.min(isWatched ? WATCHED_INTERVAL_MS : LONGEST_SLEEP_MS, nextMs - clock.now()));
+      const sleepMs = Math.max(10, Math.min(isPageViewed ? PAGE_VIEW_INTERVAL_MS : MAX_SLEEP_MS, nextMs - clock.now()));
       await clock.sleep(sleepMs, AbortSignal.any([signal, this.#wake.signal]));
     }
   }
 
   /** Probes in batches: hundreds of concurrent probes would need a lot of memory and delay everything else. */
-  async #observe(runners: readonly ClusterRunner[], signal: AbortSignal): Promise<void> {
-    for (const [index, runner] of runners.entries()) {
-      if (index > 0 && index % LOOKS_AT_ONCE === 0) await this.#ports.clock.sleep(LOOKS_EVERY_MS, signal);
+  async #observe(controllers: readonly ClusterController[], signal: AbortSignal): Promise<void> {
+    for (const [index, controller] of controllers.entries()) {
+      if (index > 0 && index % PROBE_BATCH_SIZE === 0) await this.#ports.clock.sleep(PROBE_BATCH_INTERVAL_MS, signal);
       if (signal.aborted) return;
-      void runner.observe();
+      void controller.observe();
     }
   }
 
   /** Called when the status page is viewed, so that its data is at most a few seconds old. */
-  watched(): void {
-    this.#watchedMs = this.#ports.clock.monotonicMs();
-    if (this.#watchedMs - this.#observedMs >= WATCHED_INTERVAL_MS) this.wake();
+  onPageViewed(): void {
+    this.#pageViewedMs = this.#ports.clock.monotonicMs();
+    if (this.#pageViewedMs - this.#observedMs >= PAGE_VIEW_INTERVAL_MS) this.wake();
   }
 
   /** Makes the loop call `tick` now. */
@@ -117,17 +117,17 @@ export class Scheduler {
     this.#wake.abort();
   }
 
-  get(cluster: string): ClusterRunner | undefined {
-    return this.#runners.get(cluster);
+  get(cluster: string): ClusterController | undefined {
+    return this.#controllers.get(cluster);
   }
 
   /** Called when the disk of a local store responds again, because its backups may be behind. */
-  storeAnswers(store: string): void {
-    for (const runner of this.#runners.values()) runner.storeAnswers(store);
+  onStoreRecovered(store: string): void {
+    for (const controller of this.#controllers.values()) controller.onStoreRecovered(store);
   }
 
   statuses(): ClusterStatus[] {
-    return [...this.#runners.values()].map((runner) => runner.status());
+    return [...this.#controllers.values()].map((controller) => controller.status());
   }
 
   /** Returns the time since the loop last ran. */
@@ -137,21 +137,21 @@ export class Scheduler {
 
   /** Starts no new work, and waits for the running jobs. */
   async close(): Promise<void> {
-    await Promise.all([...this.#runners.values()].map((runner) => runner.close()));
+    await Promise.all([...this.#controllers.values()].map((controller) => controller.close()));
   }
 
   /** Lets the standbys take over immediately. */
   async resign(): Promise<void> {
-    await Promise.allSettled([...this.#runners.values()].map((runner) => runner.resign()));
+    await Promise.allSettled([...this.#controllers.values()].map((controller) => controller.resign()));
   }
 
-  async #remove(name: string, runner: ClusterRunner): Promise<void> {
-    this.#runners.delete(name);
+  async #remove(name: string, controller: ClusterController): Promise<void> {
+    this.#controllers.delete(name);
     this.#settings.delete(name);
-    await runner.resign();
+    await controller.resign();
     // A job that is still running may set metrics when it finishes.
-    void runner.close().then(() => {
-      if (!this.#runners.has(name)) this.#ports.metrics.forgetCluster(name);
+    void controller.close().then(() => {
+      if (!this.#controllers.has(name)) this.#ports.metrics.forgetCluster(name);
     });
   }
 }
@@ -164,7 +164,7 @@ function settingsOf(name: string, config: Config): string {
 }
 
 /** Changes when a store of the cluster is added, removed or moved. */
-function placesOf({ backup }: ClusterConfig, stores: Config['stores']): string {
+function storeLocationsOf({ backup }: ClusterConfig, stores: Config['stores']): string {
   return JSON.stringify(
     backup.stores.toSorted().map((name) => {
       const { type, path, bucket, container, prefix, endpoint } = { ...stores[name] } as Readonly<Record<string, unknown>>;

@@ -3,7 +3,7 @@ import { constants, setPriority } from 'node:os';
 import { unpackConfig } from '../config/pack.ts';
 import type { JobContext, ProgressEvent } from '../context.ts';
 import { WardenError, asError } from '../errors.ts';
-import { disksHang, nameDisk } from '../store/local/wait.ts';
+import { markDisksHung, registerDisk } from '../store/local/wait.ts';
 import { fieldsForLog, serializeError } from '../telemetry/fields.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { version } from '../version.ts';
@@ -11,49 +11,49 @@ import { JOBS, type JobRequest } from './jobs.ts';
 import type { ChildMessage, ParentMessage, StartMessage } from './messages.ts';
 
 /** If the daemon dies, the job gets this long to abort uploads and remove temporary files. */
-const ORPHAN_MS = 5_000;
+const ORPHAN_GRACE_MS = 5_000;
 const PROGRESS_INTERVAL_MS = 250;
 
 type RunJob = (job: JobRequest, context: JobContext) => Promise<unknown>;
 type Send = (message: ChildMessage) => void;
 
 export function serveJob(runJob: RunJob): void {
-  const own = new Served(runJob, send);
+  const own = new RunningJob(runJob, send);
   /** The jobs that share this process (shared-process.ts). */
-  const guests = new Map<string, Served>();
+  const hostedJobs = new Map<string, RunningJob>();
   const abort = (reason: string): void => {
-    for (const job of [own, ...guests.values()]) job.abort(reason);
+    for (const job of [own, ...hostedJobs.values()]) job.abort(reason);
   };
-  void own.answer.then(async (message) => {
-    await Promise.all([...guests.values()].map((guest) => guest.answer));
-    await answer(message);
+  void own.result.then(async (message) => {
+    await Promise.all([...hostedJobs.values()].map((hostedJob) => hostedJob.result));
+    await sendAndExit(message);
   });
 
-  function takeFor(id: string, message: StartMessage | { readonly type: 'stop' }): void {
+  function dispatchToHostedJob(id: string, message: StartMessage | { readonly type: 'stop' }): void {
     if (message.type === 'stop') {
-      guests.get(id)?.abort('the daemon no longer needs it');
+      hostedJobs.get(id)?.abort('the daemon no longer needs it');
       return;
     }
-    const tell: Send = (about) => send({ type: 'from', id, message: about });
-    const guest = new Served(runJob, tell);
-    guests.set(id, guest);
-    void guest.answer.then((last) => {
-      guests.delete(id);
-      tell(last);
+    const forward: Send = (inner) => send({ type: 'from', id, message: inner });
+    const hostedJob = new RunningJob(runJob, forward);
+    hostedJobs.set(id, hostedJob);
+    void hostedJob.result.then((last) => {
+      hostedJobs.delete(id);
+      forward(last);
     });
-    guest.start(message);
+    hostedJob.start(message);
   }
 
   process.on('message', (message: ParentMessage) => {
     if (message.type === 'stop') abort('the daemon is stopping');
-    else if (message.type === 'hurry') own.hurry();
-    else if (message.type === 'hangs') disksHang(message.folders);
-    else if (message.type === 'to') takeFor(message.id, message.message);
+    else if (message.type === 'hurry') own.yieldSignal();
+    else if (message.type === 'hangs') markDisksHung(message.folders);
+    else if (message.type === 'to') dispatchToHostedJob(message.id, message.message);
     else own.start(message);
   });
   process.on('disconnect', () => {
     abort('the daemon has died');
-    setTimeout(() => process.exit(130), ORPHAN_MS).unref();
+    setTimeout(() => process.exit(130), ORPHAN_GRACE_MS).unref();
     if (!own.hasStarted) process.exit(130);
   });
   // Node prints its warnings where nothing reads them. This warning indicates a leak.
@@ -66,12 +66,12 @@ export function serveJob(runJob: RunJob): void {
 }
 
 /** One job that runs in this process. */
-class Served {
+class RunningJob {
   readonly #runJob: RunJob;
   readonly #send: Send;
   readonly #stop = new AbortController();
   readonly #hurry = new AbortController();
-  readonly #answer = Promise.withResolvers<ChildMessage>();
+  readonly #result = Promise.withResolvers<ChildMessage>();
   hasStarted = false;
 
   constructor(runJob: RunJob, send: Send) {
@@ -80,8 +80,8 @@ class Served {
   }
 
   /** The final message. Never rejects. */
-  get answer(): Promise<ChildMessage> {
-    return this.#answer.promise;
+  get result(): Promise<ChildMessage> {
+    return this.#result.promise;
   }
 
   abort(reason: string): void {
@@ -90,14 +90,14 @@ class Served {
     );
   }
 
-  hurry(): void {
+  yieldSignal(): void {
     this.#hurry.abort();
   }
 
   start(message: StartMessage): void {
     if (this.hasStarted) return;
     this.hasStarted = true;
-    this.#answer.resolve(message.version === version ? this.#run(message) : refuse(message));
+    this.#result.resolve(message.version === version ? this.#run(message) : versionMismatchError(message));
   }
 
   async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
@@ -109,12 +109,12 @@ class Served {
     Object.assign(process.env, environment);
     try {
       const config = unpackConfig(configuration);
-      if (config.stateDir !== undefined) nameDisk(config.stateDir);
+      if (config.stateDir !== undefined) registerDisk(config.stateDir);
       const context = {
         config,
         logger: ipcLogger({}, this.#send),
         signal: this.#stop.signal,
-        hurry: this.#hurry.signal,
+        yieldSignal: this.#hurry.signal,
         progress: throttledProgress(this.#send),
         now: () => new Date(),
       };
@@ -125,7 +125,7 @@ class Served {
   }
 }
 
-async function refuse({ version: other = 'an older release' }: StartMessage): Promise<ChildMessage> {
+async function versionMismatchError({ version: other = 'an older release' }: StartMessage): Promise<ChildMessage> {
   const message = `etcd-warden ${version} is installed, but the running daemon is ${other}`;
   return { type: 'error', code: 'failed', message, hint: 'restart the daemon: systemctl restart etcd-warden', replaced: true };
 }
@@ -139,7 +139,7 @@ function setLowPriority(): void {
 }
 
 /** Exits even if a library has left a timer or a connection open. */
-async function answer(message: ChildMessage): Promise<void> {
+async function sendAndExit(message: ChildMessage): Promise<void> {
   await new Promise<void>((resolve) => {
     if (!process.connected || process.send === undefined) resolve();
     else process.send(message, undefined, undefined, () => resolve());

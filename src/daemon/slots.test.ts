@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decide, EMPTY_MEMORY, slotsOf, withoutSlot, type Circumstances, type SlotMemory, type Slots } from './slots.ts';
+import { decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type SlotContext, type SlotState, type Slots } from './slots.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -11,11 +11,11 @@ function slots(cron: string, timeZone = 'UTC'): Slots {
 }
 
 /** Simulates a wall clock against the schedule: each step is the next time that the clock shows. */
-function play(cron: Slots, steps: Iterable<number>, circumstances: Partial<Circumstances> = {}, memory: SlotMemory = EMPTY_MEMORY) {
+function simulate(cron: Slots, steps: Iterable<number>, context: Partial<SlotContext> = {}, state: SlotState = EMPTY_SLOT_STATE) {
   const started: number[] = [];
   const total = { missed: 0, skipped: 0, caughtUp: 0 };
   for (const nowMs of steps) {
-    const decision = decide(cron, memory, {
+    const decision = decideSlot(cron, state, {
       nowMs,
       running: false,
       standby: false,
@@ -23,9 +23,9 @@ function play(cron: Slots, steps: Iterable<number>, circumstances: Partial<Circu
       catchUpMs: 6 * HOUR,
       jitterMs: 0,
       random: () => 0.5,
-      ...circumstances,
+      ...context,
     });
-    memory = decision.memory;
+    state = decision.state;
     if (decision.start !== undefined) started.push(decision.start);
     total.missed += decision.missed;
     total.skipped += decision.skipped;
@@ -33,7 +33,7 @@ function play(cron: Slots, steps: Iterable<number>, circumstances: Partial<Circu
     expect(decision.wakeAtMs).toBeGreaterThan(nowMs);
     expect(decision.wakeAtMs - nowMs).toBeLessThanOrEqual(30_000);
   }
-  return { started, memory, ...total };
+  return { started, memory: state, ...total };
 }
 
 function* every(stepMs: number, from: number, to: number): Generator<number> {
@@ -44,7 +44,7 @@ const times = (list: readonly number[]): string[] => list.map((ms) => new Date(m
 
 describe('slots', () => {
   test('run exactly once', () => {
-    const { started, missed } = play(slots('*/10 * * * *'), every(20_000, NOON + 1000, NOON + 2 * HOUR + MINUTE), {
+    const { started, missed } = simulate(slots('*/10 * * * *'), every(20_000, NOON + 1000, NOON + 2 * HOUR + MINUTE), {
       newestBackupMs: NOON + 500,
     });
     expect(started).toEqual([...every(10 * MINUTE, NOON + 10 * MINUTE, NOON + 2 * HOUR)]);
@@ -52,7 +52,7 @@ describe('slots', () => {
   });
 
   test('run once if the clock jumps ahead an hour and later back, including those between', () => {
-    const { started } = play(slots('*/10 * * * *'), [
+    const { started } = simulate(slots('*/10 * * * *'), [
       ...every(20_000, NOON + 1000, NOON + 25 * MINUTE),
       ...every(20_000, NOON + 85 * MINUTE, NOON + 95 * MINUTE),
       ...every(20_000, NOON + 35 * MINUTE, NOON + 150 * MINUTE),
@@ -79,7 +79,7 @@ describe('slots', () => {
   });
 
   test('do not run again if the clock is set back an hour', () => {
-    const { started } = play(slots('*/10 * * * *'), [
+    const { started } = simulate(slots('*/10 * * * *'), [
       ...every(20_000, NOON + 1000, NOON + 65 * MINUTE),
       ...every(20_000, NOON + 5 * MINUTE, NOON + 90 * MINUTE),
     ]);
@@ -87,14 +87,17 @@ describe('slots', () => {
   });
 
   test('wait while the clock shows 1970, and none is lost', () => {
-    const { started, missed } = play(slots('0 * * * *'), [...every(20_000, 0, 3 * HOUR), ...every(20_000, NOON + MINUTE, NOON + 2 * HOUR)]);
+    const { started, missed } = simulate(slots('0 * * * *'), [
+      ...every(20_000, 0, 3 * HOUR),
+      ...every(20_000, NOON + MINUTE, NOON + 2 * HOUR),
+    ]);
     expect(times(started)).toEqual(['12:00', '13:00', '14:00']);
     expect(missed).toBe(0);
   });
 
   test('run again after the clock has shown 2036 for a while', () => {
     const far = Date.parse('2036-01-01T00:00:30Z');
-    const { started } = play(slots('0 * * * *'), [
+    const { started } = simulate(slots('0 * * * *'), [
       ...every(20_000, NOON + 1000, NOON + MINUTE),
       far,
       far + 20_000,
@@ -104,7 +107,7 @@ describe('slots', () => {
   });
 
   test('count as missed while the host is suspended, except the newest one', () => {
-    const { started, missed, caughtUp } = play(slots('0 * * * *'), [
+    const { started, missed, caughtUp } = simulate(slots('0 * * * *'), [
       ...every(20_000, NOON + 1000, NOON + MINUTE),
       ...every(20_000, NOON + 3 * HOUR + 5 * MINUTE, NOON + 4 * HOUR),
     ]);
@@ -157,7 +160,7 @@ describe('slots', () => {
     ],
   ])('%s runs once', (_, cron, from, to, expected) => {
     const start = Date.parse(from);
-    const { started } = play(slots(cron, 'Europe/Berlin'), every(5 * MINUTE, start, Date.parse(to)), { newestBackupMs: start - 1000 });
+    const { started } = simulate(slots(cron, 'Europe/Berlin'), every(5 * MINUTE, start, Date.parse(to)), { newestBackupMs: start - 1000 });
     expect(started.map((ms) => `${new Date(ms).toISOString().slice(0, 16)}Z`)).toEqual(expected);
   });
 
@@ -176,7 +179,7 @@ describe('slots', () => {
         (expression, hours, moves, jitterMs) => {
           let at = NOON + hours * HOUR;
           const clock = moves.map((move) => (at += move));
-          const { started } = play(slots(expression, 'Europe/Berlin'), clock, { jitterMs });
+          const { started } = simulate(slots(expression, 'Europe/Berlin'), clock, { jitterMs });
           expect(new Set(started).size).toBe(started.length);
         },
       ),
@@ -186,9 +189,9 @@ describe('slots', () => {
 
   test('are skipped and counted while the previous backup runs', () => {
     const cron = slots('*/10 * * * *');
-    const first = play(cron, [NOON + 1]);
-    const during = play(cron, every(20_000, NOON + 20_000, NOON + 25 * MINUTE), { running: true }, first.memory);
-    const after = play(cron, every(20_000, NOON + 25 * MINUTE, NOON + 31 * MINUTE), {}, during.memory);
+    const first = simulate(cron, [NOON + 1]);
+    const during = simulate(cron, every(20_000, NOON + 20_000, NOON + 25 * MINUTE), { running: true }, first.memory);
+    const after = simulate(cron, every(20_000, NOON + 25 * MINUTE, NOON + 31 * MINUTE), {}, during.memory);
     expect(times(first.started)).toEqual(['12:00']);
     expect({ started: during.started, skipped: during.skipped }).toEqual({ started: [], skipped: 2 });
     expect(times(after.started)).toEqual(['12:30']);
@@ -196,11 +199,11 @@ describe('slots', () => {
 
   test('that were missed are caught up once, within the limit', () => {
     const cron = slots('0 */6 * * *');
-    const before = play(cron, [NOON + 1]).memory;
-    const inTime = play(cron, every(20_000, NOON + 7 * HOUR, NOON + 8 * HOUR), { catchUpMs: 2 * HOUR }, before);
+    const before = simulate(cron, [NOON + 1]).memory;
+    const inTime = simulate(cron, every(20_000, NOON + 7 * HOUR, NOON + 8 * HOUR), { catchUpMs: 2 * HOUR }, before);
     expect({ started: times(inTime.started), caughtUp: inTime.caughtUp }).toEqual({ started: ['18:00'], caughtUp: 1 });
     const late = every(20_000, NOON + 9 * HOUR, NOON + 10 * HOUR);
-    const tooLate = play(cron, late, { catchUpMs: 2 * HOUR, newestBackupMs: NOON + 1 }, before);
+    const tooLate = simulate(cron, late, { catchUpMs: 2 * HOUR, newestBackupMs: NOON + 1 }, before);
     expect({ started: tooLate.started, missed: tooLate.missed }).toEqual({ started: [], missed: 1 });
   });
 
@@ -209,36 +212,36 @@ describe('slots', () => {
     let steps = 0;
     const counted: Slots = { latest: cron.latest, next: (ms) => ((steps += 1), cron.next(ms)) };
     const long = NOON - 330 * 24 * HOUR;
-    const memory: SlotMemory = { ...EMPTY_MEMORY, lastDueMs: long };
-    expect(play(counted, [NOON], { newestBackupMs: NOON - 5_000 }, memory).missed).toBe(4);
-    expect(play(counted, [NOON], {}, { ...memory, handled: [[long, NOON - 3_000]] }).missed).toBe(2);
+    const state: SlotState = { ...EMPTY_SLOT_STATE, lastDueMs: long };
+    expect(simulate(counted, [NOON], { newestBackupMs: NOON - 5_000 }, state).missed).toBe(4);
+    expect(simulate(counted, [NOON], {}, { ...state, handled: [[long, NOON - 3_000]] }).missed).toBe(2);
     expect(steps).toBeLessThan(30);
   });
 
   test('are never too old if there is no backup at all', () => {
     const cron = slots('0 3 * * *');
-    expect(times(play(cron, [NOON], { catchUpMs: 2 * HOUR }).started)).toEqual(['03:00']);
-    expect(play(cron, [NOON], { catchUpMs: 2 * HOUR, newestBackupMs: NOON - 30 * HOUR }).started).toEqual([]);
+    expect(times(simulate(cron, [NOON], { catchUpMs: 2 * HOUR }).started)).toEqual(['03:00']);
+    expect(simulate(cron, [NOON], { catchUpMs: 2 * HOUR, newestBackupMs: NOON - 30 * HOUR }).started).toEqual([]);
   });
 
   test('do not run if the stores hold a newer backup', () => {
-    const served = play(slots('0 * * * *'), [NOON + 5 * MINUTE], { newestBackupMs: NOON + 2 * MINUTE });
+    const served = simulate(slots('0 * * * *'), [NOON + 5 * MINUTE], { newestBackupMs: NOON + 2 * MINUTE });
     expect(served.started).toEqual([]);
-    const future = play(slots('0 * * * *'), [NOON + 5 * MINUTE], { newestBackupMs: NOON + 900 * HOUR });
+    const future = simulate(slots('0 * * * *'), [NOON + 5 * MINUTE], { newestBackupMs: NOON + 900 * HOUR });
     expect(times(future.started)).toEqual(['12:00']);
   });
 
   test('run on a standby only after it is elected', () => {
     const cron = slots('0 * * * *');
-    const standby = play(cron, every(20_000, NOON + 1000, NOON + MINUTE), { standby: true });
+    const standby = simulate(cron, every(20_000, NOON + 1000, NOON + MINUTE), { standby: true });
     expect(standby.started).toEqual([]);
-    expect(times(play(cron, [NOON + 2 * MINUTE], {}, standby.memory).started)).toEqual(['12:00']);
+    expect(times(simulate(cron, [NOON + 2 * MINUTE], {}, standby.memory).started)).toEqual(['12:00']);
   });
 
   test('are delayed by no more than half the time until the next one', () => {
     const cron = slots('*/10 * * * *');
-    const at = (nowMs: number, memory: SlotMemory) =>
-      decide(cron, memory, {
+    const at = (nowMs: number, state: SlotState) =>
+      decideSlot(cron, state, {
         nowMs,
         running: false,
         standby: false,
@@ -247,21 +250,21 @@ describe('slots', () => {
         jitterMs: HOUR,
         random: () => 0.999,
       });
-    const waiting = at(NOON, EMPTY_MEMORY);
+    const waiting = at(NOON, EMPTY_SLOT_STATE);
     expect(waiting.start).toBeUndefined();
-    const startAt = waiting.memory.pending!.startAtMs;
+    const startAt = waiting.state.pending!.startAtMs;
     expect(startAt).toBeGreaterThan(NOON + 4 * MINUTE);
     expect(startAt).toBeLessThanOrEqual(NOON + 5 * MINUTE);
-    expect(at(startAt - 1, waiting.memory).start).toBeUndefined();
-    expect(at(startAt, waiting.memory)).toMatchObject({ start: NOON, caughtUp: false });
+    expect(at(startAt - 1, waiting.state).start).toBeUndefined();
+    expect(at(startAt, waiting.state)).toMatchObject({ start: NOON, caughtUp: false });
   });
 
   test('run again after a crash', () => {
     const cron = slots('*/10 * * * *');
-    const { memory } = play(cron, every(20_000, NOON, NOON + 20 * MINUTE));
-    const onDisk = withoutSlot(memory, cron, NOON + 20 * MINUTE);
-    const again = play(cron, [NOON + 22 * MINUTE], {}, onDisk);
+    const { memory: state } = simulate(cron, every(20_000, NOON, NOON + 20 * MINUTE));
+    const onDisk = withoutSlot(state, cron, NOON + 20 * MINUTE);
+    const again = simulate(cron, [NOON + 22 * MINUTE], {}, onDisk);
     expect(times(again.started)).toEqual(['12:20']);
-    expect(play(cron, [NOON + 22 * MINUTE], {}, memory).started).toEqual([]);
+    expect(simulate(cron, [NOON + 22 * MINUTE], {}, state).started).toEqual([]);
   });
 });

@@ -7,12 +7,12 @@
  */
 import { runsOf, type Runs } from '../config/cron.ts';
 import type { Schedule } from '../config/types.ts';
-import { LONGEST_SLEEP_MS } from './clock.ts';
+import { MAX_SLEEP_MS } from './clock.ts';
 
 /** Both ends are inclusive. All times are in Unix milliseconds. */
 export type Range = readonly [fromMs: number, toMs: number];
 
-export interface SlotMemory {
+export interface SlotState {
   readonly handled: readonly Range[];
   /** The newest slot at the last decision. Slots between it and the current newest slot were missed. */
   readonly lastDueMs: number | undefined;
@@ -20,7 +20,7 @@ export interface SlotMemory {
   readonly pending: { readonly slotMs: number; readonly startAtMs: number } | undefined;
 }
 
-export const EMPTY_MEMORY: SlotMemory = { handled: [], lastDueMs: undefined, pending: undefined };
+export const EMPTY_SLOT_STATE: SlotState = { handled: [], lastDueMs: undefined, pending: undefined };
 
 export type Slots = Runs;
 
@@ -29,7 +29,7 @@ export function slotsOf({ cron, timeZone }: Schedule): Slots | undefined {
   return cron === undefined ? undefined : runsOf(cron, timeZone);
 }
 
-export interface Circumstances {
+export interface SlotContext {
   readonly nowMs: number;
   /** A scheduled backup of this cluster is still running. */
   readonly running: boolean;
@@ -44,74 +44,74 @@ export interface Circumstances {
 }
 
 export interface Decision {
-  readonly memory: SlotMemory;
+  readonly state: SlotState;
   /** The slot to run now. */
   readonly start: number | undefined;
   /** The slot to run was missed at its scheduled time. */
   readonly caughtUp: boolean;
   readonly missed: number;
   readonly skipped: number;
-  readonly leftToOther: number;
+  readonly standbySlots: number;
   /** Decide again no later than this. */
   readonly wakeAtMs: number;
 }
 
 /** A busy host may be this late. A longer delay means that the daemon was not running. */
-const PROMPT_MS = 90_000;
+const LATENESS_TOLERANCE_MS = 90_000;
 /** January 1, 2020. A clock before this date was never set, and backups would get a wrong date. */
 const CLOCK_IS_SET_MS = 1_577_836_800_000;
-const MOST_RANGES = 32;
-const MOST_MISSED = 1_000;
+const MAX_RANGES = 32;
+const MAX_MISSED = 1_000;
 
 export function clockIsSet(nowMs: number): boolean {
   return nowMs >= CLOCK_IS_SET_MS;
 }
 
 /** A pure function. Pass the state from the result to the next call. */
-export function decide(slots: Slots, memory: SlotMemory, at: Circumstances): Decision {
-  const nothing = { start: undefined, caughtUp: false, missed: 0, skipped: 0, leftToOther: 0 };
-  if (!clockIsSet(at.nowMs)) return { ...nothing, memory, wakeAtMs: at.nowMs + LONGEST_SLEEP_MS };
+export function decideSlot(slots: Slots, state: SlotState, at: SlotContext): Decision {
+  const nothing = { start: undefined, caughtUp: false, missed: 0, skipped: 0, standbySlots: 0 };
+  if (!clockIsSet(at.nowMs)) return { ...nothing, state, wakeAtMs: at.nowMs + MAX_SLEEP_MS };
 
   const due = slots.latest(at.nowMs);
-  const wakeAtMs = Math.min(slots.next(at.nowMs) ?? Infinity, at.nowMs + LONGEST_SLEEP_MS);
-  if (due === undefined) return { ...nothing, memory: { ...memory, pending: undefined }, wakeAtMs };
+  const wakeAtMs = Math.min(slots.next(at.nowMs) ?? Infinity, at.nowMs + MAX_SLEEP_MS);
+  if (due === undefined) return { ...nothing, state: { ...state, pending: undefined }, wakeAtMs };
 
-  const isNew = due !== memory.lastDueMs;
-  const missed = isNew && !at.standby ? countMissed(slots, memory, due, at.newestBackupMs) : 0;
-  const next: SlotMemory = { ...memory, lastDueMs: due, pending: memory.pending?.slotMs === due ? memory.pending : undefined };
+  const isNew = due !== state.lastDueMs;
+  const missed = isNew && !at.standby ? countMissed(slots, state, due, at.newestBackupMs) : 0;
+  const next: SlotState = { ...state, lastDueMs: due, pending: state.pending?.slotMs === due ? state.pending : undefined };
   const done = { ...nothing, missed, wakeAtMs };
 
-  if (isHandled(memory, due) || isServed(due, at)) return { ...done, memory: { ...next, pending: undefined } };
-  if (at.running) return { ...done, skipped: 1, memory: markHandled(slots, next, due) };
-  if (at.standby) return { ...done, leftToOther: isNew ? 1 : 0, memory: { ...next, pending: undefined } };
+  if (isHandled(state, due) || isServed(due, at)) return { ...done, state: { ...next, pending: undefined } };
+  if (at.running) return { ...done, skipped: 1, state: markHandled(slots, next, due) };
+  if (at.standby) return { ...done, standbySlots: isNew ? 1 : 0, state: { ...next, pending: undefined } };
 
   const lateMs = at.nowMs - due;
-  const isLate = lateMs > PROMPT_MS;
+  const isLate = lateMs > LATENESS_TOLERANCE_MS;
   // Without any backup, no slot is too old to run. A pending slot is late on purpose.
   const isTooLate = isLate && lateMs > at.catchUpMs && at.newestBackupMs !== undefined && next.pending === undefined;
   if (isTooLate) {
     // Without saved state, this is the daemon's first run, so it has missed nothing.
-    const wasExpected = memory.lastDueMs === undefined ? 0 : 1;
-    return { ...done, missed: missed + wasExpected, memory: markHandled(slots, next, due) };
+    const wasExpected = state.lastDueMs === undefined ? 0 : 1;
+    return { ...done, missed: missed + wasExpected, state: markHandled(slots, next, due) };
   }
 
   const pending = next.pending ?? { slotMs: due, startAtMs: (isLate ? at.nowMs : due) + jitter(slots, due, at) };
-  if (at.nowMs < pending.startAtMs) return { ...done, memory: { ...next, pending }, wakeAtMs: Math.min(wakeAtMs, pending.startAtMs) };
-  return { ...done, start: due, caughtUp: isLate && lateMs > at.jitterMs + PROMPT_MS, memory: markHandled(slots, next, due) };
+  if (at.nowMs < pending.startAtMs) return { ...done, state: { ...next, pending }, wakeAtMs: Math.min(wakeAtMs, pending.startAtMs) };
+  return { ...done, start: due, caughtUp: isLate && lateMs > at.jitterMs + LATENESS_TOLERANCE_MS, state: markHandled(slots, next, due) };
 }
 
-function markHandled(slots: Slots, memory: SlotMemory, slotMs: number): SlotMemory {
+function markHandled(slots: Slots, state: SlotState, slotMs: number): SlotState {
   const before = slots.latest(slotMs - 1);
-  const index = memory.handled.findIndex((range) => contains(range, slotMs) || (before !== undefined && contains(range, before)));
-  const found = memory.handled[index];
-  const others = found === undefined ? memory.handled : memory.handled.toSpliced(index, 1);
+  const index = state.handled.findIndex((range) => contains(range, slotMs) || (before !== undefined && contains(range, before)));
+  const found = state.handled[index];
+  const others = found === undefined ? state.handled : state.handled.toSpliced(index, 1);
   const range: Range = found === undefined ? [slotMs, slotMs] : [found[0], Math.max(found[1], slotMs)];
   // Each clock jump adds at most one range. The newest range is last, so the oldest are dropped.
-  return { ...memory, handled: [...others, range].slice(-MOST_RANGES), pending: undefined };
+  return { ...state, handled: [...others, range].slice(-MAX_RANGES), pending: undefined };
 }
 
-function isHandled(memory: SlotMemory, slotMs: number): boolean {
-  return memory.handled.some((range) => contains(range, slotMs));
+function isHandled(state: SlotState, slotMs: number): boolean {
+  return state.handled.some((range) => contains(range, slotMs));
 }
 
 function contains([from, to]: Range, slotMs: number): boolean {
@@ -119,29 +119,29 @@ function contains([from, to]: Range, slotMs: number): boolean {
 }
 
 /** Returns the state as if this slot had not started yet. */
-export function withoutSlot(memory: SlotMemory, slots: Slots, slotMs: number): SlotMemory {
+export function withoutSlot(state: SlotState, slots: Slots, slotMs: number): SlotState {
   const before = slots.latest(slotMs - 1);
-  const handled = memory.handled.flatMap(([from, to]): Range[] => {
+  const handled = state.handled.flatMap(([from, to]): Range[] => {
     if (to !== slotMs) return [[from, to]];
     return before === undefined || before < from ? [] : [[from, before]];
   });
-  return { ...memory, handled };
+  return { ...state, handled };
 }
 
 /** A backup dated in the future comes from a wrong clock, so it serves no slot. */
-function isServed(slotMs: number, { newestBackupMs, nowMs }: Circumstances): boolean {
+function isServed(slotMs: number, { newestBackupMs, nowMs }: SlotContext): boolean {
   return newestBackupMs !== undefined && newestBackupMs >= slotMs && newestBackupMs <= nowMs;
 }
 
-function countMissed(slots: Slots, memory: SlotMemory, due: number, newestBackupMs: number | undefined): number {
-  const { lastDueMs: from, pending } = memory;
+function countMissed(slots: Slots, state: SlotState, due: number, newestBackupMs: number | undefined): number {
+  const { lastDueMs: from, pending } = state;
   if (from === undefined || due < from) return 0;
-  let missed = pending !== undefined && pending.slotMs < due && !isHandled(memory, pending.slotMs) ? 1 : 0;
+  let missed = pending !== undefined && pending.slotMs < due && !isHandled(state, pending.slotMs) ? 1 : 0;
   const servedMs = newestBackupMs !== undefined && newestBackupMs <= due ? newestBackupMs : from;
   // Skip each handled range as a whole. With a slot every second, it may hold millions of slots.
-  for (let slot = slots.next(Math.max(from, servedMs)); slot !== undefined && slot < due && missed < MOST_MISSED;) {
+  for (let slot = slots.next(Math.max(from, servedMs)); slot !== undefined && slot < due && missed < MAX_MISSED;) {
     const current = slot;
-    const handled = memory.handled.find((range) => contains(range, current));
+    const handled = state.handled.find((range) => contains(range, current));
     if (handled === undefined) missed += 1;
     slot = slots.next(handled?.[1] ?? current);
   }
@@ -149,7 +149,7 @@ function countMissed(slots: Slots, memory: SlotMemory, due: number, newestBackup
 }
 
 /** Shorter than half the time until the next slot, so that the next slot does not come first. */
-function jitter(slots: Slots, due: number, { jitterMs, random }: Circumstances): number {
+function jitter(slots: Slots, due: number, { jitterMs, random }: SlotContext): number {
   const next = slots.next(due) ?? Infinity;
   return Math.floor(random() * Math.min(jitterMs, (next - due) / 2));
 }

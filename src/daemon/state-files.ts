@@ -5,26 +5,26 @@
 import { join } from 'node:path';
 import { asError } from '../errors.ts';
 import { readSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
-import type { DrillSurvey } from '../verify/drill-survey.ts';
-import { EMPTY_MEMORY, type Range, type SlotMemory } from './slots.ts';
+import type { DrillSummary } from '../verify/drill-survey.ts';
+import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
 
-export interface StateFile<Memory> {
+export interface StateFile<State> {
   /** @returns the empty state if the file cannot be used; `problem` gives the reason */
-  read(): Promise<{ readonly memory: Memory; readonly problem: string | undefined }>;
+  read(): Promise<{ readonly state: State; readonly problem: string | undefined }>;
   /** @throws the file system error */
-  write(memory: Memory): Promise<void>;
+  write(state: State): Promise<void>;
 }
 
 /** Keyed by store. */
-export type DrillMemory = ReadonlyMap<string, DrillSurvey>;
+export type DrillState = ReadonlyMap<string, DrillSummary>;
 
 const SCHEMA = 1;
 /** A file has a few hundred bytes per store. */
-const LONGEST_FILE = 256 * 1024;
+const MAX_FILE_LENGTH = 256 * 1024;
 
-export function slotMemoryFile(stateDir: string, cluster: string): StateFile<SlotMemory> {
+export function slotStateFile(stateDir: string, cluster: string): StateFile<SlotState> {
   return stateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
-    empty: EMPTY_MEMORY,
+    empty: EMPTY_SLOT_STATE,
     encode: ({ handled, lastDueMs }) => ({ handled, lastDueMs: lastDueMs ?? null }),
     decode: ({ handled, lastDueMs }) => {
       if (!Array.isArray(handled) || !handled.every(isRange) || !(lastDueMs === null || isTime(lastDueMs))) return undefined;
@@ -33,22 +33,22 @@ export function slotMemoryFile(stateDir: string, cluster: string): StateFile<Slo
   });
 }
 
-export function drillMemoryFile(stateDir: string, cluster: string): StateFile<DrillMemory> {
+export function drillStateFile(stateDir: string, cluster: string): StateFile<DrillState> {
   return stateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
     empty: new Map(),
-    encode: (memory) => ({ stores: [...memory.values()] }),
+    encode: (state) => ({ stores: [...state.values()] }),
     decode: ({ stores }) =>
-      Array.isArray(stores) ? new Map(stores.filter(isDrillSurvey).map((entry) => [entry.store, entry])) : undefined,
+      Array.isArray(stores) ? new Map(stores.filter(isDrillHistory).map((entry) => [entry.store, entry])) : undefined,
   });
 }
 
-interface Codec<Memory> {
-  readonly empty: Memory;
-  readonly encode: (memory: Memory) => object;
-  readonly decode: (value: Readonly<Record<string, unknown>>) => Memory | undefined;
+interface Codec<State> {
+  readonly empty: State;
+  readonly encode: (state: State) => object;
+  readonly decode: (value: Readonly<Record<string, unknown>>) => State | undefined;
 }
 
-export function stateFile<Memory>(path: string, cluster: string, { empty, encode, decode }: Codec<Memory>): StateFile<Memory> {
+export function stateFile<State>(path: string, cluster: string, { empty, encode, decode }: Codec<State>): StateFile<State> {
   return {
     async read() {
       let text: string;
@@ -56,13 +56,13 @@ export function stateFile<Memory>(path: string, cluster: string, { empty, encode
         text = await readSmallFile(path);
       } catch (error) {
         const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
-        return { memory: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
+        return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
       }
-      const value = text.length > LONGEST_FILE ? undefined : parse(text);
-      const memory = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
-      return { memory: memory ?? empty, problem: memory === undefined ? `${path} is damaged or from a different version` : undefined };
+      const value = text.length > MAX_FILE_LENGTH ? undefined : parse(text);
+      const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
+      return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
     },
-    write: (memory) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(memory) })}\n`, { synced: true }),
+    write: (state) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(state) })}\n`, { synced: true }),
   };
 }
 
@@ -74,7 +74,7 @@ function parse(text: string): unknown {
   }
 }
 
-function isDrillSurvey(value: unknown): value is DrillSurvey {
+function isDrillHistory(value: unknown): value is DrillSummary {
   if (!isRecord(value) || typeof value['store'] !== 'string') return false;
   return [value['last'], value['sound'], value['failed']].every((drill) => drill === undefined || isDrill(drill));
 }

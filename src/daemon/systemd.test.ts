@@ -7,23 +7,23 @@ import { systemClock } from './clock.ts';
 import { reportStatus, statusLine, systemdNotifier } from './systemd.ts';
 
 describe('systemd notifications', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'notify-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'notify-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   test('are arguments of systemd-notify, which gets only the socket in its environment', async () => {
-    const command = join(folder, 'systemd-notify');
-    writeFileSync(command, `#!/bin/sh\nprintf '%s\\n' "$@" "socket $NOTIFY_SOCKET" "secret $SECRET" > ${folder}/said\n`);
+    const command = join(directory, 'systemd-notify');
+    writeFileSync(command, `#!/bin/sh\nprintf '%s\\n' "$@" "socket $NOTIFY_SOCKET" "secret $SECRET" > ${directory}/said\n`);
     chmodSync(command, 0o755);
     const { logger } = recordingLogger();
     const notifier = systemdNotifier({ NOTIFY_SOCKET: '/run/x', SECRET: 'hunter2', PATH: process.env['PATH'] }, logger, command);
     await notifier.send('READY=1', 'STATUS=two words; $(not run)');
-    expect(readFileSync(join(folder, 'said'), 'utf8')).toBe('READY=1\nSTATUS=two words; $(not run)\nsocket /run/x\nsecret \n');
+    expect(readFileSync(join(directory, 'said'), 'utf8')).toBe('READY=1\nSTATUS=two words; $(not run)\nsocket /run/x\nsecret \n');
   });
 
   test('are not sent without a socket', async () => {
     const { logger, lines } = recordingLogger();
-    const notifier = systemdNotifier({}, logger, join(folder, 'missing'));
+    const notifier = systemdNotifier({}, logger, join(directory, 'missing'));
     await notifier.send('READY=1');
     expect({ active: notifier.active, watchdogMs: notifier.watchdogMs, lines }).toEqual({
       active: false,
@@ -34,7 +34,7 @@ describe('systemd notifications', () => {
 
   test('that fail are logged once', async () => {
     const { logger, lines } = recordingLogger();
-    const notifier = systemdNotifier({ NOTIFY_SOCKET: '/run/x' }, logger, join(folder, 'missing'));
+    const notifier = systemdNotifier({ NOTIFY_SOCKET: '/run/x' }, logger, join(directory, 'missing'));
     await notifier.send('READY=1');
     await notifier.send('WATCHDOG=1');
     expect(lines.map(({ level }) => level)).toEqual(['warn']);
@@ -59,9 +59,13 @@ describe('systemd notifications', () => {
 
 test('each report repeats that the daemon is ready, because systemd may have lost the first one', async () => {
   const stop = new AbortController();
-  const said: string[][] = [];
-  const notifier = { active: true, watchdogMs: 90_000, send: async (...words: readonly string[]) => void said.push([...words]) };
+  const sent: string[][] = [];
+  const notifier = {
+    active: true,
+    watchdogMs: 90_000,
+    send: async (...assignments: readonly string[]) => void sent.push([...assignments]),
+  };
   const clock = { ...systemClock, sleep: async () => stop.abort() };
-  await reportStatus(notifier, clock, () => ({ works: true, text: 'fine', passing: false }), stop.signal);
-  expect(said).toEqual([['READY=1', 'WATCHDOG=1', 'STATUS=fine']]);
+  await reportStatus(notifier, clock, () => ({ isHealthy: true, text: 'fine', isTransient: false }), stop.signal);
+  expect(sent).toEqual([['READY=1', 'WATCHDOG=1', 'STATUS=fine']]);
 });

@@ -6,9 +6,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { LONGEST_SLEEP_MS, type Clock } from './clock.ts';
+import { MAX_SLEEP_MS, type Clock } from './clock.ts';
 
-export interface Notifier {
+export interface SystemdNotifier {
   readonly active: boolean;
   /** systemd restarts the daemon if it gets no WATCHDOG=1 for this long. */
   readonly watchdogMs: number | undefined;
@@ -16,9 +16,9 @@ export interface Notifier {
   send(...assignments: readonly string[]): Promise<void>;
 }
 
-const TIMEOUT_MS = 5_000;
+const NOTIFY_TIMEOUT_MS = 5_000;
 
-export function systemdNotifier(environment: NodeJS.ProcessEnv, logger: Logger, command = 'systemd-notify'): Notifier {
+export function systemdNotifier(environment: NodeJS.ProcessEnv, logger: Logger, command = 'systemd-notify'): SystemdNotifier {
   const { NOTIFY_SOCKET: socket = '', PATH } = environment;
   const active = socket !== '';
   let hasFailed = false;
@@ -28,7 +28,7 @@ export function systemdNotifier(environment: NodeJS.ProcessEnv, logger: Logger, 
     async send(...assignments) {
       if (!active) return;
       try {
-        await promisify(execFile)(command, [...assignments], { timeout: TIMEOUT_MS, env: { PATH, NOTIFY_SOCKET: socket } });
+        await promisify(execFile)(command, [...assignments], { timeout: NOTIFY_TIMEOUT_MS, env: { PATH, NOTIFY_SOCKET: socket } });
       } catch (error) {
         if (!hasFailed) logger.warn({ error: asError(error) }, 'cannot notify systemd; check that systemd-notify is installed');
         hasFailed = true;
@@ -48,32 +48,37 @@ export function statusLine(text: string): string {
 }
 
 export interface SystemdStatus {
-  readonly works: boolean;
+  readonly isHealthy: boolean;
   readonly text: string;
   /** Whether the status will change soon, as during startup. */
-  readonly passing: boolean;
+  readonly isTransient: boolean;
 }
 
 /** How soon a transient status is checked again. */
-const PASSING_MS = 1_000;
+const TRANSIENT_POLL_INTERVAL_MS = 1_000;
 
 /** Reports each new status, and notifies the watchdog while the daemon is healthy. */
-export async function reportStatus(notifier: Notifier, clock: Clock, status: () => SystemdStatus, signal: AbortSignal): Promise<void> {
+export async function reportStatus(
+  notifier: SystemdNotifier,
+  clock: Clock,
+  status: () => SystemdStatus,
+  signal: AbortSignal,
+): Promise<void> {
   if (!notifier.active) return;
-  const intervalMs = Math.min((notifier.watchdogMs ?? Infinity) / 3, LONGEST_SLEEP_MS);
+  const intervalMs = Math.min((notifier.watchdogMs ?? Infinity) / 3, MAX_SLEEP_MS);
   let reported = '';
-  let fedMs = -Infinity;
+  let lastKeepAliveMs = -Infinity;
   while (!signal.aborted) {
-    const { works, text, passing } = status();
+    const { isHealthy, text, isTransient } = status();
     // Each notification spawns a process.
-    const feeds = works && notifier.watchdogMs !== undefined && clock.monotonicMs() - fedMs >= intervalMs / 2;
-    if (feeds) fedMs = clock.monotonicMs();
-    const assignments = [...(feeds ? ['WATCHDOG=1'] : []), ...(text === reported ? [] : [statusLine(text)])];
+    const sendsKeepAlive = isHealthy && notifier.watchdogMs !== undefined && clock.monotonicMs() - lastKeepAliveMs >= intervalMs / 2;
+    if (sendsKeepAlive) lastKeepAliveMs = clock.monotonicMs();
+    const assignments = [...(sendsKeepAlive ? ['WATCHDOG=1'] : []), ...(text === reported ? [] : [statusLine(text)])];
     reported = text;
     // Before version 246, systemd may lose a message whose sender has already exited. If READY=1 were lost, systemd
     // would kill the daemon.
     if (assignments.length > 0) await notifier.send('READY=1', ...assignments);
-    await clock.sleep(passing ? Math.min(PASSING_MS, intervalMs) : intervalMs, signal);
+    await clock.sleep(isTransient ? Math.min(TRANSIENT_POLL_INTERVAL_MS, intervalMs) : intervalMs, signal);
   }
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { clusterConfig, fakeContext, settle, surveyResult } from '../../test/support/daemon-fakes.ts';
+import { clusterConfig, fakeContext, settle, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import { WardenError } from '../errors.ts';
-import type { SurveyResult } from '../backup/survey.ts';
-import { Verification } from './verification.ts';
+import type { BackupInventory } from '../backup/survey.ts';
+import { VerificationSchedule } from './verification.ts';
 
 const HOUR = 3_600_000;
 /** Slots at 03:30. */
@@ -15,81 +15,81 @@ const DUE = [
   { id: 'older', store: 's3' },
 ];
 
-function survey(verification: Partial<SurveyResult['verification']> = {}): SurveyResult {
-  return surveyResult(SLOT, { verification: { due: DUE, sound: [], lastMs: undefined, failed: [], ...verification } });
+function inventory(verification: Partial<BackupInventory['verification']> = {}): BackupInventory {
+  return inventoryResult(SLOT, { verification: { due: DUE, sound: [], lastMs: undefined, failed: [], ...verification } });
 }
 
 function verification(of = config) {
   const { context, jobs, ...rest } = fakeContext(SLOT);
   let changes = 0;
-  const it = new Verification(of, context, () => (changes += 1));
+  const it = new VerificationSchedule(of, context, () => (changes += 1));
   return { it, jobs, ...rest, changes: () => changes, asked: () => jobs.started.map(({ job }) => job.request) };
 }
 
-const answer = (id: string, store: string, part: object = {}): object[] => [
+const verifyResult = (id: string, store: string, part: object = {}): object[] => [
   { id, store, level: 'proved', outcome: 'ok', bytes: 1, ...part },
 ];
 
 describe('verification', () => {
   test('reads one copy at a time, and then takes an inventory of the stores', async () => {
-    const { it, jobs, asked, changes, metrics } = verification();
-    expect(it.tick(SLOT, survey())).toBe(SLOT + 24 * HOUR);
+    const { it, jobs, asked: requests, changes, metrics } = verification();
+    expect(it.tick(SLOT, inventory())).toBe(SLOT + 24 * HOUR);
     await settle();
-    expect(asked()).toEqual([{ cluster: 'prod', which: ['newest'], store: 'local', level: 'proved' }]);
+    expect(requests()).toEqual([{ cluster: 'prod', which: ['newest'], store: 'local', level: 'proved' }]);
     expect(changes()).toBe(0);
-    jobs.started[0]!.resolve(answer('newest', 'local'));
+    jobs.started[0]!.resolve(verifyResult('newest', 'local'));
     await settle();
-    expect(asked()[1]).toEqual({ cluster: 'prod', which: ['older'], store: 's3', level: 'proved' });
-    jobs.started[1]!.resolve(answer('older', 's3', { level: 'stored', reason: 'no identity' }));
+    expect(requests()[1]).toEqual({ cluster: 'prod', which: ['older'], store: 's3', level: 'proved' });
+    jobs.started[1]!.resolve(verifyResult('older', 's3', { level: 'stored', reason: 'no identity' }));
     await settle();
     expect(changes()).toBe(1);
     const text = await metrics.text();
     expect(text).toContain('etcd_warden_verifications_total{cluster="prod",store="local",level="proved",outcome="ok"} 1');
     // The metric records the level that was reached, not the configured level.
     expect(text).toContain('etcd_warden_verifications_total{cluster="prod",store="s3",level="stored",outcome="ok"} 1');
-    it.tick(SLOT + HOUR, survey());
+    it.tick(SLOT + HOUR, inventory());
     await settle();
-    expect(asked()).toHaveLength(2);
+    expect(requests()).toHaveLength(2);
   });
 
-  test.each<[string, Parameters<Verification['tick']>]>([
+  test.each<[string, Parameters<VerificationSchedule['tick']>]>([
     ['before the stores were listed', [SLOT, undefined]],
-    ['when all copies have been verified since the slot', [SLOT + HOUR, survey({ lastMs: SLOT + 1 })]],
-    ['when there is nothing to read', [SLOT, survey({ due: [] })]],
-    ['while the clock is not set', [HOUR * 10, survey()]],
+    ['when all copies have been verified since the slot', [SLOT + HOUR, inventory({ lastMs: SLOT + 1 })]],
+    ['when there is nothing to read', [SLOT, inventory({ due: [] })]],
+    ['while the clock is not set', [HOUR * 10, inventory()]],
   ])('does not start %s', async (_when, call) => {
-    const { it, asked } = verification();
+    const { it, asked: requests } = verification();
     it.tick(...call);
     await settle();
-    expect(asked()).toEqual([]);
+    expect(requests()).toEqual([]);
   });
 
   test('does not start while another daemon is active', async () => {
-    const { it, asked, lead } = verification();
+    const { it, asked: requests, lead } = verification();
     lead({ role: 'standby', leader: 'x' });
-    it.tick(SLOT, survey());
+    it.tick(SLOT, inventory());
     await settle();
-    expect(asked()).toEqual([]);
+    expect(requests()).toEqual([]);
   });
 
   test('does not start without a schedule', () => {
     const { it } = verification(clusterConfig());
-    expect(it.tick(SLOT, survey())).toBe(Infinity);
+    expect(it.tick(SLOT, inventory())).toBe(Infinity);
     it.configure(config);
     expect(it.tick(SLOT - HOUR, undefined)).toBe(SLOT);
   });
 
   test('catches up a missed slot once, and ignores verifications dated in the future', async () => {
-    const { it, asked } = verification();
-    it.tick(SLOT + 10 * HOUR, survey({ lastMs: SLOT - 20 * HOUR }));
+    const { it, asked: requests } = verification();
+    it.tick(SLOT + 10 * HOUR, inventory({ lastMs: SLOT - 20 * HOUR }));
     await settle();
-    expect(asked()).toHaveLength(1);
+    expect(requests()).toHaveLength(1);
     const other = verification();
-    const ahead = survey({ lastMs: SLOT + 2 * HOUR, due: [DUE[0]!] });
+    const ahead = inventory({ lastMs: SLOT + 2 * HOUR, due: [DUE[0]!] });
     other.it.tick(SLOT + HOUR, ahead);
     await settle();
     expect(other.asked()).toHaveLength(1);
-    other.jobs.started[0]!.resolve(answer('newest', 'local'));
+    other.jobs.started[0]!.resolve(verifyResult('newest', 'local'));
     await settle();
     other.it.tick(SLOT + HOUR + 1, ahead);
     await settle();
@@ -97,10 +97,10 @@ describe('verification', () => {
   });
 
   test('reports a damaged copy, and continues after a failed job', async () => {
-    const { it, jobs, lines, metrics, asked } = verification();
-    it.tick(SLOT, survey());
+    const { it, jobs, lines, metrics, asked: requests } = verification();
+    it.tick(SLOT, inventory());
     await settle();
-    jobs.started[0]!.resolve(answer('newest', 'local', { outcome: 'failed', code: 'bolt-damaged', reason: 'page 7' }));
+    jobs.started[0]!.resolve(verifyResult('newest', 'local', { outcome: 'failed', code: 'bolt-damaged', reason: 'page 7' }));
     await settle();
     jobs.started[1]!.reject(new WardenError('job-crashed', 'gone'));
     await settle();
@@ -110,17 +110,17 @@ describe('verification', () => {
     const text = await metrics.text();
     expect(text).toContain('{cluster="prod",store="local",level="proved",outcome="failed"} 1');
     expect(text).toContain('{cluster="prod",store="s3",level="proved",outcome="inconclusive"} 1');
-    expect(asked()).toHaveLength(2);
+    expect(requests()).toHaveLength(2);
   });
 
   test('stops when the daemon stops', async () => {
-    const { it, jobs, asked, stop } = verification();
-    it.tick(SLOT, survey());
+    const { it, jobs, asked: requests, stop } = verification();
+    it.tick(SLOT, inventory());
     await settle();
     stop();
     const closed = it.close();
     jobs.started[0]!.reject(new WardenError('interrupted', 'the daemon stops'));
     await closed;
-    expect(asked()).toHaveLength(1);
+    expect(requests()).toHaveLength(1);
   });
 });

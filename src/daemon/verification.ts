@@ -1,24 +1,24 @@
 /** Verifies stored backups on a schedule, with one job per copy so that other clusters get a turn. */
-import type { SurveyResult } from '../backup/survey.ts';
+import type { BackupInventory } from '../backup/survey.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { isByDesign } from '../verify/drill-survey.ts';
+import { isArchivedResult } from '../verify/drill-survey.ts';
 import type { ClusterContext } from './cluster-context.ts';
-import { worksHere } from './leadership.ts';
-import { ScheduledWork } from './scheduled-work.ts';
+import { isActive } from './leadership.ts';
+import { ScheduledTask } from './scheduled-work.ts';
 
-export class Verification {
+export class VerificationSchedule {
   readonly #context: ClusterContext;
-  readonly #work: ScheduledWork;
+  readonly #work: ScheduledTask;
   #config: ClusterConfig;
   /** When this process last started a run. */
   #startedMs = -Infinity;
 
-  /** @param ended called after a run, to read the results from the stores */
-  constructor(config: ClusterConfig, context: ClusterContext, ended: () => void) {
+  /** @param onRunEnd called after a run, to read the results from the stores */
+  constructor(config: ClusterConfig, context: ClusterContext, onRunEnd: () => void) {
     this.#context = context;
     this.#config = config;
-    this.#work = new ScheduledWork(config.verify.schedule, context, ended);
+    this.#work = new ScheduledTask(config.verify.schedule, context, onRunEnd);
   }
 
   configure(config: ClusterConfig): void {
@@ -27,15 +27,15 @@ export class Verification {
   }
 
   /** Starts a run if a slot is due. A missed slot is caught up once. @returns when to call this again */
-  tick(nowMs: number, survey: SurveyResult | undefined): number {
+  tick(nowMs: number, inventory: BackupInventory | undefined): number {
     return this.#work.tick(nowMs, (slotMs) => {
-      if (survey === undefined || !worksHere(this.#context.leadership())) return undefined;
-      const times = [this.#startedMs, survey.verification.lastMs ?? -Infinity];
+      if (inventory === undefined || !isActive(this.#context.leadership())) return undefined;
+      const times = [this.#startedMs, inventory.verification.lastMs ?? -Infinity];
       // A verification dated in the future comes from a wrong clock, so it does not count.
       const isDone = slotMs === undefined || times.some((atMs) => atMs >= slotMs && atMs <= nowMs);
-      if (isDone || survey.verification.due.length === 0) return undefined;
+      if (isDone || inventory.verification.due.length === 0) return undefined;
       this.#startedMs = nowMs;
-      return () => this.#verify(survey);
+      return () => this.#verify(inventory);
     });
   }
 
@@ -43,7 +43,7 @@ export class Verification {
     return this.#work.close();
   }
 
-  async #verify({ verification: { due } }: SurveyResult): Promise<void> {
+  async #verify({ verification: { due } }: BackupInventory): Promise<void> {
     const { queue, logger, metrics, stopping } = this.#context;
     const { name: cluster, verify } = this.#config;
     logger.info({ copies: due.length, depth: verify.level }, 'verifying stored backups');
@@ -62,7 +62,7 @@ export class Verification {
         metrics.add('etcd_warden_verifications_total', { cluster, store, level, outcome });
         const fields = { id, store, depth: level, code, reason, ...(outcome === 'ok' ? {} : { error: { code, message: reason } }) };
         if (outcome === 'failed') logger.error(fields, 'verification failed: do not restore from this copy of the backup');
-        else if (isByDesign({ code }))
+        else if (isArchivedResult({ code }))
           logger.info(fields, 'verification skipped by design: the data in this store must first be restored from the archive tier');
         else if (outcome === 'inconclusive') logger.warn(fields, 'a backup could not be verified');
         else if (reason !== undefined) logger.warn(fields, 'the backup is intact, but the verification was less thorough than configured');

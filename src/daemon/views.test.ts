@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { clusterStatus } from '../../test/support/daemon-fakes.ts';
-import { memberOf, seen, sightOf } from '../../test/support/membership.ts';
+import { memberOf, memberView, clusterViewOf } from '../../test/support/membership.ts';
 import type { MemberStatus } from '../etcd/types.ts';
 import { memberSection } from '../http/page/etcd.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
@@ -9,7 +9,7 @@ import { statusJson } from './views.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 
-function shown(status: ClusterStatus): Record<string, unknown> {
+function clusterJson(status: ClusterStatus): Record<string, unknown> {
   const parts = {
     version: '1',
     configLoadedMs: NOW,
@@ -23,14 +23,14 @@ function shown(status: ClusterStatus): Record<string, unknown> {
 
 describe('the status of a cluster in the API', () => {
   test('has null for unknown values', () => {
-    expect(shown(clusterStatus(undefined))).toMatchObject({
+    expect(clusterJson(clusterStatus(undefined))).toMatchObject({
       maintenance: { enabled: true, running: null, next: null, last: null, error: null },
       etcd: null,
     });
   });
 
   test('has the last, the last successful and the last failed drill of each store', () => {
-    const sound = {
+    const succeeded = {
       atMs: NOW,
       id: 'a',
       outcome: 'ok',
@@ -41,12 +41,12 @@ describe('the status of a cluster in the API', () => {
       etcd: '3.6.16',
     } as const;
     const failed = { atMs: NOW - 1000, id: 'b', outcome: 'failed', reason: 'page 7' } as const;
-    const stores = [{ store: 'local', firstMs: NOW, last: sound, sound, failed }];
+    const stores = [{ store: 'local', firstMs: NOW, last: succeeded, sound: succeeded, failed }];
     const drills = { enabled: true, maxAgeMs: 3_600_000, nextMs: NOW, running: 'local', stores };
     const nothing = { level: null, recoveryMs: null, keyCount: null, sampled: null, etcd: null };
     const success = { time: '2026-11-22T12:00:00.000Z', id: 'a', outcome: 'ok', reason: null };
-    const figures = { level: 'started', recoveryMs: 1500, keyCount: 9, sampled: 3, etcd: '3.6.16' };
-    expect(shown(clusterStatus(undefined, { drills }))['drills']).toEqual({
+    const stats = { level: 'started', recoveryMs: 1500, keyCount: 9, sampled: 3, etcd: '3.6.16' };
+    expect(clusterJson(clusterStatus(undefined, { drills }))['drills']).toEqual({
       enabled: true,
       running: 'local',
       next: '2026-11-22T12:00:00.000Z',
@@ -54,13 +54,13 @@ describe('the status of a cluster in the API', () => {
       stores: [
         {
           store: 'local',
-          last: { ...success, ...figures },
-          lastSuccess: { ...success, ...figures },
+          last: { ...success, ...stats },
+          lastSuccess: { ...success, ...stats },
           lastFailure: { time: '2026-11-22T11:59:59.000Z', id: 'b', outcome: 'failed', reason: 'page 7', ...nothing },
         },
       ],
     });
-    expect(shown(clusterStatus(undefined))['drills']).toMatchObject({ running: null, next: null });
+    expect(clusterJson(clusterStatus(undefined))['drills']).toMatchObject({ running: null, next: null });
   });
 
   test('has the current and the last maintenance round', () => {
@@ -83,7 +83,7 @@ describe('the status of a cluster in the API', () => {
       },
       error: { atMs: NOW, code: 'locked', message: 'another process', hint: undefined },
     };
-    expect(shown(clusterStatus(undefined, { maintenance }))['maintenance']).toEqual({
+    expect(clusterJson(clusterStatus(undefined, { maintenance }))['maintenance']).toEqual({
       enabled: true,
       running: { cause: 'no-space', since: '2026-11-22T12:00:00.000Z', step: 'defrag', subject: 'm2' },
       next: '2026-11-22T12:01:00.000Z',
@@ -101,11 +101,11 @@ describe('the status of a cluster in the API', () => {
   });
 
   test('does not report a lost quorum if only learners respond', () => {
-    const learner = seen(4n, { learner: true });
-    const view = sightOf([learner], { quorum: false, listed: undefined });
+    const learner = memberView(4n, { learner: true });
+    const view = clusterViewOf([learner], { quorum: false, listed: undefined });
     const members = [{ status: learner.status!, quota: { bytes: undefined, source: 'default' } as const }];
     const status = clusterStatus(undefined, { observation: { view, members, alarms: [], crossings: [] } });
-    expect(shown(status)['etcd']).toMatchObject({ quorum: null });
+    expect(clusterJson(status)['etcd']).toMatchObject({ quorum: null });
     const { clusters } = pageModel({ version: '1', nowMs: NOW, findings: [], clusters: [status], jobs: [] });
     expect(memberSection(clusters[0]!.etcd!).markup).not.toContain('quorum');
   });
@@ -131,7 +131,7 @@ describe('the status of a cluster in the API', () => {
       latencyMs: 1,
     };
     const observation: ClusterStatus['observation'] = {
-      view: sightOf([memberOf(status), memberOf(undefined, { name: 'm2', endpoint: 'http://m2:2379' })], {
+      view: clusterViewOf([memberOf(status), memberOf(undefined, { name: 'm2', endpoint: 'http://m2:2379' })], {
         clusterId: 0xabcn,
         quorum: true,
       }),
@@ -143,7 +143,7 @@ describe('the status of a cluster in the API', () => {
       crossings: [{ what: 'no-space', member: undefined, message: 'the NOSPACE alarm is active' }],
     };
     const forecast = { member: 'f00d', bytesPerDay: 100, reachedMs: NOW + 7 * 86_400_000 };
-    expect(shown(clusterStatus(undefined, { observation, forecast }))['etcd']).toEqual({
+    expect(clusterJson(clusterStatus(undefined, { observation, forecast }))['etcd']).toEqual({
       clusterId: 'abc',
       quorum: true,
       alarms: [
@@ -174,9 +174,9 @@ describe('the status of a cluster in the API', () => {
   test('has the findings of the last doctor run, and the leader changes', () => {
     const findings = [{ code: 'certificate-expired', measured: 'of m1' }] as const;
     const checks = [{ check: 'certificates', verdict: 'bad', measured: 'read 3', findings, gaps: ['m2 is down'] }] as const;
-    const examination = { cluster: 'prod', atMs: NOW, checks, memory: { learned: {} } };
+    const doctorRun = { cluster: 'prod', atMs: NOW, checks, memory: { learned: {} } };
     const newest = { atMs: NOW, from: 'm1', to: 'm2', term: '7', planned: false };
-    expect(shown(clusterStatus(undefined, { examination, leaderChanges: { hour: 1, day: 2, newest } }))).toMatchObject({
+    expect(clusterJson(clusterStatus(undefined, { doctorRun, leaderChanges: { hour: 1, day: 2, newest } }))).toMatchObject({
       examination: {
         time: '2026-11-22T12:00:00.000Z',
         verdict: 'bad',
@@ -185,6 +185,6 @@ describe('the status of a cluster in the API', () => {
       },
       leaderChanges: { lastHour: 1, lastDay: 2, newest: { time: '2026-11-22T12:00:00.000Z', from: 'm1', to: 'm2', term: '7' } },
     });
-    expect(shown(clusterStatus(undefined))).toMatchObject({ examination: null, leaderChanges: { lastDay: 0, newest: null } });
+    expect(clusterJson(clusterStatus(undefined))).toMatchObject({ examination: null, leaderChanges: { lastDay: 0, newest: null } });
   });
 });

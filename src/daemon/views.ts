@@ -1,21 +1,21 @@
 /** Builds the JSON responses of the API (docs/api.md). Times are RFC 3339, and unknown values are `null`. */
 import { findingJson } from '../doctor/json.ts';
 import { worst } from '../doctor/report.ts';
-import type { Examination } from '../doctor/types.ts';
+import type { DoctorRun } from '../doctor/types.ts';
 import { hex } from '../etcd/ids.ts';
 import { knownQuorum } from '../etcd/quorum.ts';
 import { absentOf } from '../etcd/view.ts';
 import type { ReadyReport } from '../http/types.ts';
-import { needsInWords } from '../kubernetes/encryption/words.ts';
-import type { GivenUp } from '../store/local/given-up.ts';
-import type { SurveyedDrill } from '../verify/drill-survey.ts';
+import { describeNeeds } from '../kubernetes/encryption/words.ts';
+import type { StuckProcess } from '../store/local/given-up.ts';
+import type { DrillRecord } from '../verify/drill-survey.ts';
 import type { Failure } from './cluster-context.ts';
 import type { ClusterStatus } from './cluster-runner.ts';
 import type { DrillStatus } from './drills.ts';
 import type { JobView } from './job-queue.ts';
 import type { LeaderCounts } from './leader-changes.ts';
 import type { MaintenanceStatus } from './maintenance.ts';
-import type { SurveyedBackup } from '../backup/survey.ts';
+import type { InventoryBackup } from '../backup/survey.ts';
 import type { Observation, QuotaForecast } from './observer.ts';
 
 const JOBS_IN_STATUS = 20;
@@ -24,11 +24,11 @@ export function jobJson(view: JobView): unknown {
   return { ...jobWithoutResult(view), result: view.outcome?.ok === true ? (view.outcome.result ?? null) : null };
 }
 
-function jobWithoutResult({ id, verb, cluster, state, queuedAtMs, startedAtMs, endedAtMs, progress, outcome }: JobView): object {
+function jobWithoutResult({ id, kind, cluster, state, queuedAtMs, startedAtMs, endedAtMs, progress, outcome }: JobView): object {
   const error = outcome?.ok === false ? outcome.error : undefined;
   return nulls({
     id,
-    verb,
+    verb: kind,
     cluster,
     state,
     queued: time(queuedAtMs),
@@ -45,7 +45,7 @@ export interface StatusParts {
   readonly ready: ReadyReport;
   readonly clusters: readonly ClusterStatus[];
   readonly jobs: readonly JobView[];
-  readonly stuck: readonly GivenUp[];
+  readonly stuck: readonly StuckProcess[];
 }
 
 export function statusJson({ version, configLoadedMs, ready: { ready, reasons }, clusters, jobs, stuck }: StatusParts): unknown {
@@ -61,7 +61,7 @@ export function statusJson({ version, configLoadedMs, ready: { ready, reasons },
 }
 
 function clusterJson(status: ClusterStatus): unknown {
-  const { leadership, newest, newestComplete, survey, running, observation } = status;
+  const { leadership, newest, newestComplete, inventory, running, observation } = status;
   return nulls({
     role: leadership?.role ?? 'undecided',
     leader: leadership?.role === 'standby' ? leadership.leader : null,
@@ -70,12 +70,12 @@ function clusterJson(status: ClusterStatus): unknown {
     running: running && { slot: time(running.slotMs), attempt: running.attempt, since: time(running.sinceMs) },
     newest: newest && backupJson(newest),
     newestComplete: newestComplete && { id: newestComplete.id, time: time(newestComplete.timeMs) },
-    backups: survey?.backups,
-    stores: survey?.stores.map(({ store, newestVerifiedMs, missing, error }) =>
+    backups: inventory?.backups,
+    stores: inventory?.stores.map(({ store, newestVerifiedMs, missing, error }) =>
       nulls({ store, newestVerified: time(newestVerifiedMs), missing, error }),
     ),
     unaccepted: status.unaccepted,
-    newestProved: time(survey?.proof.newestProvedMs),
+    newestProved: time(inventory?.proof.newestProvedMs),
     disagreement: status.disagreement,
     consecutiveFailures: status.consecutiveFailures,
     lastError: status.lastError && failureJson(status.lastError),
@@ -83,12 +83,12 @@ function clusterJson(status: ClusterStatus): unknown {
     maintenance: maintenanceJson(status.maintenance),
     changes: changesJson(status),
     etcd: observation && etcdJson(observation, status.forecast),
-    examination: status.examination && examinationJson(status.examination),
+    examination: status.doctorRun && doctorRunJson(status.doctorRun),
     leaderChanges: leaderChangesJson(status.leaderChanges),
   });
 }
 
-function examinationJson({ atMs, checks }: Examination): object {
+function doctorRunJson({ atMs, checks }: DoctorRun): object {
   return {
     time: time(atMs),
     verdict: worst(checks.map(({ verdict }) => verdict)),
@@ -105,8 +105,8 @@ function leaderChangesJson({ hour, day, newest }: LeaderCounts): object {
   });
 }
 
-function backupJson({ timeMs, kubernetes, ...backup }: SurveyedBackup): object {
-  const needs = kubernetes === undefined ? {} : { needs: needsInWords(kubernetes) };
+function backupJson({ timeMs, kubernetes, ...backup }: InventoryBackup): object {
+  const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
   return nulls({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
 }
 
@@ -126,15 +126,15 @@ function drillsJson({ enabled, maxAgeMs, running, nextMs, stores }: DrillStatus)
   });
 }
 
-function drillJson({ atMs, id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd }: SurveyedDrill): object {
+function drillJson({ atMs, id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd }: DrillRecord): object {
   return nulls({ time: time(atMs), id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd });
 }
 
-function changesJson({ recording, survey }: ClusterStatus): object | undefined {
-  if (recording === undefined && survey?.window === undefined) return undefined;
+function changesJson({ recording, inventory }: ClusterStatus): object | undefined {
+  if (recording === undefined && inventory?.window === undefined) return undefined;
   const { revision, recordedMs, storedMs, waitingBytes, need, problem } = recording?.report ?? {};
   return nulls({
-    window: survey?.window,
+    window: inventory?.window,
     revision,
     recorded: time(recordedMs),
     stored: time(storedMs),

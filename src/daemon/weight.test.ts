@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 
 /** Imports the module in a separate process. @returns the packages that were loaded for it */
-function packagesOf(module: string): string[] {
+function listLoadedPackages(module: string): string[] {
   const script = `
     const { registerHooks } = await import('node:module');
     const loaded = new Set();
@@ -20,7 +20,7 @@ function packagesOf(module: string): string[] {
 
 describe('the memory of an idle daemon', () => {
   test('holds no etcd or S3 client', () => {
-    const packages = packagesOf('./run.ts');
+    const packages = listLoadedPackages('./run.ts');
     expect(packages).toContain('croner');
     expect(
       packages.filter((name) => /^(@aws-sdk|@smithy|@grpc|@bufbuild|protobufjs|age-encryption|hash-wasm|convict|yaml)/.test(name)),
@@ -28,6 +28,6 @@ describe('the memory of an idle daemon', () => {
   });
 
   test('a job loads packages only once it knows its kind', () => {
-    expect(packagesOf('./serve-job.ts')).toEqual([]);
+    expect(listLoadedPackages('./serve-job.ts')).toEqual([]);
   });
 });

@@ -1,48 +1,48 @@
 import { describe, expect, test } from 'vitest';
-import { seen, sightOf } from '../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../test/support/membership.ts';
 import { fullCluster, POLICY } from '../../test/support/planner.ts';
 import { WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps, type AdviceFacts } from './advice.ts';
-import { judgeMembers } from './members/judge.ts';
-import { isSilence, silence } from './silent.ts';
+import { evaluateMembers } from './members/judge.ts';
+import { isClusterDown, outageFinding } from './silent.ts';
 import type { Finding } from './types.ts';
 
 const FLAGS = '--endpoints http://10.0.0.1:2379';
-const warden = (...words: readonly string[]): string => `${command('etcd-warden', ...words)} ${FLAGS}`;
+const warden = (...args: readonly string[]): string => `${command('etcd-warden', ...args)} ${FLAGS}`;
 const FACTS: AdviceFacts = {
-  view: sightOf([seen(1n), seen(2n), seen(3n)]),
-  machine: undefined,
+  view: clusterViewOf([memberView(1n), memberView(2n), memberView(3n)]),
+  host: undefined,
   endpoints: ['http://10.0.0.1:2379'],
   hasStore: true,
   warden,
   etcdctl: (_, ...words) => command('etcdctl', ...words),
-  whole: (line) => line,
+  complete: (line) => line,
 };
 const SYSTEMD = { platform: 'systemd', reason: '', unit: 'etcd', dataDir: '/var/lib/etcd' } as const;
 
 /** Formats each step as one string. `!` marks a step that needs an operator's decision. */
-function told(facts: Partial<AdviceFacts>, more: readonly Finding[] = []): string[] {
-  const whole = { ...FACTS, ...facts };
-  const findings = [...(whole.view === undefined ? [] : judgeMembers(whole.view)), ...more];
-  return nextSteps(advise(findings, whole)).map(
+function stepLines(facts: Partial<AdviceFacts>, more: readonly Finding[] = []): string[] {
+  const allFacts = { ...FACTS, ...facts };
+  const findings = [...(allFacts.view === undefined ? [] : evaluateMembers(allFacts.view)), ...more];
+  return nextSteps(advise(findings, allFacts)).map(
     ({ title, where, commands, decision }) =>
       `${decision === true ? '! ' : ''}${title}${where === undefined ? '' : ` @ ${where}`}${commands.map((line) => `\n  ${line}`).join('')}`,
   );
 }
 
 const down = (id: bigint) => ({
-  ...seen(id, { is: 'down' }),
+  ...memberView(id, { is: 'down' }),
   error: { code: 'unreachable', message: 'down', connection: 'refused' } as const,
 });
 
 test('a healthy cluster needs nothing', () => {
-  expect(told({})).toEqual([]);
+  expect(stepLines({})).toEqual([]);
 });
 
 describe('without quorum, only the steps that restore it are shown', () => {
-  const view = sightOf([seen(1n, { is: 'deaf' }), down(2n), down(3n)]);
+  const view = clusterViewOf([memberView(1n, { is: 'deaf' }), down(2n), down(3n)]);
   const others: Finding[] = [
     { code: 'no-compaction', measured: 'nothing compacts the history' },
     { code: 'too-old', measured: 'the newest backup is old' },
@@ -50,49 +50,51 @@ describe('without quorum, only the steps that restore it are shown', () => {
   ];
 
   test('the stopped members are started, and a restore is planned only if they are lost', () => {
-    expect(told({ view, machine: SYSTEMD }, others)).toEqual([
+    expect(stepLines({ view, host: SYSTEMD }, others)).toEqual([
       'start etcd on m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
       'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if a majority of the members is permanently lost: restore the cluster\n  etcd-warden restore --latest --plan ${FLAGS}`,
     ]);
-    expect(advise([...judgeMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
+    expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
   });
 
   test('the restore plan for etcd in pods reads their StatefulSet', () => {
     const machine = { platform: 'statefulset', reason: '', unit: 'prod/etcd' } as const;
-    expect(told({ view, machine }).at(-1)).toContain(
+    expect(stepLines({ view, host: machine }).at(-1)).toContain(
       `\n  kubectl -n prod get statefulset etcd -o yaml | etcd-warden restore --latest --plan --manifest - ${FLAGS}`,
     );
     // The image is unknown here.
-    expect(nextSteps(advise(judgeMembers(view), { ...FACTS, view, machine })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
+    expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host: machine })).at(-1)?.notes).toEqual([
+      expect.stringContaining('--image'),
+    ]);
   });
 
   test('the newest data that was found is named', () => {
     const newest = { sources: [], best: undefined, open: [], why: 'the data of m1, which still runs, is 3h newer than the backup B' };
-    const [step] = nextSteps(advise(judgeMembers(view), { ...FACTS, view, newest })).slice(-1);
+    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-1);
     expect(step?.notes).toEqual([`the newest data that was found: ${newest.why}`]);
   });
 
   test('starting etcd is a manual step if the platform is unknown', () => {
-    expect(told({ view })[0]).toBe('! start etcd on m2 @ m2 (10.0.0.2)');
+    expect(stepLines({ view })[0]).toBe('! start etcd on m2 @ m2 (10.0.0.2)');
   });
 
   test('without the member list, etcd is started at the unreachable endpoints', () => {
     const error = { code: 'unreachable', message: 'no connection' } as const;
     const silent = ['http://10.0.0.2:2379', 'http://10.0.0.3:2379'].map((endpoint) => ({ endpoint, error }));
-    const [first, second] = told({ view: sightOf([seen(1n, { is: 'deaf' })], { listed: undefined, silent }) });
+    const [first, second] = stepLines({ view: clusterViewOf([memberView(1n, { is: 'deaf' })], { listed: undefined, silent }) });
     expect(first).toBe('! start etcd at http://10.0.0.2:2379, http://10.0.0.3:2379');
     expect(second).toContain('only if a majority of the members is permanently lost');
   });
 
   test('if all members respond, the network between them is at fault', () => {
-    expect(told({ view: sightOf([1n, 2n, 3n].map((id) => seen(id, { is: 'deaf' }))) })).toEqual([
+    expect(stepLines({ view: clusterViewOf([1n, 2n, 3n].map((id) => memberView(id, { is: 'deaf' }))) })).toEqual([
       '! repair the network between the members\n  etcdctl endpoint status --write-out=table',
     ]);
   });
 
   test('if no member responds, the endpoints determine where to start etcd', () => {
-    expect(told({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
+    expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
       '! start etcd on every member @ the host of http://10.0.0.1:2379',
       '! only if a majority of the members is permanently lost: restore the cluster',
     ]);
@@ -102,8 +104,8 @@ describe('without quorum, only the steps that restore it are shown', () => {
 test('if authentication fails because quorum is lost, the members are started', () => {
   const endpoints = ['10.0.0.1:2379', '10.0.0.2:2379', '10.0.0.3:2379'];
   const error = new WardenError('login-needs-quorum', 'user root cannot authenticate: request timed out');
-  expect(isSilence(error)).toBe(true);
-  const finding = silence({ endpoints }, error);
+  expect(isClusterDown(error)).toBe(true);
+  const finding = outageFinding({ endpoints }, error);
   expect(finding).toEqual({
     code: 'no-quorum',
     measured: 'etcd cannot authenticate users, because the cluster has no quorum: user root cannot authenticate: request timed out',
@@ -113,19 +115,19 @@ test('if authentication fails because quorum is lost, the members are started', 
     title: 'start etcd on every member',
     why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
-  expect(isSilence(new WardenError('login-failed', 'etcd rejects the password'))).toBe(false);
+  expect(isClusterDown(new WardenError('login-failed', 'etcd rejects the password'))).toBe(false);
 });
 
 test('an endpoint that belongs to no member gets a step too', () => {
   const silent = [{ endpoint: 'http://10.0.0.9:2379', error: { code: 'unreachable', message: 'connect ECONNREFUSED' } as const }];
-  expect(told({ view: sightOf([seen(1n), seen(2n), seen(3n)], { silent }) })).toEqual([
+  expect(stepLines({ view: clusterViewOf([memberView(1n), memberView(2n), memberView(3n)], { silent }) })).toEqual([
     '! correct or remove the endpoint http://10.0.0.9:2379 in the configuration',
   ]);
 });
 
 test('after the member with the wrong data was replaced, a backup compares the members again', () => {
   const recorded = { members: ['m2'], reason: 'm2 has different data from m1', wrong: [{ id: 'dead', name: 'm2' }] };
-  expect(told({ recorded }, [{ code: 'members-disagree', measured: 'm2 has different data from m1' }])).toEqual([
+  expect(stepLines({ recorded }, [{ code: 'members-disagree', measured: 'm2 has different data from m1' }])).toEqual([
     `take a backup to confirm that the members have the same data again\n  etcd-warden backup ${FLAGS}`,
   ]);
 });
@@ -138,24 +140,24 @@ test('no backup is advised if it would fail because etcd-warden cannot connect t
 });
 
 test('a restored cluster is accepted with one command', () => {
-  expect(told({}, [{ code: 'generation-unaccepted', measured: 'the stored backups are not of this cluster' }])).toEqual([
+  expect(stepLines({}, [{ code: 'generation-unaccepted', measured: 'the stored backups are not of this cluster' }])).toEqual([
     `! if you restored or rebuilt this cluster: accept it\n  etcd-warden accept-cluster ${FLAGS}`,
     '! otherwise: correct the endpoints or the store',
   ]);
 });
 
 describe('a member that is down', () => {
-  const view = sightOf([seen(1n), seen(2n), down(3n)]);
+  const view = clusterViewOf([memberView(1n), memberView(2n), down(3n)]);
 
   test('is started first, and replaced only if it is lost', () => {
-    expect(told({ view, machine: SYSTEMD })).toEqual([
+    expect(stepLines({ view, host: SYSTEMD })).toEqual([
       'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if the data or the host of m3 is lost: replace m3: its data is moved aside, and it resyncs from the other members @ m3 (10.0.0.3)\n  etcd-warden member replace m3 --yes --data-dir /var/lib/etcd --unit etcd.service ${FLAGS}`,
     ]);
   });
 
   test('is replaced manually only if it is lost, and both steps state that condition', () => {
-    expect(told({ view })).toEqual([
+    expect(stepLines({ view })).toEqual([
       '! start etcd on m3 @ m3 (10.0.0.3)',
       '! only if the data or the host of m3 is lost: stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
       `! only after that: replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
@@ -166,15 +168,15 @@ describe('a member that is down', () => {
     // A paused process still holds its port, but completes no connection.
     for (const code of ['timeout', 'unreachable'] as const) {
       const hung = { ...down(3n), error: { code, message: 'hangs' } };
-      expect(told({ view: sightOf([seen(1n), seen(2n), hung]), machine: SYSTEMD })[0]).toMatch(
+      expect(stepLines({ view: clusterViewOf([memberView(1n), memberView(2n), hung]), host: SYSTEMD })[0]).toMatch(
         /^restart etcd on m3 .*no defragmentation is blocking it.*\n {2}systemctl restart --no-block etcd$/,
       );
     }
   });
 
   test('is not replaced while another member is joining', () => {
-    const joining = sightOf([...view.members, seen(4n, { learner: true })]);
-    const steps = told({ view: joining });
+    const joining = clusterViewOf([...view.members, memberView(4n, { learner: true })]);
+    const steps = stepLines({ view: joining });
     expect(steps.filter((step) => step.includes('member replace'))).toEqual([]);
     // The data of m3 may be damaged, so nothing may block its replacement.
     expect(steps[1]).toMatch(/^promote m4 to voter\n {2}etcd-warden member promote m4 /);
@@ -183,8 +185,8 @@ describe('a member that is down', () => {
 
 test('a member of a different cluster is replaced before anything else', () => {
   const stray = { endpoint: 'http://10.0.0.3:2379', clusterId: 0xbadn, memberId: 9n, version: '3.6.1', advertisedBy: 'm3', removed: false };
-  const view = sightOf([seen(1n), seen(2n), { ...down(3n), askedAt: undefined }], { strays: [stray] });
-  const steps = told({ view }, [{ code: 'too-old', measured: 'old' }]);
+  const view = clusterViewOf([memberView(1n), memberView(2n), { ...down(3n), askedAt: undefined }], { strays: [stray] });
+  const steps = stepLines({ view }, [{ code: 'too-old', measured: 'old' }]);
   expect(steps).toEqual([
     '! stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
     `replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
@@ -194,8 +196,8 @@ test('a member of a different cluster is replaced before anything else', () => {
 
 test('a learner is promoted first, because no member is replaced while another is joining', () => {
   const stray = { endpoint: 'http://10.0.0.3:2379', clusterId: 0xbadn, memberId: 9n, version: '3.6.1', advertisedBy: 'm3', removed: false };
-  const members = [seen(1n), seen(2n), { ...down(3n), askedAt: undefined }, seen(4n, { learner: true })];
-  expect(told({ view: sightOf(members, { strays: [stray] }) }).map((step) => step.split('\n')[0])).toEqual([
+  const members = [memberView(1n), memberView(2n), { ...down(3n), askedAt: undefined }, memberView(4n, { learner: true })];
+  expect(stepLines({ view: clusterViewOf(members, { strays: [stray] }) }).map((step) => step.split('\n')[0])).toEqual([
     'promote m4 to voter',
     '! remove m4, if it should not become a voter',
     '! replace m3 as soon as no other member is joining: m4 is a learner that has not been promoted yet @ m3 (10.0.0.3)',
@@ -204,29 +206,31 @@ test('a learner is promoted first, because no member is replaced while another i
 
 test('promoting a learner does not fail on a data difference that is already known', () => {
   const recorded = { members: ['m1', 'm2'], reason: 'm2 has different data from m1', wrong: [{ id: '2', name: 'm2' }] };
-  const view = sightOf([seen(1n), seen(2n), seen(3n), seen(4n, { learner: true })]);
-  expect(told({ view, recorded }, [{ code: 'members-disagree', measured: 'x' }])[0]).toContain('member promote m4 --no-wait');
+  const view = clusterViewOf([memberView(1n), memberView(2n), memberView(3n), memberView(4n, { learner: true })]);
+  expect(stepLines({ view, recorded }, [{ code: 'members-disagree', measured: 'x' }])[0]).toContain('member promote m4 --no-wait');
 });
 
 describe('members with different data', () => {
   const alarms = [{ type: 'CORRUPT', memberId: 2n }] as const;
-  const view = sightOf([seen(1n), seen(2n), seen(3n)], { alarms });
+  const view = clusterViewOf([memberView(1n), memberView(2n), memberView(3n)], { alarms });
 
   test('the member with the wrong data is replaced, if it is known', () => {
     const recorded = { members: ['m1', 'm2'], reason: 'm2 has different data from m1', wrong: [{ id: '2', name: 'm2' }] };
-    expect(told({ view, recorded }).at(-1)).toContain('etcd-warden member replace m2 --yes --data-moved');
-    expect(told({ view })).toEqual([`find the member with the wrong data\n  etcd-warden doctor ${FLAGS}`]);
+    expect(stepLines({ view, recorded }).at(-1)).toContain('etcd-warden member replace m2 --yes --data-moved');
+    expect(stepLines({ view })).toEqual([`find the member with the wrong data\n  etcd-warden doctor ${FLAGS}`]);
   });
 
   test('no other member is replaced first, because it could copy the wrong data', () => {
     const recorded = { members: ['m1', 'm2'], reason: 'm1 has different data from m2', wrong: [{ id: '1', name: 'm1' }] };
-    const sick = sightOf([seen(1n), seen(2n), down(3n)]);
-    const steps = told({ view: sick, recorded }, [{ code: 'members-disagree', measured: 'x' }]);
+    const degraded = clusterViewOf([memberView(1n), memberView(2n), down(3n)]);
+    const steps = stepLines({ view: degraded, recorded }, [{ code: 'members-disagree', measured: 'x' }]);
     expect(steps.filter((step) => step.includes('member replace'))).toEqual([]);
   });
 
   test('the alarm of a removed member remains, and only an operator can decide whether the data is correct', () => {
-    expect(told({ view: sightOf([seen(1n), seen(3n)], { alarms }) })[0]).toMatch(/^! disarm CORRUPT, if all hashes agree.*alarm disarm$/s);
+    expect(stepLines({ view: clusterViewOf([memberView(1n), memberView(3n)], { alarms }) })[0]).toMatch(
+      /^! disarm CORRUPT, if all hashes agree.*alarm disarm$/s,
+    );
   });
 });
 
@@ -235,18 +239,18 @@ describe('NOSPACE', () => {
   const stateOf = (...args: Parameters<typeof fullCluster>) => ({ maintenance: { state: fullCluster(...args), policy: POLICY } });
 
   test('the printed command is one that the planner accepts', () => {
-    expect(told(stateOf(3), [full])).toEqual([expect.stringContaining(`\n  etcd-warden defrag --all --yes --no-coordinate ${FLAGS}`)]);
+    expect(stepLines(stateOf(3), [full])).toEqual([expect.stringContaining(`\n  etcd-warden defrag --all --yes --no-coordinate ${FLAGS}`)]);
     const without = stateOf(3, { each: (number) => (number === 3 ? { reachable: false, readMs: undefined } : {}) });
-    expect(told(without, [full])).toEqual([
+    expect(stepLines(without, [full])).toEqual([
       expect.stringContaining(`\n  etcd-warden defrag --all --yes --degraded --no-coordinate ${FLAGS}`),
     ]);
   });
 
   test('a learner that is over the quota must be promoted or removed, because etcd does not defragment learners', () => {
-    const members = [1n, 2n, 3n].map((id) => seen(id));
-    const view = sightOf([...members, seen(4n, { learner: true })], { alarms: [{ type: 'NOSPACE', memberId: 4n }] });
+    const members = [1n, 2n, 3n].map((id) => memberView(id));
+    const view = clusterViewOf([...members, memberView(4n, { learner: true })], { alarms: [{ type: 'NOSPACE', memberId: 4n }] });
     const { maintenance } = stateOf(4, { each: (number) => (number === 4 ? { voter: false } : { dbSize: 900 * 1024 ** 2 }) });
-    expect(told({ view, maintenance }, [full])).toEqual([
+    expect(stepLines({ view, maintenance }, [full])).toEqual([
       `promote m4 to voter\n  etcd-warden member promote m4 --no-coordinate ${FLAGS}`,
       `! remove m4, if it should not become a voter\n  etcd-warden member remove m4 --yes --no-coordinate ${FLAGS}`,
     ]);
@@ -254,13 +258,13 @@ describe('NOSPACE', () => {
 
   test('only an operator can delete live keys', () => {
     const live = { keys: 5, bytes: 1700 * 1024 ** 2, whole: true };
-    expect(told(stateOf(3, { live }), [full])).toEqual(['! delete keys that are not needed, or raise the quota']);
+    expect(stepLines(stateOf(3, { live }), [full])).toEqual(['! delete keys that are not needed, or raise the quota']);
   });
 });
 
 test('an urgent finding without steps becomes a step', () => {
-  expect(told({}, [{ code: 'store-missing', subject: 's', measured: 'the directory is empty' }])).toEqual(['! mount the disk']);
-  expect(told({}, [{ code: 'shared-device', measured: 'the same disk' }])).toEqual([]);
+  expect(stepLines({}, [{ code: 'store-missing', subject: 's', measured: 'the directory is empty' }])).toEqual(['! mount the disk']);
+  expect(stepLines({}, [{ code: 'shared-device', measured: 'the same disk' }])).toEqual([]);
 });
 
 test('other findings provide their own steps, which wait until nothing is urgent', () => {
@@ -269,12 +273,12 @@ test('other findings provide their own steps, which wait until nothing is urgent
     measured: 'in 20 days',
     steps: [{ title: 'renew it', commands: ['renew'] }],
   };
-  expect(told({}, [renewal])).toEqual(['renew it\n  renew']);
+  expect(stepLines({}, [renewal])).toEqual(['renew it\n  renew']);
   const backup = [`take a backup\n  etcd-warden backup ${FLAGS}`];
-  expect(told({}, [renewal, { code: 'too-old', measured: 'old' }])).toEqual(backup);
+  expect(stepLines({}, [renewal, { code: 'too-old', measured: 'old' }])).toEqual(backup);
   // Re-verifying the damaged backup would only fail again.
   const steps = [{ title: 'Locate the first damaged part', commands: ['etcd-warden verify x'] }];
-  expect(told({}, [{ code: 'verification-failed', measured: 'x is damaged', steps }])).toEqual(backup);
+  expect(stepLines({}, [{ code: 'verification-failed', measured: 'x is damaged', steps }])).toEqual(backup);
 });
 
 test('a remedy becomes a title and a note at the declared point, whatever its punctuation', () => {

@@ -10,7 +10,7 @@ import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
 import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps } from './advice/data.ts';
-import { absenceSteps, learnerSteps, quorumSteps, strangerSteps } from './advice/members.ts';
+import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
 import { spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import type { Finding } from './types.ts';
@@ -37,7 +37,7 @@ const acceptSteps: Adviser = (_, { warden }) => [
 /** Findings that are not listed here provide their own steps. */
 const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-quorum': quorumSteps,
-  'foreign-member': strangerSteps,
+  'foreign-member': foreignMemberSteps,
   'corrupt-alarm': dataSteps,
   'members-disagree': dataSteps,
   'no-space': spaceSteps,
@@ -62,29 +62,29 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   ['no-backup', 'too-old', 'store-missing', 'store-hangs', 'store-refuses', 'newest-suspect', 'verification-failed', 'drill-failed'],
   ['generation-unaccepted', 'certificate-expires-very-soon', 'endpoint-silent'],
 ];
-const ENDS_OUTAGE: ReadonlySet<FindingCode> = new Set(URGENT.slice(0, 2).flat());
+const OUTAGE_CODES: ReadonlySet<FindingCode> = new Set(URGENT.slice(0, 2).flat());
 
 /** These findings are not actionable without quorum. */
-const POINTLESS: ReadonlySet<string> = new Set(
+const NEEDS_QUORUM: ReadonlySet<string> = new Set(
   [LEADERSHIP_FINDINGS, QUOTA_FINDINGS, UPGRADE_FINDINGS].flatMap((table) => Object.keys(table)),
 );
 
 /** Whether the cluster has lost quorum, and so accepts no writes until enough members are back. */
-export function isOut(findings: readonly Finding[]): boolean {
+export function hasLostQuorum(findings: readonly Finding[]): boolean {
   return findings.some(({ code }) => code === 'no-quorum');
 }
 
 /**
  * Attaches to each finding the steps that apply to the current state of this cluster.
- * @param out whether any finding, including one of another check, reports lost quorum
+ * @param quorumLost whether any finding, including one of another check, reports lost quorum
  */
-export function advise(findings: readonly Finding[], facts: AdviceFacts, out = isOut(findings)): Finding[] {
+export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumLost = hasLostQuorum(findings)): Finding[] {
   return findings
-    .filter(({ code }) => !out || code === 'no-space' || !POINTLESS.has(code))
+    .filter(({ code }) => !quorumLost || code === 'no-space' || !NEEDS_QUORUM.has(code))
     .map((finding) => {
-      if (out && !ENDS_OUTAGE.has(finding.code)) return { ...finding, steps: [] };
+      if (quorumLost && !OUTAGE_CODES.has(finding.code)) return { ...finding, steps: [] };
       const steps = ADVISERS[finding.code]?.(finding, facts) ?? finding.steps ?? [];
-      return { ...finding, steps: steps.map((step) => withCommands(step, (line) => facts.whole(line))) };
+      return { ...finding, steps: steps.map((step) => withCommands(step, (line) => facts.complete(line))) };
     });
 }
 
@@ -93,7 +93,7 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, out = i
  * @param findings the result of {@link advise}
  */
 export function nextSteps(findings: readonly Finding[]): Step[] {
-  const codes = isOut(findings) ? [...ENDS_OUTAGE] : URGENT.flat();
+  const codes = hasLostQuorum(findings) ? [...OUTAGE_CODES] : URGENT.flat();
   const urgent = codes.flatMap((code) => findings.filter((finding) => finding.code === code)).flatMap(stepsOf);
   const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
   return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];

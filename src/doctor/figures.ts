@@ -6,10 +6,10 @@ import { hex } from '../etcd/ids.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import type { MetricsPage } from '../etcd/metrics-page.ts';
 import { openPages, type PageReader } from '../maintenance/observe/metrics.ts';
-import { figuresParser, type PageFigures } from './leadership/page.ts';
+import { metricsParser, type ParsedMetrics } from './leadership/page.ts';
 
 /** Counters start at zero when the member starts. */
-export interface Figures extends Partial<PageFigures> {
+export interface MetricsSample extends Partial<ParsedMetrics> {
   /** When the metrics were read, in ms since the Unix epoch. */
   readonly atMs: number;
   /**
@@ -22,7 +22,7 @@ export interface Figures extends Partial<PageFigures> {
 }
 
 /** Samples by hex member ID. Members without readable metrics are omitted. */
-export type FiguresOfMembers = Readonly<Record<string, Figures>>;
+export type SamplesByMember = Readonly<Record<string, MetricsSample>>;
 
 /** A new connection needs up to four round trips: TCP, two for TLS, and the request. */
 const ROUND_TRIPS = 4;
@@ -30,17 +30,17 @@ const ROUND_TRIPS = 4;
 const failures = new WeakMap<ClusterView, ReadonlyMap<string, string>>();
 
 /** @throws only when the signal aborts */
-export async function readFigures(cluster: ClusterConfig, view: ClusterView, signal: AbortSignal): Promise<FiguresOfMembers> {
+export async function readMetricsSamples(cluster: ClusterConfig, view: ClusterView, signal: AbortSignal): Promise<SamplesByMember> {
   const access = accessOf(cluster);
   const failed = new Map<string, string>();
-  const read = async (member: Member, pages: PageReader): Promise<[string, Figures][]> => {
+  const read = async (member: Member, pages: PageReader): Promise<[string, MetricsSample][]> => {
     const { askedAt, status } = member;
     if (askedAt === undefined) return [];
     const id = hex(member.id);
     try {
-      const page = await pages.read(askedAt, figuresParser(), { signal, member: { id, isSilent: status === undefined } });
-      const { memberId: _, ...figures } = page.content;
-      return [[id, { ...figures, ...timesOf(page) }]];
+      const page = await pages.read(askedAt, metricsParser(), { signal, member: { id, isSilent: status === undefined } });
+      const { memberId: _, ...sample } = page.content;
+      return [[id, { ...sample, ...timesOf(page) }]];
     } catch (error) {
       signal.throwIfAborted();
       failed.set(id, asError(error).message);
@@ -54,21 +54,21 @@ export async function readFigures(cluster: ClusterConfig, view: ClusterView, sig
 }
 
 /** Returns why the last sample lacks a member, by hex member ID. Members without an address are omitted. */
-export function whyNoFigures(view: ClusterView): ReadonlyMap<string, string> {
+export function sampleFailuresOf(view: ClusterView): ReadonlyMap<string, string> {
   return failures.get(view) ?? new Map();
 }
 
-function timesOf({ date, sentMs, connectMs, answerMs }: MetricsPage<unknown>): Pick<Figures, 'atMs' | 'clockAheadMs' | 'busyMs'> {
-  const answeredMs = sentMs + answerMs;
-  const busyMs = Math.max(0, Math.round(answerMs - ROUND_TRIPS * connectMs));
-  return { atMs: Math.round(answeredMs), clockAheadMs: clockAhead(date, sentMs, answeredMs), busyMs };
+function timesOf({ date, sentMs, connectMs, responseMs }: MetricsPage<unknown>): Pick<MetricsSample, 'atMs' | 'clockAheadMs' | 'busyMs'> {
+  const respondedMs = sentMs + responseMs;
+  const busyMs = Math.max(0, Math.round(responseMs - ROUND_TRIPS * connectMs));
+  return { atMs: Math.round(respondedMs), clockAheadMs: clockAhead(date, sentMs, respondedMs), busyMs };
 }
 
-/** The member generated the date between `sentMs` and `answeredMs`, and truncated it to whole seconds. */
-export function clockAhead(date: string | undefined, sentMs: number, answeredMs: number): number | undefined {
+/** The member generated the date between `sentMs` and `respondedMs`, and truncated it to whole seconds. */
+export function clockAhead(date: string | undefined, sentMs: number, respondedMs: number): number | undefined {
   const seconds = Date.parse(date ?? '');
   if (Number.isNaN(seconds)) return undefined;
-  const least = seconds - answeredMs;
-  const most = seconds + 1000 - sentMs;
-  return Math.round(least > 0 ? least : Math.min(0, most)) + 0;
+  const minOffsetMs = seconds - respondedMs;
+  const maxOffsetMs = seconds + 1000 - sentMs;
+  return Math.round(minOffsetMs > 0 ? minOffsetMs : Math.min(0, maxOffsetMs)) + 0;
 }

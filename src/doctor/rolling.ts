@@ -1,9 +1,9 @@
 /** Plans a rolling change of etcd settings without an outage: one member at a time, the leader last. */
 import type { Step } from '../step.ts';
 import type { NewSetting } from '../platform/settings.ts';
-import { machineOf } from './rolling/machine.ts';
+import { detectHostSetup } from './rolling/machine.ts';
 import { rollingSteps } from './rolling/steps.ts';
-import type { Scene } from './types.ts';
+import type { CheckContext } from './types.ts';
 
 export type { NewSetting as Setting } from '../platform/settings.ts';
 
@@ -11,7 +11,7 @@ export type { NewSetting as Setting } from '../platform/settings.ts';
  * @param rounds all members get the settings of one round before the next round starts
  * @throws only when the signal aborts
  */
-export async function rollOut(scene: Scene, rounds: readonly (readonly NewSetting[])[]): Promise<readonly Step[]> {
-  const { cluster, context, view } = scene;
-  return rollingSteps({ cluster, context, view, machine: await machineOf(scene), rounds });
+export async function planRollout(checkContext: CheckContext, rounds: readonly (readonly NewSetting[])[]): Promise<readonly Step[]> {
+  const { cluster, context, view } = checkContext;
+  return rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds });
 }

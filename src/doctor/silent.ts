@@ -3,12 +3,12 @@ import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
-import { configuredCertificates } from './checks/certificates.ts';
+import { checkConfiguredCertificates } from './checks/certificates.ts';
 import { reportOf } from './report.ts';
-import type { Check, CheckReport, Finding, Scene } from './types.ts';
+import type { Check, CheckReport, Finding, CheckContext } from './types.ts';
 
 /** Other errors, such as a rejected password, indicate that etcd-warden is misconfigured. */
-const SILENCE: ReadonlySet<string> = new Set(['unreachable', 'timeout', 'no-quorum', 'request-timed-out', 'login-needs-quorum']);
+const CLUSTER_DOWN_CODES: ReadonlySet<string> = new Set(['unreachable', 'timeout', 'no-quorum', 'request-timed-out', 'login-needs-quorum']);
 
 /** A placeholder view for a cluster about which nothing is known. */
 export function emptyView(cluster: string): ClusterView {
@@ -28,19 +28,19 @@ export function emptyView(cluster: string): ClusterView {
 }
 
 /** Whether a probe error means that the cluster is down, rather than that etcd-warden is misconfigured. */
-export function isSilence(error: Error): boolean {
-  return error instanceof WardenError && SILENCE.has(error.code);
+export function isClusterDown(error: Error): boolean {
+  return error instanceof WardenError && CLUSTER_DOWN_CODES.has(error.code);
 }
 
 /** etcd 3.5.28 and later report nothing without authentication, and etcd checks passwords only with quorum. */
-function whySilent(error: Error): string {
+function outageSummary(error: Error): string {
   const needsLogin = error instanceof WardenError && error.code === 'login-needs-quorum';
   return needsLogin ? 'etcd cannot authenticate users, because the cluster has no quorum' : 'no member responds';
 }
 
 /** With a single endpoint, it is unknown whether other members are healthy. */
-export function silence({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
-  const summary = whySilent(error);
+export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
+  const summary = outageSummary(error);
   const measured = `${summary}: ${error.message}`;
   const [only = ''] = endpoints;
   if (endpoints.length > 1) return { code: 'no-quorum', measured, summary };
@@ -56,35 +56,35 @@ export function silence({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: 
 }
 
 /** The findings that `status` can report after a failed probe. The list is empty if the error itself explains everything. */
-export async function silenceFindings(
+export async function diagnoseProbeError(
   cluster: ClusterConfig,
   error: Error,
-  context: Parameters<typeof configuredCertificates>[1],
+  context: Parameters<typeof checkConfiguredCertificates>[1],
 ): Promise<readonly Finding[]> {
-  if (isSilence(error)) return [silence(cluster, error)];
-  const isOfTls = error instanceof WardenError && error.code === 'tls-failed';
-  return isOfTls ? (await configuredCertificates(cluster, context)).findings : [];
+  if (isClusterDown(error)) return [outageFinding(cluster, error)];
+  const isTlsFailure = error instanceof WardenError && error.code === 'tls-failed';
+  return isTlsFailure ? (await checkConfiguredCertificates(cluster, context)).findings : [];
 }
 
 /**
- * @param scene a check context with an empty view
+ * @param checkContext a check context with an empty view
  * @throws the probe error if the cluster may be healthy and only etcd-warden cannot connect to it
  */
-export async function examineSilence(scene: Scene, error: Error, checks: readonly Check[]): Promise<CheckReport[]> {
+export async function checkUnreachableCluster(checkContext: CheckContext, error: Error, checks: readonly Check[]): Promise<CheckReport[]> {
   const code = error instanceof WardenError ? error.code : '';
-  if (!isSilence(error) && code !== 'tls-failed') throw error;
-  const certificates = await configuredCertificates(scene.cluster, scene.context);
+  if (!isClusterDown(error) && code !== 'tls-failed') throw error;
+  const certificates = await checkConfiguredCertificates(checkContext.cluster, checkContext.context);
   // If etcd-warden's own CA or certificate file is wrong, the members may be healthy.
   if (code === 'tls-failed' && certificates.verdict !== 'bad') throw error;
   return Promise.all(
     checks.map(async (check): Promise<CheckReport> => {
       if (check.name === 'certificates') return certificates;
-      if (check.name === 'backups') return check.run(scene);
+      if (check.name === 'backups') return check.run(checkContext);
       // With a bad certificate, the health of the members cannot be determined.
-      const isBlind = certificates.verdict === 'bad';
-      const measured = isBlind ? 'no member can be queried with these certificates' : whySilent(error);
-      if (check.name !== 'members' || isBlind) return reportOf(check.name, { measured, findings: [], gaps: [measured] });
-      return reportOf('members', { measured, findings: [silence(scene.cluster, error)] });
+      const hasBadCertificate = certificates.verdict === 'bad';
+      const measured = hasBadCertificate ? 'no member can be queried with these certificates' : outageSummary(error);
+      if (check.name !== 'members' || hasBadCertificate) return reportOf(check.name, { measured, findings: [], gaps: [measured] });
+      return reportOf('members', { measured, findings: [outageFinding(checkContext.cluster, error)] });
     }),
   );
 }

@@ -1,5 +1,5 @@
 /** The cluster's backups, for checks that read them. The stores are opened once, on first use. */
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -26,8 +26,8 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
       if (backup.stores.length === 0) return undefined;
       opened ??= openStores(config, backup.stores, logger);
       found ??= opened.then(async (stores) => {
-        const cluster = config.file === undefined ? await onlyCluster(stores, name, signal) : name;
-        return { stores, catalog: await ownCatalog(stores, cluster, { config, signal }, { cache: catalogCache(config) }) };
+        const cluster = config.file === undefined ? await detectClusterName(stores, name, signal) : name;
+        return { stores, catalog: await readTrustedCatalog(stores, cluster, { config, signal }, { cache: catalogCache(config) }) };
       });
       return found;
     },
@@ -39,7 +39,7 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
 }
 
 /** Without a configuration file, the cluster name can only be taken from the backups. */
-async function onlyCluster(stores: readonly Store[], name: string, signal: AbortSignal): Promise<string> {
+async function detectClusterName(stores: readonly Store[], name: string, signal: AbortSignal): Promise<string> {
   const { clusters } = await listClusters(stores, { signal });
   const [only = name, ...others] = clusters;
   return clusters.includes(name) || others.length > 0 ? name : only;

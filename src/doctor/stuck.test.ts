@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { judgeStuck } from './stuck.ts';
+import { evaluateStuckProcesses } from './stuck.ts';
 
 const MINUTE = 60_000;
 
@@ -7,7 +7,7 @@ test('a hung disk is reported with the processes blocked on it, and a process wh
   const probe = { pid: 7, verb: 'probe', cluster: '', stores: ['/mnt/a'], sinceMs: 0 };
   const backup = { pid: 8, verb: 'backup', cluster: 'prod', stores: ['/mnt/a'], sinceMs: MINUTE };
   const other = { pid: 9, verb: 'others', cluster: '', stores: ['/mnt/b', '/mnt/c'], sinceMs: MINUTE };
-  expect(judgeStuck([probe, backup, other], 5 * MINUTE)).toEqual([
+  expect(evaluateStuckProcesses([probe, backup, other], 5 * MINUTE)).toEqual([
     {
       code: 'store-hangs',
       subject: '/mnt/a',
@@ -19,5 +19,5 @@ test('a hung disk is reported with the processes blocked on it, and a process wh
       measured: 'process 9 (others) cannot be killed, and may be blocked on /mnt/b or /mnt/c',
     },
   ]);
-  expect(judgeStuck([], 0)).toEqual([]);
+  expect(evaluateStuckProcesses([], 0)).toEqual([]);
 });

@@ -1,10 +1,10 @@
 /** Reports hung disks and the processes that are blocked on them. Pure. */
 import { formatDurationShort } from '../config/units.ts';
-import type { GivenUp } from '../store/local/given-up.ts';
+import type { StuckProcess } from '../store/local/given-up.ts';
 import type { Finding } from './types.ts';
 
-/** @param processes the result of `processesGivenUp`; a `probe` is blocked for as long as its disk hangs */
-export function judgeStuck(processes: readonly GivenUp[], nowMs: number): Finding[] {
+/** @param processes the result of `readStuckProcesses`; a `probe` is blocked for as long as its disk hangs */
+export function evaluateStuckProcesses(processes: readonly StuckProcess[], nowMs: number): Finding[] {
   const [probes, jobs] = [processes.filter(({ verb }) => verb === 'probe'), processes.filter(({ verb }) => verb !== 'probe')];
   const hung = new Map(probes.flatMap(({ stores, sinceMs }) => stores.map((path) => [path, sinceMs] as const)));
   const waiting = (path: string): readonly string[] => jobs.filter(({ stores }) => stores.includes(path)).map(jobText);
@@ -12,8 +12,8 @@ export function judgeStuck(processes: readonly GivenUp[], nowMs: number): Findin
   const unclear = jobs.filter(({ stores }) => !stores.some((path) => hung.has(path)));
   return [
     ...Array.from(hung, ([path, sinceMs]): Finding => {
-      const silence = `the disk of ${path} has not responded for ${formatDurationShort(nowMs - sinceMs)}`;
-      return { code: 'store-hangs', subject: path, measured: [silence, ...waiting(path)].join('; ') };
+      const hangText = `the disk of ${path} has not responded for ${formatDurationShort(nowMs - sinceMs)}`;
+      return { code: 'store-hangs', subject: path, measured: [hangText, ...waiting(path)].join('; ') };
     }),
     ...unclear.map((job): Finding => {
       const paths = job.stores.join(' or ');
@@ -22,6 +22,6 @@ export function judgeStuck(processes: readonly GivenUp[], nowMs: number): Findin
   ];
 }
 
-function jobText({ pid, verb, cluster }: GivenUp): string {
+function jobText({ pid, verb, cluster }: StuckProcess): string {
   return `process ${pid} (${verb}${cluster === '' ? '' : ` of ${cluster}`}) cannot be killed`;
 }

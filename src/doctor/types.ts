@@ -6,7 +6,7 @@ import type { MaintenanceReport } from '../maintenance/status.ts';
 import type { Step } from '../step.ts';
 import type { FindingCode } from '../telemetry/findings/findings.ts';
 import type { RemedyParts } from '../telemetry/findings/remedy.ts';
-import type { Figures, FiguresOfMembers } from './figures.ts';
+import type { MetricsSample, SamplesByMember } from './figures.ts';
 import type { StoredSource } from './stored.ts';
 
 export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
@@ -51,7 +51,7 @@ export interface CheckReport {
 /** `server` certificates are presented on client ports. `client` is the certificate that etcd-warden uses. */
 export type CertificateKind = 'server' | 'peer' | 'ca' | 'client';
 
-export interface Examination {
+export interface DoctorRun {
   readonly cluster: string;
   /** When the run finished, in ms since the Unix epoch. */
   readonly atMs: number;
@@ -59,26 +59,26 @@ export interface Examination {
   /** The next steps, in order. */
   readonly steps?: readonly Step[];
   /** The state to pass to the next run. */
-  readonly memory: Memory;
+  readonly memory: DoctorState;
 }
 
 /** Baselines and cached results of the checks. It is plain JSON, which the daemon keeps between doctor runs. */
-export interface Memory {
-  figures?: FiguresOfMembers;
+export interface DoctorState {
+  figures?: SamplesByMember;
   /** What a check learned from a backup, with the ID of that backup. Each check reads only its own entry, and validates its shape. */
   readonly learned: Partial<Record<CheckName, { readonly backup: string; readonly value: unknown }>>;
 }
 
 /** The context that all checks of one doctor run share. */
-export interface Scene {
+export interface CheckContext {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
   /** The result of a probe that included linearizable reads. */
   readonly view: ClusterView;
   /** When the probe started, in ms since the Unix epoch. */
-  readonly lookedAtMs: number;
+  readonly probedAtMs: number;
   /** Two metrics samples taken some time apart, by hex member ID. Members without readable metrics are omitted. */
-  readonly figures: ReadonlyMap<string, readonly [before: Figures, after: Figures]>;
+  readonly samples: ReadonlyMap<string, readonly [before: MetricsSample, after: MetricsSample]>;
   /** `schedule` means that the daemon started the run. Checks then write no objects and read no snapshot from a member. */
   readonly by: 'hand' | 'schedule';
   /** The target version of `doctor --upgrade`, such as `3.6` or `3.6.4`. */
@@ -88,12 +88,12 @@ export interface Scene {
   readonly stored: StoredSource;
   /** The members' database sizes, and what maintenance would do. All calls share one probe. */
   readonly maintenance: () => Promise<MaintenanceReport>;
-  readonly memory: Memory;
+  readonly state: DoctorState;
   readonly context: JobContext;
 }
 
 export interface Check {
   readonly name: CheckName;
   /** @throws only when the signal aborts */
-  run(scene: Scene): Promise<CheckReport>;
+  run(checkContext: CheckContext): Promise<CheckReport>;
 }

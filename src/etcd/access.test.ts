@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ClusterConfig } from '../config/types.ts';
-import { accessOf, insteadOfLearners } from './access.ts';
+import { accessOf, voterFallbackAccess } from './access.ts';
 
 test('the same configuration returns the same access object, which re-reads the password each time', () => {
   let secret = 'one';
@@ -37,11 +37,11 @@ test('locks and writes go to the voters if the configuration lists only learners
   const access = { ...accessOf({ endpoints: ['10.0.0.4:2379'] } as unknown as ClusterConfig), discover: true };
   const member = (number: number, voter: boolean, reachable = true) => ({ endpoint: `http://10.0.0.${number}:2379`, voter, reachable });
   const voters = [member(1, true), member(2, true, false)];
-  expect(insteadOfLearners(access, [...voters, member(4, false)])).toMatchObject({
+  expect(voterFallbackAccess(access, [...voters, member(4, false)])).toMatchObject({
     endpoints: ['http://10.0.0.1:2379'],
     configured: ['10.0.0.4:2379'],
     discover: true,
   });
-  expect(insteadOfLearners(access, [...voters, member(4, true)])).toBeUndefined();
-  expect(insteadOfLearners(access, [member(4, false)])).toBeUndefined();
+  expect(voterFallbackAccess(access, [...voters, member(4, true)])).toBeUndefined();
+  expect(voterFallbackAccess(access, [member(4, false)])).toBeUndefined();
 });

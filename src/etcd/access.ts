@@ -3,13 +3,13 @@ import { parseEndpoint } from './endpoint.ts';
 import type { ClusterAccess } from './types.ts';
 
 /** Caches one access object per configuration, because clients share an auth token only if they use the same object. */
-const known = new WeakMap<ClusterConfig, ClusterAccess>();
+const accessCache = new WeakMap<ClusterConfig, ClusterAccess>();
 
 export function accessOf(cluster: ClusterConfig): ClusterAccess {
-  let access = known.get(cluster);
+  let access = accessCache.get(cluster);
   if (access === undefined) {
     access = toAccess(cluster);
-    known.set(cluster, access);
+    accessCache.set(cluster, access);
   }
   return access;
 }
@@ -23,15 +23,15 @@ export function accessThrough(access: ClusterAccess, endpoints: readonly string[
  * Learners accept no writes and cannot grant the lock.
  * @returns access to the voters at their own addresses, if the configuration lists only learners
  */
-export function insteadOfLearners(
+export function voterFallbackAccess(
   access: ClusterAccess,
   members: readonly { readonly endpoint?: string | undefined; readonly voter: boolean; readonly reachable: boolean }[],
 ): ClusterAccess | undefined {
   const { caFile, certFile } = access.tls ?? {};
   const configured = access.endpoints.map((address) => parseEndpoint(address, (caFile ?? certFile) !== undefined).url);
-  const named = members.filter(({ endpoint = '' }) => configured.includes(endpoint));
+  const configuredMembers = members.filter(({ endpoint = '' }) => configured.includes(endpoint));
   const voters = members.flatMap(({ voter, reachable, endpoint }) => (voter && reachable && endpoint !== undefined ? [endpoint] : []));
-  if (named.length === 0 || named.some(({ voter }) => voter) || voters.length === 0) return undefined;
+  if (configuredMembers.length === 0 || configuredMembers.some(({ voter }) => voter) || voters.length === 0) return undefined;
   return { ...accessThrough(access, voters), discover: access.discover };
 }
 

@@ -6,22 +6,22 @@ import { withMember } from './member.ts';
 import type { ClusterAccess, ListedMember } from './types.ts';
 
 /** With three members, a random balancer goes undetected once in 27 times. A round-robin balancer is always detected. */
-const CONNECTIONS = 3;
+const PROBE_CONNECTIONS = 3;
 /** Results are cached because probes are frequent: a daemon runs for months, and maintenance probes every second. */
-const REMEMBERED_MS = 5 * 60_000;
+const CACHE_TTL_MS = 5 * 60_000;
 
-interface Known {
+interface CacheEntry {
   readonly balances: boolean;
   readonly atMs: number;
 }
 
-const known = new WeakMap<ClusterAccess, Map<string, Known>>();
+const caches = new WeakMap<ClusterAccess, Map<string, CacheEntry>>();
 
 /**
  * @param endpoint the address at which `member` has just responded
  * @param listed all members of the cluster
  */
-export async function isBalancer(
+export async function detectLoadBalancer(
   access: ClusterAccess,
   endpoint: string,
   member: ListedMember,
@@ -29,13 +29,13 @@ export async function isBalancer(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   if (listed.length < 2 || advertises(member, endpoint)) return false;
-  const remembered = known.get(access) ?? new Map<string, Known>();
-  known.set(access, remembered);
-  const before = remembered.get(endpoint);
-  if (before !== undefined && performance.now() - before.atMs < REMEMBERED_MS) return before.balances;
-  const ids = await Promise.all(Array.from({ length: CONNECTIONS }, () => idAt(access, endpoint, signal)));
+  const cache = caches.get(access) ?? new Map<string, CacheEntry>();
+  caches.set(access, cache);
+  const cached = cache.get(endpoint);
+  if (cached !== undefined && performance.now() - cached.atMs < CACHE_TTL_MS) return cached.balances;
+  const ids = await Promise.all(Array.from({ length: PROBE_CONNECTIONS }, () => fetchMemberId(access, endpoint, signal)));
   const balances = ids.some((id) => id !== undefined && id !== member.id);
-  if (ids.some((id) => id !== undefined)) remembered.set(endpoint, { balances, atMs: performance.now() });
+  if (ids.some((id) => id !== undefined)) cache.set(endpoint, { balances, atMs: performance.now() });
   return balances;
 }
 
@@ -44,7 +44,7 @@ export function advertises({ clientUrls }: ListedMember, endpoint: string): bool
 }
 
 /** Opens a new connection for each call. */
-async function idAt(access: ClusterAccess, endpoint: string, signal: AbortSignal | undefined): Promise<bigint | undefined> {
+async function fetchMemberId(access: ClusterAccess, endpoint: string, signal: AbortSignal | undefined): Promise<bigint | undefined> {
   try {
     return (await withMember(access, endpoint, (client) => client.status(signal))).memberId;
   } catch {

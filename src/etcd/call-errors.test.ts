@@ -1,6 +1,6 @@
 import { status as Code } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { explainCall, tokenRefused } from './call-errors.ts';
+import { explainCall, isTokenRejected } from './call-errors.ts';
 import { changedNothing } from './membership-errors.ts';
 
 function failure(code: number, details: string): Error {
@@ -121,7 +121,7 @@ test.each([
   'etcdserver: revision of auth store is old',
   'auth: revision in header is old',
 ])('a new token may help after %j', (text) => {
-  expect(tokenRefused(new Error(text))).toBe(true);
+  expect(isTokenRejected(new Error(text))).toBe(true);
 });
 
 test('a read needs a role for its keys, not the root role', () => {
@@ -135,7 +135,7 @@ test('a read needs a role for its keys, not the root role', () => {
 });
 
 test('a new token does not help with a missing permission', () => {
-  expect(tokenRefused(new Error('auth: permission denied'))).toBe(false);
+  expect(isTokenRejected(new Error('auth: permission denied'))).toBe(false);
 });
 
 test('the abort reason decides between interrupted and timeout', () => {

@@ -8,7 +8,7 @@ import { type ServiceError, status as Code } from '@grpc/grpc-js';
 import { asError, type ErrorCode, WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
 import { ConnectionError } from './error-causes.ts';
-import { membershipRefusal } from './membership-errors.ts';
+import { explainMembershipRejection } from './membership-errors.ts';
 
 export interface CallContext {
   readonly endpoint: string;
@@ -20,7 +20,7 @@ export interface CallContext {
   readonly spacedPassword?: boolean;
 }
 
-interface Fault {
+interface ErrorRule {
   readonly pattern: RegExp;
   readonly code: ErrorCode;
   /** The text after `METHOD at ENDPOINT: `. Defaults to etcd's error text. */
@@ -29,10 +29,10 @@ interface Fault {
   readonly hint?: string | ((call: CallContext) => string | undefined);
 }
 
-const TOKEN_REFUSED = /(auth|etcdserver): (invalid auth token|user name is empty|revision of auth store is old|revision in header is old)/;
+const TOKEN_REJECTED = /(auth|etcdserver): (invalid auth token|user name is empty|revision of auth store is old|revision in header is old)/;
 
 /** The first match wins. */
-const FAULTS: readonly Fault[] = [
+const ERROR_RULES: readonly ErrorRule[] = [
   {
     pattern: /(auth|etcdserver): permission denied/,
     code: 'permission-denied',
@@ -40,7 +40,7 @@ const FAULTS: readonly Fault[] = [
     hint: ({ user = 'USER' }) => command('etcdctl', 'user', 'grant-role', user, 'root'),
   },
   {
-    pattern: TOKEN_REFUSED,
+    pattern: TOKEN_REJECTED,
     code: 'login-failed',
     message: ({ endpoint, user }, details) =>
       user === undefined ? `${endpoint} requires a user: ${details}` : `${endpoint} rejected the token of user ${user}: ${details}`,
@@ -102,8 +102,8 @@ const FAULTS: readonly Fault[] = [
 ];
 
 /** Whether a new token may help: the token expired, a member lost it in a restart, or users or roles have changed. */
-export function tokenRefused(thrown: unknown): boolean {
-  return TOKEN_REFUSED.test(asError(thrown).message);
+export function isTokenRejected(thrown: unknown): boolean {
+  return TOKEN_REJECTED.test(asError(thrown).message);
 }
 
 export function authDisabled(thrown: unknown): boolean {
@@ -111,20 +111,20 @@ export function authDisabled(thrown: unknown): boolean {
 }
 
 /** Redacts everything after a colon: etcdctl accepts `user:password` as a user name, so it may contain a real password. */
-export function shownUser<T extends string | undefined>(user: T): T | string {
+export function redactUser<T extends string | undefined>(user: T): T | string {
   return user?.replace(/:.*/s, ':********') ?? user;
 }
 
 export function explainCall(thrown: unknown, context: CallContext): WardenError {
   if (thrown instanceof WardenError) return thrown;
-  const call = { ...context, user: shownUser(context.user) };
+  const call = { ...context, user: redactUser(context.user) };
   const cause = asError(thrown);
   const details = detailsOf(cause);
   const what = `${call.method} at ${call.endpoint}`;
   if (call.signal?.aborted) return interruption(call.signal, what);
-  const fault = FAULTS.find(({ pattern }) => pattern.test(details));
-  if (fault !== undefined) {
-    const { code, message, short = details, hint } = fault;
+  const rule = ERROR_RULES.find(({ pattern }) => pattern.test(details));
+  if (rule !== undefined) {
+    const { code, message, short = details, hint } = rule;
     // Reads do not need the root role, only a role that covers these keys.
     if (code === 'permission-denied' && /\bKV\/Range$/.test(call.method)) return keysDenied(cause, call.user, 'read');
     return new WardenError(code, message?.(call, details) ?? `${what}: ${short}`, {
@@ -132,12 +132,12 @@ export function explainCall(thrown: unknown, context: CallContext): WardenError 
       cause,
     });
   }
-  const refusal = call.method.startsWith('Cluster/') ? membershipRefusal(details, what, cause) : undefined;
-  if (refusal !== undefined) return refusal;
+  const rejection = call.method.startsWith('Cluster/') ? explainMembershipRejection(details, what, cause) : undefined;
+  if (rejection !== undefined) return rejection;
   const code = codeOf(cause);
   // The member knows the deadline too. If it times out first, it resets the stream or sends its own error text.
-  const late = code === Code.DEADLINE_EXCEEDED || code === Code.CANCELLED || /context (deadline exceeded|canceled)/.test(details);
-  if (late && call.deadlineMs !== undefined)
+  const timedOut = code === Code.DEADLINE_EXCEEDED || code === Code.CANCELLED || /context (deadline exceeded|canceled)/.test(details);
+  if (timedOut && call.deadlineMs !== undefined)
     return new WardenError('timeout', `${what} did not respond within ${call.deadlineMs} ms`, { cause });
   if ((code === Code.UNAVAILABLE || code === Code.INTERNAL || code === Code.CANCELLED) && !details.startsWith('etcdserver:'))
     return connectionError(what, call.endpoint, details, cause);
@@ -173,18 +173,18 @@ export function interruption(signal: AbortSignal, what: string): WardenError {
 export async function abortable<T>(pending: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
   if (signal === undefined) return pending;
   pending.catch(() => {}); // prevents an unhandled rejection after the abort
-  const gaveUp = Promise.withResolvers<never>();
-  const onAbort = (): void => gaveUp.reject(interruption(signal, what));
+  const aborted = Promise.withResolvers<never>();
+  const onAbort = (): void => aborted.reject(interruption(signal, what));
   if (signal.aborted) onAbort();
   signal.addEventListener('abort', onAbort, { once: true });
   try {
-    return await Promise.race([pending, gaveUp.promise]);
+    return await Promise.race([pending, aborted.promise]);
   } finally {
     signal.removeEventListener('abort', onAbort);
   }
 }
 
-const TLS_FAULTS: readonly { readonly pattern: RegExp; readonly message: string; readonly hint: string }[] = [
+const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: string; readonly hint: string }[] = [
   {
     pattern: /certificate has expired|CERT_HAS_EXPIRED/i,
     message: 'its certificate has expired',
@@ -234,10 +234,10 @@ const TLS_FAULTS: readonly { readonly pattern: RegExp; readonly message: string;
 ];
 
 function connectionError(what: string, endpoint: string, details: string, cause: Error): WardenError {
-  const fault = TLS_FAULTS.find(({ pattern }) => pattern.test(details));
-  if (fault !== undefined)
-    return new WardenError('tls-failed', `TLS connection to ${endpoint} failed: ${fault.message} (${lastError(details)})`, {
-      hint: fault.hint,
+  const rule = TLS_ERROR_RULES.find(({ pattern }) => pattern.test(details));
+  if (rule !== undefined)
+    return new WardenError('tls-failed', `TLS connection to ${endpoint} failed: ${rule.message} (${lastError(details)})`, {
+      hint: rule.hint,
       cause,
     });
   const message = `${what}: ${lastError(details)}`;
@@ -248,11 +248,11 @@ function connectionError(what: string, endpoint: string, details: string, cause:
 }
 
 /** This directory also exists in the container, because the Helm chart mounts the certificates under it. */
-const K3S_FOLDER = '/var/lib/rancher/k3s/server';
+const K3S_DIRECTORY = '/var/lib/rancher/k3s/server';
 
 /** k3s generates etcd certificates even if it does not run etcd. */
 function k3sHint(endpoint: string, details: string): string | undefined {
-  if (!details.includes('ECONNREFUSED') || !/\/\/(127\.|localhost|\[::1\])/.test(endpoint) || !existsSync(K3S_FOLDER)) return undefined;
+  if (!details.includes('ECONNREFUSED') || !/\/\/(127\.|localhost|\[::1\])/.test(endpoint) || !existsSync(K3S_DIRECTORY)) return undefined;
   return 'if k3s is running, it has no etcd on this host: without `cluster-init`, it stores its data in SQLite or in the `datastore-endpoint` database. etcd-warden can only back up etcd';
 }
 

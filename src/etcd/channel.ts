@@ -51,7 +51,7 @@ export class Channel {
   }
 
   unary<Request, Reply>(codec: Codec<Request, Reply>, request: Request, limits: UnaryLimits): Promise<Reply> {
-    return callUnary(this.#connected(), this.#endpoint, codec, request, limits);
+    return callUnary(this.#currentClient(), this.#endpoint, codec, request, limits);
   }
 
   close(): void {
@@ -60,7 +60,7 @@ export class Channel {
   }
 
   /** Creates a new client if the TLS files have changed. Calls in flight on the old client continue. */
-  #connected(): Client {
+  #currentClient(): Client {
     if (!this.#endpoint.secure) {
       this.#client ??= new Client(hostAndPort(this.#endpoint), credentials.createInsecure(), { ...COMMON_OPTIONS, ...this.#options });
       return this.#client;
@@ -93,7 +93,7 @@ export function callUnary<Request, Reply>(
       reject(new Error('aborted before the request was sent'));
       return;
     }
-    let unwatch = (): void => {};
+    let removeGuard = (): void => {};
     const call = client.makeUnaryRequest(
       codec.path,
       (value: Request) => codec.encode(value),
@@ -102,32 +102,32 @@ export function callUnary<Request, Reply>(
       metadata(limits.token),
       limits.timeoutMs === undefined ? {} : { deadline: Date.now() + limits.timeoutMs },
       (error, reply) => {
-        unwatch();
+        removeGuard();
         if (error !== null) reject(error);
         else if (reply === undefined) reject(new Error('empty response'));
         else resolve(reply);
       },
     );
-    unwatch = watch(client, endpoint, limits, (error) => {
+    removeGuard = guardCall(client, endpoint, limits, (error) => {
       reject(error);
       call.cancel();
     });
   });
 }
 
-export interface Conversation<Reply, Result> {
+export interface StreamExchange<Reply, Result> {
   /** Returns undefined to wait for the next response. */
-  readonly answered: (reply: Reply) => Result | undefined;
+  readonly onResponse: (reply: Reply) => Result | undefined;
   /** Whether etcd closes the stream once the client stops sending. A watch stays open until it is canceled. */
   readonly ends: boolean;
 }
 
 /** Sends one message on a stream, and closes the stream after the response. `end` is the deadline as a Date.now() value. */
-export async function converse<Request, Reply, Result>(
+export async function exchangeOnStream<Request, Reply, Result>(
   client: Client,
   codec: Codec<Request, Reply>,
   request: Request,
-  { answered, ends, token, end }: Conversation<Reply, Result> & { readonly token: string | undefined; readonly end: number },
+  { onResponse, ends, token, end }: StreamExchange<Reply, Result> & { readonly token: string | undefined; readonly end: number },
 ): Promise<Result> {
   const stream = client.makeBidiStreamRequest(
     codec.path,
@@ -140,7 +140,7 @@ export async function converse<Request, Reply, Result>(
     return await new Promise<Result>((resolve, reject) => {
       stream.on('data', (reply: Reply) => {
         try {
-          const result = answered(reply);
+          const result = onResponse(reply);
           if (result !== undefined) resolve(result);
         } catch (error) {
           reject(asError(error));
@@ -158,7 +158,7 @@ export async function converse<Request, Reply, Result>(
 }
 
 /** Enforces the abort signal and the dial timeout. gRPC has no dial timeout of its own. */
-function watch(client: Client, endpoint: Endpoint, { signal, dialTimeoutMs }: CallLimits, stop: (error: Error) => void): () => void {
+function guardCall(client: Client, endpoint: Endpoint, { signal, dialTimeoutMs }: CallLimits, stop: (error: Error) => void): () => void {
   const onAbort = (): void => stop(new Error('stopped', { cause: signal?.reason }));
   signal?.addEventListener('abort', onAbort, { once: true });
   const timer = setTimeout(() => {

@@ -23,38 +23,41 @@ const WEIGHT = { role: 1, learner: 2, badRelease: 4, lagging: 8, leaderless: 16,
  */
 export function chooseMembers(view: ClusterView, preference: string): Candidate[] {
   const statuses = statusesOf(view);
-  const furthest = statuses.reduce((index, status) => max(index, max(status.raftIndex, status.raftAppliedIndex)), 0n);
-  const rated = statuses.map((status) => ({ status, drawbacks: drawbacksOf(status, { view, statuses, furthest, preference }) }));
+  const highestIndex = statuses.reduce((index, status) => max(index, max(status.raftIndex, status.raftAppliedIndex)), 0n);
+  const rated = statuses.map((status) => ({
+    status,
+    drawbacks: drawbacksOf(status, { view, statuses, furthest: highestIndex, preference }),
+  }));
   return rated
     .map((one) => ({ ...one, sum: one.drawbacks.reduce((sum, drawback) => sum + drawback.weight, 0) }))
     .sort((a, b) => a.sum - b.sum) // the sort is stable, so the configured order breaks ties
     .map(({ status, drawbacks }): Candidate => {
-      const suspect = suspicion(status, statuses);
+      const suspect = suspectReason(status, statuses);
       return { status, secondRate: drawbacks.map((drawback) => drawback.reason), ...(suspect === undefined ? {} : { suspect }) };
     });
 }
 
-interface Surroundings {
+interface RankingContext {
   readonly view: ClusterView;
   readonly statuses: readonly MemberStatus[];
   readonly furthest: bigint;
   readonly preference: string;
 }
 
-function drawbacksOf(status: MemberStatus, { view, statuses, furthest, preference }: Surroundings): Drawback[] {
+function drawbacksOf(status: MemberStatus, { view, statuses, furthest: highestIndex, preference }: RankingContext): Drawback[] {
   const drawbacks: Drawback[] = [];
-  const who = status.name || status.endpoint;
+  const label = status.name || status.endpoint;
   const role = preferenceDrawback(status, preference);
   if (role !== undefined) drawbacks.push(role);
   const noSnapshot = status.role === 'learner' ? bugAffecting('learnerSnapshot', status.version) : undefined;
-  if (noSnapshot !== undefined) drawbacks.push({ weight: WEIGHT.cannot, reason: `${who} is a learner: ${noSnapshot}` });
+  if (noSnapshot !== undefined) drawbacks.push({ weight: WEIGHT.cannot, reason: `${label} is a learner: ${noSnapshot}` });
   if (status.balanced === true)
     drawbacks.push({
       weight: 0,
-      reason: `${loadBalancerWarningPrefix(status.endpoint)}: the snapshot may come from a member other than ${who}`,
+      reason: `${loadBalancerWarningPrefix(status.endpoint)}: the snapshot may come from a member other than ${label}`,
     });
-  const lag = furthest - status.raftAppliedIndex;
-  if (lag >= MAX_LAG) drawbacks.push({ weight: WEIGHT.lagging, reason: `${who} is ${lag} raft entries behind` });
+  const lag = highestIndex - status.raftAppliedIndex;
+  if (lag >= MAX_LAG) drawbacks.push({ weight: WEIGHT.lagging, reason: `${label} is ${lag} raft entries behind` });
   if (!view.quorum) {
     const voters = statuses.some((other) => other.role !== 'learner');
     drawbacks.push({
@@ -64,13 +67,13 @@ function drawbacksOf(status: MemberStatus, { view, statuses, furthest, preferenc
         : 'only learners respond, and they do not know whether the cluster has quorum: the latest writes may be missing',
     });
   } else if (status.leader === 0n) {
-    const led = statuses.find((other) => other.leader !== 0n && other.role !== 'learner');
+    const withLeader = statuses.find((other) => other.leader !== 0n && other.role !== 'learner');
     drawbacks.push({
       weight: WEIGHT.leaderless,
-      reason: `${who} has no leader, but ${led?.name || led?.endpoint || 'another member'} does: ${who} may be partitioned`,
+      reason: `${label} has no leader, but ${withLeader?.name || withLeader?.endpoint || 'another member'} does: ${label} may be partitioned`,
     });
   }
-  const suspect = suspicion(status, statuses);
+  const suspect = suspectReason(status, statuses);
   if (suspect !== undefined) drawbacks.push({ weight: WEIGHT.corrupt, reason: suspect });
   else {
     const elsewhere = corruptAlarms(statuses)[0];
@@ -83,35 +86,35 @@ function drawbacksOf(status: MemberStatus, { view, statuses, furthest, preferenc
 }
 
 function preferenceDrawback(status: MemberStatus, preference: string): Drawback | undefined {
-  const who = status.name || status.endpoint;
+  const label = status.name || status.endpoint;
   if (preference === 'leader' || preference === 'follower' || preference === 'learner') {
     if (status.role === preference) return undefined;
     // A learner may still be catching up, so prefer a voter.
     const weight = status.role === 'learner' ? WEIGHT.learner : WEIGHT.role;
-    return { weight, reason: `${who} is ${article(status.role)}, not ${article(preference)}` };
+    return { weight, reason: `${label} is ${roleWithArticle(status.role)}, not ${roleWithArticle(preference)}` };
   }
-  if (names(status, preference)) return undefined;
-  return { weight: status.role === 'leader' ? WEIGHT.role : WEIGHT.learner, reason: `${who} is not the preferred member ${preference}` };
+  if (matchesPreference(status, preference)) return undefined;
+  return { weight: status.role === 'leader' ? WEIGHT.role : WEIGHT.learner, reason: `${label} is not the preferred member ${preference}` };
 }
 
 /** A CORRUPT alarm names one member. Since 3.4.23 and 3.5.7 the member ID may be 0 (etcd #14849), which makes all members suspect. */
-function suspicion(status: MemberStatus, statuses: readonly MemberStatus[]): string | undefined {
-  const armed = corruptAlarms(statuses);
-  if (armed.includes(status.memberId)) return `the CORRUPT alarm is active for ${status.name || status.endpoint}`;
-  return armed.includes(0n) ? 'a CORRUPT alarm without a member ID is active' : undefined;
+function suspectReason(status: MemberStatus, statuses: readonly MemberStatus[]): string | undefined {
+  const alarmed = corruptAlarms(statuses);
+  if (alarmed.includes(status.memberId)) return `the CORRUPT alarm is active for ${status.name || status.endpoint}`;
+  return alarmed.includes(0n) ? 'a CORRUPT alarm without a member ID is active' : undefined;
 }
 
 function corruptAlarms(statuses: readonly MemberStatus[]): bigint[] {
   return statuses.flatMap((status) => status.alarms.flatMap((alarm) => (alarm.type === 'CORRUPT' ? [alarm.memberId] : [])));
 }
 
-function names(status: MemberStatus, preference: string): boolean {
+function matchesPreference(status: MemberStatus, preference: string): boolean {
   const bare = status.endpoint.replace(/^https?:\/\//, '');
   const wanted = preference.replace(/^https?:\/\//, '').replace(/\/$/, '');
   return status.name === preference || bare === wanted || bare === `${wanted}:2379`;
 }
 
-function article(role: string): string {
+function roleWithArticle(role: string): string {
   return role === 'leader' ? 'the leader' : `a ${role}`;
 }
 

@@ -6,31 +6,31 @@ import type { Lock, LockResult } from './coordination.ts';
 
 const { signal } = new AbortController();
 const BUSY: LockResult = { outcome: 'held-by-other', holder: 'h pid 1 (backup of main)' };
-const EVERYBODY = ['backup', 'proof', 'maintenance', 'memberChange', 'memberReplace'] as const;
+const ALL_OPERATIONS = ['backup', 'proof', 'maintenance', 'memberChange', 'memberReplace'] as const;
 
 function unavailable(code: WardenError['code'], elected?: string): LockResult {
   return { outcome: 'unavailable', reason: `because of ${code}`, code, elected };
 }
 
-interface Played {
+interface Fixture {
   readonly lock: ClusterLock;
   /** The next response from etcd. */
-  answer: LockResult;
-  readonly asked: { readonly purpose: string; readonly ttlSeconds: number | undefined; readonly outlive: boolean | undefined }[];
+  response: LockResult;
+  readonly requests: { readonly purpose: string; readonly ttlSeconds: number | undefined; readonly outlive: boolean | undefined }[];
   readonly warnings: string[];
 }
 
-function play(work: ClusterLockOptions['work'], answer: LockResult, changes: Partial<ClusterLockOptions> = {}): Played {
-  const played: Omit<Played, 'lock'> = { answer, asked: [], warnings: [] };
+function createFixture(work: ClusterLockOptions['work'], response: LockResult, changes: Partial<ClusterLockOptions> = {}): Fixture {
+  const fixture: Omit<Fixture, 'lock'> = { response, requests: [], warnings: [] };
   const coordination = {
     lock: async (purpose: string, _?: AbortSignal, options: { ttlSeconds?: number | undefined; outlive?: boolean } = {}) => {
-      played.asked.push({ purpose, ttlSeconds: options.ttlSeconds, outlive: options.outlive });
-      return played.answer;
+      fixture.requests.push({ purpose, ttlSeconds: options.ttlSeconds, outlive: options.outlive });
+      return fixture.response;
     },
   };
-  const logger = { ...silentLogger, warn: (_: object, message: string) => played.warnings.push(message) };
+  const logger = { ...silentLogger, warn: (_: object, message: string) => fixture.warnings.push(message) };
   const lock = new ClusterLock(coordination, { work, purpose: 'a test', keyPrefix: '/etcd-warden/', logger, ...changes });
-  return Object.assign(played, { lock });
+  return Object.assign(fixture, { lock });
 }
 
 function heldLock(): Lock & { held: boolean; lose: (holder: string | undefined) => void; released: number } {
@@ -50,12 +50,12 @@ function heldLock(): Lock & { held: boolean; lose: (holder: string | undefined) 
 }
 
 /** For each operation: its lock state after this response, or the error code if it is refused. */
-async function outcomes(answer: LockResult): Promise<Record<string, string>> {
-  const all = EVERYBODY.map(async (work) => {
-    const { lock } = play(work, answer);
+async function outcomes(response: LockResult): Promise<Record<string, string>> {
+  const all = ALL_OPERATIONS.map(async (work) => {
+    const { lock } = createFixture(work, response);
     return [
       work,
-      await lock.take(signal).then(
+      await lock.acquire(signal).then(
         () => lock.state.state,
         (error: WardenError) => error.code,
       ),
@@ -89,15 +89,15 @@ describe('without the lock', () => {
     const locked = { maintenance: 'locked', memberChange: 'locked', memberReplace: 'locked' };
     expect(await outcomes(unavailable('no-space', 'h pid 2'))).toMatchObject(locked);
     expect(await outcomes(unavailable('corrupt', 'h pid 2'))).toMatchObject({ maintenance: 'without', memberChange: 'without' });
-    const { lock } = play('maintenance', unavailable('no-space', 'h pid 2'), { elected: true });
-    await lock.take(signal);
+    const { lock } = createFixture('maintenance', unavailable('no-space', 'h pid 2'), { elected: true });
+    await lock.acquire(signal);
     expect(lock.state).toEqual({ state: 'without', detail: 'because of no-space', elected: true });
   });
 
   test('the reason is exposed and logged once', async () => {
-    const { lock, warnings } = play('maintenance', unavailable('no-space'));
+    const { lock, warnings } = createFixture('maintenance', unavailable('no-space'));
     expect(lock.missing).toBeUndefined();
-    await lock.take(signal);
+    await lock.acquire(signal);
     await lock.confirm(signal);
     expect(lock.missing).toBe('because of no-space');
     expect(warnings).toEqual(['continuing without the cluster lock']);
@@ -105,8 +105,8 @@ describe('without the lock', () => {
 
   test('a refusal says what to do', async () => {
     const hint = async (code: WardenError['code']): Promise<string | undefined> =>
-      play('maintenance', unavailable(code))
-        .lock.take(signal)
+      createFixture('maintenance', unavailable(code))
+        .lock.acquire(signal)
         .then(
           () => undefined,
           (error: WardenError) => error.hint,
@@ -117,7 +117,7 @@ describe('without the lock', () => {
 
   test('operations continue when coordination is disabled', async () => {
     const lock = new ClusterLock(undefined, { work: 'maintenance', purpose: '', keyPrefix: '', logger: silentLogger });
-    await lock.take(signal);
+    await lock.acquire(signal);
     await lock.confirm(signal);
     expect(lock.state).toMatchObject({ state: 'without' });
     expect(lock.missing).toBeUndefined();
@@ -128,53 +128,53 @@ describe('without the lock', () => {
 describe('while another process holds the lock', () => {
   test('the operation is refused, and the error names the holder and the key', async () => {
     for (const work of ['backup', 'proof', 'maintenance', 'memberChange'] as const) {
-      const { lock, asked } = play(work, BUSY);
-      await expect(lock.take(signal)).rejects.toMatchObject({
+      const { lock, requests } = createFixture(work, BUSY);
+      await expect(lock.acquire(signal)).rejects.toMatchObject({
         code: 'locked',
         message: 'another process holds the cluster lock: h pid 1 (backup of main)',
         hint: expect.stringContaining('etcdctl del /etcd-warden/lock') as string,
       });
       expect(lock.state).toMatchObject({ state: 'elsewhere', detail: 'h pid 1 (backup of main)' });
       // Only backups and proofs wait for the lease of a dead process.
-      expect(asked).toEqual([{ purpose: 'a test', ttlSeconds: undefined, outlive: work === 'backup' || work === 'proof' }]);
+      expect(requests).toEqual([{ purpose: 'a test', ttlSeconds: undefined, outlive: work === 'backup' || work === 'proof' }]);
     }
   });
 
   /** Returns the progress message of a waiting operation, or undefined if it was refused immediately. */
-  async function waiting(work: ClusterLockOptions['work'], answer: LockResult, byHand?: boolean): Promise<string | undefined> {
+  async function waitMessage(work: ClusterLockOptions['work'], response: LockResult, manual?: boolean): Promise<string | undefined> {
     const stop = new AbortController();
     const progress: ClusterLockOptions['progress'] = ({ message }) => stop.abort(new Error(message));
-    const { lock } = play(work, answer, { progress, byHand });
-    const error = await lock.take(stop.signal).then(() => undefined, asError);
+    const { lock } = createFixture(work, response, { progress, manual });
+    const error = await lock.acquire(stop.signal).then(() => undefined, asError);
     return error instanceof WardenError ? undefined : error?.message;
   }
 
   test('member replacement waits and reports the holder', async () => {
-    expect(await waiting('memberReplace', BUSY)).toBe('waiting for the cluster lock, held by h pid 1 (backup of main)');
+    expect(await waitMessage('memberReplace', BUSY)).toBe('waiting for the cluster lock, held by h pid 1 (backup of main)');
   });
 
   test('manual commands also wait, because a daemon can start a backup at any time', async () => {
     for (const work of ['backup', 'maintenance', 'memberChange'] as const) {
-      expect(await waiting(work, BUSY, true)).toContain('backup of main');
-      expect(await waiting(work, BUSY)).toBeUndefined();
+      expect(await waitMessage(work, BUSY, true)).toContain('backup of main');
+      expect(await waitMessage(work, BUSY)).toBeUndefined();
     }
   });
 
   test('no operation waits for a manually written lock, because it never expires', async () => {
     const written: LockResult = { outcome: 'held-by-other', holder: 'ask Ada', stays: true };
-    expect(await waiting('backup', written, true)).toBeUndefined();
-    expect(await waiting('memberReplace', written)).toBeUndefined();
+    expect(await waitMessage('backup', written, true)).toBeUndefined();
+    expect(await waitMessage('memberReplace', written)).toBeUndefined();
   });
 });
 
 describe('with the lock', () => {
   test('the lock is confirmed before each step, and released', async () => {
     const mine = heldLock();
-    const { lock, asked } = play('maintenance', { outcome: 'held', lock: mine }, { ttlSeconds: 90 });
+    const { lock, requests } = createFixture('maintenance', { outcome: 'held', lock: mine }, { ttlSeconds: 90 });
     expect(lock.state.state).toBe('unasked');
-    await lock.take(signal);
+    await lock.acquire(signal);
     await lock.confirm(signal);
-    expect(asked).toEqual([{ purpose: 'a test', ttlSeconds: 90, outlive: false }]);
+    expect(requests).toEqual([{ purpose: 'a test', ttlSeconds: 90, outlive: false }]);
     expect(lock.state).toEqual({ state: 'held', detail: undefined, elected: false });
     await lock.release();
     expect(mine.released).toBe(1);
@@ -195,8 +195,8 @@ describe('with the lock', () => {
     ],
   ])('the next step is refused when %s', async (_, happen, message) => {
     const mine = heldLock();
-    const { lock } = play('maintenance', { outcome: 'held', lock: mine });
-    await lock.take(signal);
+    const { lock } = createFixture('maintenance', { outcome: 'held', lock: mine });
+    await lock.acquire(signal);
     happen(mine);
     await expect(lock.confirm(signal)).rejects.toMatchObject({ code: 'locked', message });
     expect(lock.state.state).toBe('elsewhere');
@@ -204,16 +204,16 @@ describe('with the lock', () => {
 
   test('a timeout is reported as a timeout', async () => {
     const mine = heldLock();
-    const { lock } = play('maintenance', { outcome: 'held', lock: mine });
-    await lock.take(signal);
+    const { lock } = createFixture('maintenance', { outcome: 'held', lock: mine });
+    await lock.acquire(signal);
     mine.heldByOther = () => Promise.reject(new WardenError('timeout', 'no response'));
     await expect(lock.confirm(signal)).rejects.toMatchObject({ code: 'timeout' });
   });
 
   test('a backup stops when another process acquires the lock, but not when the lock is merely lost', async () => {
     const mine = heldLock();
-    const { lock } = play('backup', { outcome: 'held', lock: mine });
-    await lock.take(signal);
+    const { lock } = createFixture('backup', { outcome: 'held', lock: mine });
+    await lock.acquire(signal);
     mine.lose(undefined);
     expect(lock.signal.aborted).toBe(false);
     mine.lose('m pid 8');
@@ -221,21 +221,21 @@ describe('with the lock', () => {
   });
 
   test('the lock must be in the same cluster as the members', async () => {
-    const { lock } = play('backup', { outcome: 'held', lock: heldLock() });
-    await lock.take(signal);
+    const { lock } = createFixture('backup', { outcome: 'held', lock: heldLock() });
+    await lock.acquire(signal);
     lock.requireCluster(0xaan);
     expect(() => lock.requireCluster(0xbbn)).toThrow('cluster aa, but a majority of the endpoints now belong to bb');
   });
 
   test('the lock is acquired as soon as etcd can grant it again, and a new holder is detected', async () => {
-    const played = play('maintenance', unavailable('no-space'));
-    await played.lock.take(signal);
-    played.answer = { outcome: 'held', lock: heldLock() };
-    await played.lock.confirm(signal);
-    expect(played.lock.state.state).toBe('held');
-    const other = play('maintenance', unavailable('no-space'));
-    await other.lock.take(signal);
-    other.answer = BUSY;
+    const fixture = createFixture('maintenance', unavailable('no-space'));
+    await fixture.lock.acquire(signal);
+    fixture.response = { outcome: 'held', lock: heldLock() };
+    await fixture.lock.confirm(signal);
+    expect(fixture.lock.state.state).toBe('held');
+    const other = createFixture('maintenance', unavailable('no-space'));
+    await other.lock.acquire(signal);
+    other.response = BUSY;
     await expect(other.lock.confirm(signal)).rejects.toMatchObject({ code: 'locked' });
   });
 });

@@ -10,7 +10,7 @@ import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Coordination, Lock, LockResult } from './coordination.ts';
 import { hex } from './ids.ts';
-import { fromOtherCluster } from './leased-key.ts';
+import { isClusterMismatch } from './leased-key.ts';
 import { OTHER_CLUSTER_HINT } from './majority.ts';
 import { SEPARATE_HINT } from './one-etcd.ts';
 
@@ -36,8 +36,8 @@ const POLICIES = {
   lost: { backup: 'stop', proof: 'stop', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
 } as const;
 
-const WAIT_MS = 10 * 60_000;
-const POLL_MS = 2_000;
+const LOCK_WAIT_TIMEOUT_MS = 10 * 60_000;
+const LOCK_POLL_INTERVAL_MS = 2_000;
 
 export interface ClusterLockOptions {
   readonly work: keyof (typeof POLICIES)['busy'];
@@ -52,7 +52,7 @@ export interface ClusterLockOptions {
    * An operator started this command, so it waits up to ten minutes for the lock. A daemon can start a backup at any
    * time, even right after the operator checked.
    */
-  readonly byHand?: boolean | undefined;
+  readonly manual?: boolean | undefined;
   /** Receives the holder that this process is waiting for. */
   readonly progress?: JobContext['progress'];
 }
@@ -102,29 +102,29 @@ export class ClusterLock {
   }
 
   /** @throws WardenError `locked`, or the reason why etcd cannot grant the lock, if the policy is `refuse` */
-  async take(signal: AbortSignal): Promise<void> {
+  async acquire(signal: AbortSignal): Promise<void> {
     if (this.#coordination === undefined) return;
-    const { work, purpose, ttlSeconds, byHand, progress } = this.#options;
+    const { work, purpose, ttlSeconds, manual: byHand, progress } = this.#options;
     const policy = byHand === true ? 'wait' : POLICIES.busy[work];
-    const giveUpMs = performance.now() + WAIT_MS;
+    const deadlineMs = performance.now() + LOCK_WAIT_TIMEOUT_MS;
     for (;;) {
       const result = await this.#coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
       if (result.outcome === 'held') return this.#hold(result.lock);
       if (result.outcome === 'unavailable') return this.#continueWithout(result);
       const { holder, stays } = result;
-      if (policy !== 'wait' || stays === true || performance.now() > giveUpMs)
+      if (policy !== 'wait' || stays === true || performance.now() > deadlineMs)
         throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
       progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
-      await sleep(POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      await sleep(LOCK_POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   }
 
   /** Call this before each step that must not run twice. @throws WardenError as {@link take} */
   async confirm(signal: AbortSignal): Promise<void> {
     if (this.#coordination === undefined) return;
-    if (this.#lock === undefined) return this.take(signal);
-    const holder = this.#takenBy ?? (await this.#askHolder(this.#lock, signal));
+    if (this.#lock === undefined) return this.acquire(signal);
+    const holder = this.#takenBy ?? (await this.#fetchOtherHolder(this.#lock, signal));
     if (holder !== undefined) throw this.#refuse(`the cluster lock was lost and is now held by ${holder}`, holder);
     if (!this.#lock.held) throw this.#refuse('the cluster lock was lost', undefined);
   }
@@ -169,9 +169,9 @@ export class ClusterLock {
   }
 
   #continueWithout({ code, reason, elected }: Extract<LockResult, { outcome: 'unavailable' }>): void {
-    const policy = POLICIES[EVENTS[code] ?? 'noAnswer'][this.#options.work];
+    const policy = POLICIES[POLICY_BY_CODE[code] ?? 'noAnswer'][this.#options.work];
     if (policy === 'refuse')
-      throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? WITHOUT_HINT });
+      throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? NO_COORDINATE_HINT });
     if (policy === 'elected' && elected !== undefined && !this.#state.elected) {
       this.#state = { ...this.#state, state: 'elsewhere', detail: elected };
       throw new WardenError(
@@ -188,11 +188,11 @@ export class ClusterLock {
   }
 
   /** The lock no longer protects anything once a majority of the endpoints belong to a different cluster. */
-  async #askHolder(lock: Lock, signal: AbortSignal): Promise<string | undefined> {
+  async #fetchOtherHolder(lock: Lock, signal: AbortSignal): Promise<string | undefined> {
     try {
       return await lock.heldByOther(signal);
     } catch (error) {
-      if (!fromOtherCluster(error)) throw error;
+      if (!isClusterMismatch(error)) throw error;
       throw this.#refuse(`the cluster lock was lost: ${error.message}`, error.message, error);
     }
   }
@@ -207,7 +207,7 @@ export class ClusterLock {
   }
 }
 
-const EVENTS: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPermission' | 'otherCluster'>> = {
+const POLICY_BY_CODE: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPermission' | 'otherCluster'>> = {
   'no-space': 'noSpace',
   corrupt: 'corrupt',
   'permission-denied': 'noPermission',
@@ -215,7 +215,7 @@ const EVENTS: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPer
   'separate-clusters': 'otherCluster',
 };
 
-const WITHOUT_HINT = 'nothing was changed. If no other process is operating on this cluster, add --no-coordinate';
+const NO_COORDINATE_HINT = 'nothing was changed. If no other process is operating on this cluster, add --no-coordinate';
 const HINTS: Partial<Record<WardenError['code'], string>> = {
   // With --no-coordinate, etcd would deny the next call for the same reason.
   'permission-denied': 'use a user with the root role; the operation itself also needs that role',
@@ -230,7 +230,7 @@ export async function withClusterLock<T>(
   work: (lock: ClusterLock) => Promise<T>,
 ): Promise<T> {
   const lock = new ClusterLock(coordination, options);
-  await lock.take(signal);
+  await lock.acquire(signal);
   try {
     return await work(lock);
   } finally {

@@ -2,7 +2,7 @@
 import { create, type DescMessage, fromBinary, type MessageInitShape, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import type { Codec } from './channel.ts';
 import * as rpc from './proto/rpc_pb.ts';
-import { parseAnswer, type WatchAnswer } from './watch-parser.ts';
+import { parseWatchResponse, type WatchResponse } from './watch-parser.ts';
 
 export const STATUS = codec('Maintenance/Status', rpc.StatusRequestSchema, rpc.StatusResponseSchema);
 export const ALARM = codec('Maintenance/Alarm', rpc.AlarmRequestSchema, rpc.AlarmResponseSchema);
@@ -23,10 +23,10 @@ export const LEASE_GRANT = codec('Lease/LeaseGrant', rpc.LeaseGrantRequestSchema
 export const LEASE_REVOKE = codec('Lease/LeaseRevoke', rpc.LeaseRevokeRequestSchema, rpc.LeaseRevokeResponseSchema);
 export const LEASE_KEEP_ALIVE = codec('Lease/LeaseKeepAlive', rpc.LeaseKeepAliveRequestSchema, rpc.LeaseKeepAliveResponseSchema);
 /** See watch-call.ts for long-lived watches. */
-export const WATCH: Codec<MessageInitShape<typeof rpc.WatchRequestSchema>, WatchAnswer> = {
+export const WATCH: Codec<MessageInitShape<typeof rpc.WatchRequestSchema>, WatchResponse> = {
   path: '/etcdserverpb.Watch/Watch',
   encode: encoder(rpc.WatchRequestSchema),
-  decode: parseAnswer,
+  decode: parseWatchResponse,
 };
 
 function codec<Request extends DescMessage, Reply extends DescMessage>(

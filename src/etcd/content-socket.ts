@@ -12,11 +12,11 @@ import type { TlsMaterial } from './tls.ts';
 
 /** Three buffers of this size are used in rotation. They fit in the CPU cache. */
 const BUFFER_BYTES = 256 * 1024;
-const BUFFERS = 3;
+const BUFFER_COUNT = 3;
 /** The minimum space for a read. It is also the most that Node decrypts before it checks whether to pause. */
-const LEAST_ROOM = 64 * 1024;
+const MIN_READ_BYTES = 64 * 1024;
 /** A window update is sent after this many bytes: a quarter of the flow control window (http2-call.ts). */
-const UPDATE_BYTES = 2 * 1024 * 1024;
+const WINDOW_UPDATE_BYTES = 2 * 1024 * 1024;
 
 export interface ContentSink {
   /** Receives a view that is valid only until the call returns. */
@@ -27,16 +27,16 @@ export interface ContentSink {
    */
   readonly turnEnds?: (() => void) | undefined;
   /** The delay after a small read, in milliseconds. It batches incoming data, which saves system calls. */
-  readonly restMs?: number | undefined;
+  readonly batchDelayMs?: number | undefined;
 }
 
 export class ContentSocket extends Duplex {
   readonly #socket: Socket;
   readonly #sink: ContentSink;
-  readonly #memory = new ReadMemory();
+  readonly #pool = new ReadBufferPool();
   #connected = false;
   #held = false;
-  #rest: NodeJS.Timeout | undefined;
+  #delayTimer: NodeJS.Timeout | undefined;
   /** The socket must be resumed before it reads again. */
   #stopped = false;
   #turn: 'none' | 'open' | 'late' = 'none';
@@ -46,7 +46,7 @@ export class ContentSocket extends Duplex {
     // node:http2 ends the writable side before it destroys the connection.
     super({ allowHalfOpen: true });
     this.#sink = sink;
-    let owed = 0;
+    let unacknowledged = 0;
     let hasContent = false;
     const split = createFrameSplitter({
       content(bytes) {
@@ -55,14 +55,14 @@ export class ContentSocket extends Duplex {
       },
       other: (bytes) => void this.push(Buffer.from(bytes)),
       counted: (stream, length) => {
-        owed += length;
-        if (owed < UPDATE_BYTES) return;
-        this.#socket.write(encodeWindowUpdates(stream, owed));
-        owed = 0;
+        unacknowledged += length;
+        if (unacknowledged < WINDOW_UPDATE_BYTES) return;
+        this.#socket.write(encodeWindowUpdates(stream, unacknowledged));
+        unacknowledged = 0;
       },
     });
     const onread: OnReadOpts = {
-      buffer: () => this.#memory.next(),
+      buffer: () => this.#pool.next(),
       callback: (length, buffer) => {
         hasContent = false;
         try {
@@ -70,14 +70,15 @@ export class ContentSocket extends Duplex {
         } catch (error) {
           this.destroy(asError(error));
         }
-        const hasRoom = this.#memory.take(buffer, length, sink.turnEnds !== undefined);
+        const hasSpace = this.#pool.take(buffer, length, sink.turnEnds !== undefined);
         if (sink.turnEnds !== undefined && this.#turn === 'none') {
           this.#turn = 'open';
           setImmediate(() => this.#endTurn());
         }
-        if (sink.restMs !== undefined && hasContent && length < LEAST_ROOM) this.#rest ??= setTimeout(() => this.#wakeUp(), sink.restMs);
+        if (sink.batchDelayMs !== undefined && hasContent && length < MIN_READ_BYTES)
+          this.#delayTimer ??= setTimeout(() => this.#wakeUp(), sink.batchDelayMs);
         // Node may call back again after it was asked to pause.
-        this.#stopped ||= this.#held || this.#rest !== undefined || !hasRoom;
+        this.#stopped ||= this.#held || this.#delayTimer !== undefined || !hasSpace;
         return !this.#stopped;
       },
     };
@@ -101,13 +102,13 @@ export class ContentSocket extends Duplex {
   }
 
   #wakeUp(): void {
-    this.#rest = undefined;
+    this.#delayTimer = undefined;
     if (!this.#held && this.#turn === 'none') this.#read();
   }
 
   #read(): void {
-    this.#memory.free();
-    if (!this.#stopped || this.#rest !== undefined) return;
+    this.#pool.free();
+    if (!this.#stopped || this.#delayTimer !== undefined) return;
     this.#stopped = false;
     this.#socket.resume();
   }
@@ -152,15 +153,15 @@ export class ContentSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
-    clearTimeout(this.#rest);
+    clearTimeout(this.#delayTimer);
     this.#socket.destroy();
     callback(error);
   }
 }
 
 /** The pool of read buffers. It never overwrites bytes that are still in use. */
-class ReadMemory {
-  readonly #buffers = Array.from({ length: BUFFERS }, () => Buffer.allocUnsafeSlow(BUFFER_BYTES));
+class ReadBufferPool {
+  readonly #buffers = Array.from({ length: BUFFER_COUNT }, () => Buffer.allocUnsafeSlow(BUFFER_BYTES));
   readonly #inUse = this.#buffers.map(() => false);
   #current = 0;
   #at = 0;
@@ -170,7 +171,7 @@ class ReadMemory {
     if (this.#isFull) {
       const free = this.#inUse.indexOf(false);
       // Node decrypts several TLS records before it checks whether to pause.
-      if (free === -1) return Buffer.allocUnsafeSlow(LEAST_ROOM);
+      if (free === -1) return Buffer.allocUnsafeSlow(MIN_READ_BYTES);
       this.#current = free;
       this.#at = 0;
     }
@@ -190,7 +191,7 @@ class ReadMemory {
   }
 
   get #isFull(): boolean {
-    return this.#at + LEAST_ROOM > BUFFER_BYTES;
+    return this.#at + MIN_READ_BYTES > BUFFER_BYTES;
   }
 }
 

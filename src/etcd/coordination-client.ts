@@ -7,18 +7,26 @@
 import { asError, WardenError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
 import { interruption } from './call-errors.ts';
-import { type Attempt, strayError, Link } from './coordination-link.ts';
+import { type Attempt, strayError, EndpointLink } from './coordination-link.ts';
 import { credentialsOf } from './credentials.ts';
-import { refusedForNow, throughElections } from './elections.ts';
+import { isTransientRejection, retryDuringElection } from './elections.ts';
 import { hex } from './ids.ts';
-import { type Claim, clusterThatCounts, distinct, explainSilence, type Identity, majorityOf, OTHER_CLUSTER_HINT } from './majority.ts';
-import { refuseSeparateEtcds } from './one-etcd.ts';
-import { within } from './time-limit.ts';
+import {
+  type ReportedIdentity,
+  selectCluster,
+  distinctMembers,
+  combineEndpointErrors,
+  type Identity,
+  majorityClusterOf,
+  OTHER_CLUSTER_HINT,
+} from './majority.ts';
+import { refuseSeparateClusters } from './one-etcd.ts';
+import { withTimeout } from './time-limit.ts';
 import type { ClusterAccess } from './types.ts';
 
 export type { Attempt } from './coordination-link.ts';
 
-export interface CoordinationClientOptions {
+export interface FailoverClientOptions {
   /** The maximum response size. gRPC's default of 4 MiB is enough for coordination, but not for values. */
   readonly maxReplyBytes?: number | undefined;
   /** Set by a caller that has already probed the cluster. Otherwise the endpoints vote. */
@@ -42,7 +50,7 @@ interface Round {
   readonly end: number;
 }
 
-const MOVE_ON = new Set([
+const FAILOVER_CODES = new Set([
   'unreachable',
   'timeout',
   'no-quorum',
@@ -53,28 +61,28 @@ const MOVE_ON = new Set([
   'cluster-ids-disagree',
 ]);
 /** The minimum interval between two requests to an unreachable endpoint. */
-const ASK_AGAIN_MS = 5_000;
+const REIDENTIFY_INTERVAL_MS = 5_000;
 /** A restarting member keeps its vote for this long. Otherwise a stray endpoint could win the majority. */
-const REMEMBERED_MS = 5 * 60_000;
+const VOTE_TTL_MS = 5 * 60_000;
 
-export class CoordinationClient {
+export class FailoverClient {
   readonly #access: ClusterAccess;
   readonly #logger: Logger;
   /** The cluster ID that the caller specified. No vote is held then. */
-  readonly #given: bigint | undefined;
-  #chosen: bigint | undefined;
+  readonly #fixedClusterId: bigint | undefined;
+  #chosenClusterId: bigint | undefined;
   /** The endpoint that responded last comes first. */
-  #links: readonly Link[];
+  #links: readonly EndpointLink[];
   /** Identities that are known to belong to the same etcd cluster. */
-  readonly #together = new WeakSet<Claim>();
-  readonly #told = new Set<string>();
+  readonly #verifiedIdentities = new WeakSet<ReportedIdentity>();
+  readonly #loggedStrays = new Set<string>();
 
-  constructor(access: ClusterAccess, options: CoordinationClientOptions = {}) {
+  constructor(access: ClusterAccess, options: FailoverClientOptions = {}) {
     const { maxReplyBytes = 4 * 1024 * 1024, clusterId, logger = silentLogger } = options;
     this.#access = access;
     this.#logger = logger;
-    this.#given = clusterId;
-    this.#links = credentialsOf(access).endpoints.map((endpoint) => new Link(access, endpoint, maxReplyBytes));
+    this.#fixedClusterId = clusterId;
+    this.#links = credentialsOf(access).endpoints.map((endpoint) => new EndpointLink(access, endpoint, maxReplyBytes));
   }
 
   /**
@@ -91,19 +99,19 @@ export class CoordinationClient {
   ): Promise<T> {
     const attemptMs = Math.min(timeoutMs, this.#access.requestTimeoutMs);
     const end = Date.now() + 2 * this.#access.requestTimeoutMs;
-    const clusterId = await this.#cluster(attemptMs, signal);
-    if (held !== undefined && held !== clusterId) throw this.#moved(held, clusterId);
-    await this.#meet(clusterId, attemptMs, signal);
-    if (this.#given === undefined) await this.#refuseSeparate(clusterId, signal);
-    this.#askAgain();
-    this.#tellStrays(clusterId);
+    const clusterId = await this.#resolveClusterId(attemptMs, signal);
+    if (held !== undefined && held !== clusterId) throw this.#clusterChangedError(held, clusterId);
+    await this.#connectToCluster(clusterId, attemptMs, signal);
+    if (this.#fixedClusterId === undefined) await this.#refuseSeparate(clusterId, signal);
+    this.#reidentifyInBackground();
+    this.#logStrays(clusterId);
     // All endpoints reject calls during a raft election, but so does a single partitioned member. Try the other
     // endpoints before waiting.
-    const patience = { timeoutMs: end - Date.now(), signal };
-    return throughElections(patience, () => this.#around({ what, signal, clusterId, attemptMs, end }, operation));
+    const limits = { timeoutMs: end - Date.now(), signal };
+    return retryDuringElection(limits, () => this.#tryEndpoints({ what, signal, clusterId, attemptMs, end }, operation));
   }
 
-  async #around<T>({ what, signal, clusterId, attemptMs, end }: Round, operation: (attempt: Attempt) => Promise<T>): Promise<T> {
+  async #tryEndpoints<T>({ what, signal, clusterId, attemptMs, end }: Round, operation: (attempt: Attempt) => Promise<T>): Promise<T> {
     let failure: WardenError | undefined;
     for (const link of this.#usable(clusterId)) {
       const left = end - Date.now();
@@ -113,18 +121,18 @@ export class CoordinationClient {
         this.#links = [link, ...this.#links.filter((one) => one !== link)];
         return result;
       } catch (error) {
-        const known =
+        const wardenError =
           error instanceof WardenError ? error : new WardenError('etcd-failed', `${what}: ${asError(error).message}`, { cause: error });
         // A member's error is more informative than a stray endpoint's, and a rejection during an election is the most informative.
-        if (failure === undefined || (known.code !== 'cluster-ids-disagree' && !refusedForNow(failure))) failure = known;
-        if (!MOVE_ON.has(known.code)) break;
+        if (failure === undefined || (wardenError.code !== 'cluster-ids-disagree' && !isTransientRejection(failure))) failure = wardenError;
+        if (!FAILOVER_CODES.has(wardenError.code)) break;
         // The next call should not try an unreachable endpoint first.
         this.#links = [...this.#links.filter((one) => one !== link), link];
         // The caller aborted before the other endpoints were tried, so their order is unchanged.
         if (signal?.aborted === true) break;
       }
     }
-    throw failure ?? this.#noneLeft(clusterId) ?? new WardenError('timeout', `${what} timed out`);
+    throw failure ?? this.#noEndpointError(clusterId) ?? new WardenError('timeout', `${what} timed out`);
   }
 
   /**
@@ -132,117 +140,117 @@ export class CoordinationClient {
    * @throws WardenError `cluster-ids-disagree`, or the reason why the endpoint does not respond
    */
   async admit(endpoint: string, signal: AbortSignal | undefined): Promise<void> {
-    const clusterId = await this.#cluster(this.#access.requestTimeoutMs, signal);
+    const clusterId = await this.#resolveClusterId(this.#access.requestTimeoutMs, signal);
     const link = this.#links.find((one) => one.endpoint.url === endpoint);
-    const identity = link?.present ?? (await link?.identify(signal));
+    const identity = link?.currentIdentity ?? (await link?.identify(signal));
     if (identity === undefined) throw new WardenError('config-invalid', `${endpoint} is not an endpoint of ${this.#access.name}`);
     if (identity.clusterId !== clusterId) throw strayError(this.#access.name, identity, clusterId);
   }
 
   /** Makes the endpoints vote again at the next call. Only for callers that hold nothing in the current cluster. */
   chooseAgain(): void {
-    this.#chosen = undefined;
+    this.#chosenClusterId = undefined;
   }
 
   close(): void {
     for (const link of this.#links) link.close();
   }
 
-  async #cluster(timeoutMs: number, signal: AbortSignal | undefined): Promise<bigint> {
-    if (this.#given !== undefined) return this.#given;
-    if (this.#chosen === undefined) {
+  async #resolveClusterId(timeoutMs: number, signal: AbortSignal | undefined): Promise<bigint> {
+    if (this.#fixedClusterId !== undefined) return this.#fixedClusterId;
+    if (this.#chosenClusterId === undefined) {
       const clusterId = await this.#vote(timeoutMs, signal);
       // Several calls may have started a vote concurrently. The first result applies to all.
-      this.#chosen ??= clusterId;
+      this.#chosenClusterId ??= clusterId;
     }
-    const now = majorityOf(this.#remembered());
-    if (now !== undefined && now !== this.#chosen) throw this.#moved(this.#chosen, now);
-    return this.#chosen;
+    const now = majorityClusterOf(this.#recentIdentities());
+    if (now !== undefined && now !== this.#chosenClusterId) throw this.#clusterChangedError(this.#chosenClusterId, now);
+    return this.#chosenClusterId;
   }
 
   /** Waits for unresponsive endpoints only while they could change the result. */
   async #vote(timeoutMs: number, signal: AbortSignal | undefined): Promise<bigint> {
-    const failures = await this.#askAll(timeoutMs, signal, () => {
-      const answers = distinct(this.#remembered());
-      const clusterId = majorityOf(answers);
-      return answers.filter((one) => one.clusterId === clusterId).length * 2 > this.#links.length;
+    const failures = await this.#identifyAll(timeoutMs, signal, () => {
+      const identities = distinctMembers(this.#recentIdentities());
+      const clusterId = majorityClusterOf(identities);
+      return identities.filter((one) => one.clusterId === clusterId).length * 2 > this.#links.length;
     });
-    const answers = this.#remembered();
-    if (answers.length === 0) throw explainSilence(this.#access.name, failures);
-    return clusterThatCounts(this.#access.name, answers, ({ endpoint, clusterId }) => {
+    const identities = this.#recentIdentities();
+    if (identities.length === 0) throw combineEndpointErrors(this.#access.name, failures);
+    return selectCluster(this.#access.name, identities, ({ endpoint, clusterId }) => {
       const link = this.#links.find((one) => one.endpoint.url === endpoint);
-      return link === undefined ? Promise.resolve(false) : link.agrees({ what: 'a read', timeoutMs, signal, clusterId });
+      return link === undefined ? Promise.resolve(false) : link.hasQuorum({ what: 'a read', timeoutMs, signal, clusterId });
     });
   }
 
-  async #meet(clusterId: bigint, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const met = (): boolean => this.#links.some(({ present }) => present?.clusterId === clusterId);
-    if (met()) return;
-    const failures = await this.#askAll(timeoutMs, signal, met);
-    if (!met()) throw this.#noneLeft(clusterId) ?? explainSilence(this.#access.name, failures);
+  async #connectToCluster(clusterId: bigint, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const found = (): boolean => this.#links.some(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
+    if (found()) return;
+    const failures = await this.#identifyAll(timeoutMs, signal, found);
+    if (!found()) throw this.#noEndpointError(clusterId) ?? combineEndpointErrors(this.#access.name, failures);
   }
 
   /** Runs again after each new connection. */
   async #refuseSeparate(clusterId: bigint, signal: AbortSignal | undefined): Promise<void> {
-    const claims = this.#links.flatMap(({ present }) => (present?.clusterId === clusterId ? [present] : []));
-    if (claims.every((claim) => this.#together.has(claim))) return;
-    await refuseSeparateEtcds(this.#access, claims, signal);
-    for (const claim of claims) this.#together.add(claim);
+    const claims = this.#links.flatMap(({ currentIdentity }) => (currentIdentity?.clusterId === clusterId ? [currentIdentity] : []));
+    if (claims.every((claim) => this.#verifiedIdentities.has(claim))) return;
+    await refuseSeparateClusters(this.#access, claims, signal);
+    for (const claim of claims) this.#verifiedIdentities.add(claim);
   }
 
   /** Queries all unidentified endpoints concurrently, until `enough` returns true. @returns the failures */
-  async #askAll(timeoutMs: number, signal: AbortSignal | undefined, enough: () => boolean): Promise<readonly Error[]> {
+  async #identifyAll(timeoutMs: number, signal: AbortSignal | undefined, enough: () => boolean): Promise<readonly Error[]> {
     const failures: Error[] = [];
-    const met = Promise.withResolvers<void>();
-    await within(timeoutMs, signal, async (inTime) => {
-      const asked = this.#links.map(async (link) => {
+    const found = Promise.withResolvers<void>();
+    await withTimeout(timeoutMs, signal, async (timeoutSignal) => {
+      const requests = this.#links.map(async (link) => {
         try {
-          if (link.present === undefined) await link.identify(inTime);
+          if (link.currentIdentity === undefined) await link.identify(timeoutSignal);
         } catch (error) {
           failures.push(asError(error));
         }
-        if (enough()) met.resolve();
+        if (enough()) found.resolve();
       });
-      await Promise.race([met.promise, Promise.all(asked)]);
+      await Promise.race([found.promise, Promise.all(requests)]);
     });
     if (signal?.aborted === true) throw interruption(signal, `querying the members of ${this.#access.name}`);
     return failures;
   }
 
-  #remembered(): Identity[] {
-    const since = performance.now() - REMEMBERED_MS;
-    return this.#links.flatMap(({ last, present }) => {
-      if (present !== undefined) return present;
+  #recentIdentities(): Identity[] {
+    const since = performance.now() - VOTE_TTL_MS;
+    return this.#links.flatMap(({ last, currentIdentity }) => {
+      if (currentIdentity !== undefined) return currentIdentity;
       return last !== undefined && last.atMs > since ? last.identity : [];
     });
   }
 
-  #usable(clusterId: bigint): Link[] {
-    const known = this.#links.filter(({ present }) => present?.clusterId === clusterId);
-    return [...known, ...this.#links.filter(({ present }) => present === undefined)];
+  #usable(clusterId: bigint): EndpointLink[] {
+    const wardenError = this.#links.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
+    return [...wardenError, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
   }
 
   /** Retries unidentified endpoints in the background, so that the next call can use them. */
-  #askAgain(): void {
+  #reidentifyInBackground(): void {
     for (const link of this.#links) {
-      if (link.present !== undefined || link.sinceAskedMs < ASK_AGAIN_MS) continue;
+      if (link.currentIdentity !== undefined || link.sinceLastRequestMs < REIDENTIFY_INTERVAL_MS) continue;
       link.identify(undefined).catch(() => {}); // the endpoint stays unused
     }
   }
 
-  #tellStrays(clusterId: bigint): void {
-    for (const { present } of this.#links) {
-      if (present === undefined || present.clusterId === clusterId) continue;
-      const endpoint = present.endpoint;
-      const fields = { endpoint, clusterId: hex(present.clusterId), instead: hex(clusterId) };
+  #logStrays(clusterId: bigint): void {
+    for (const { currentIdentity } of this.#links) {
+      if (currentIdentity === undefined || currentIdentity.clusterId === clusterId) continue;
+      const endpoint = currentIdentity.endpoint;
+      const fields = { endpoint, clusterId: hex(currentIdentity.clusterId), instead: hex(clusterId) };
       const key = JSON.stringify(fields);
-      if (this.#told.has(key)) continue;
-      this.#told.add(key);
+      if (this.#loggedStrays.has(key)) continue;
+      this.#loggedStrays.add(key);
       this.#logger.warn(fields, 'ignoring an endpoint that belongs to a different cluster');
     }
   }
 
-  #moved(from: bigint, to: bigint): WardenError {
+  #clusterChangedError(from: bigint, to: bigint): WardenError {
     return new WardenError(
       'cluster-ids-disagree',
       `a majority of the endpoints of ${this.#access.name} now belong to cluster ${hex(to)} instead of ${hex(from)}`,
@@ -251,11 +259,13 @@ export class CoordinationClient {
   }
 
   /** Returns undefined while any endpoint may still belong to the cluster. */
-  #noneLeft(clusterId: bigint): WardenError | undefined {
-    const strays = this.#links.flatMap(({ present }) => (present === undefined || present.clusterId === clusterId ? [] : [present]));
+  #noEndpointError(clusterId: bigint): WardenError | undefined {
+    const strays = this.#links.flatMap(({ currentIdentity }) =>
+      currentIdentity === undefined || currentIdentity.clusterId === clusterId ? [] : [currentIdentity],
+    );
     if (strays.length < this.#links.length) return undefined;
-    const who = strays.map((one) => `${one.endpoint} belongs to ${hex(one.clusterId)}`).join(', ');
-    return new WardenError('cluster-ids-disagree', `no endpoint of ${this.#access.name} belongs to cluster ${hex(clusterId)}: ${who}`, {
+    const details = strays.map((one) => `${one.endpoint} belongs to ${hex(one.clusterId)}`).join(', ');
+    return new WardenError('cluster-ids-disagree', `no endpoint of ${this.#access.name} belongs to cluster ${hex(clusterId)}: ${details}`, {
       hint: OTHER_CLUSTER_HINT,
     });
   }

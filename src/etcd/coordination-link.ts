@@ -8,16 +8,16 @@ import type { SecureContext } from 'node:tls';
 import { WardenError } from '../errors.ts';
 import { BYTES, readBytes, readTag } from '../mvcc/protobuf.ts';
 import { abortable, explainCall, interruption } from './call-errors.ts';
-import { callUnary, type Codec, COMMON_OPTIONS, converse, type Conversation } from './channel.ts';
+import { callUnary, type Codec, COMMON_OPTIONS, exchangeOnStream, type StreamExchange } from './channel.ts';
 import { STATUS } from './codecs.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import { type Endpoint, hostAndPort } from './endpoint.ts';
 import { failure } from './http2-call.ts';
 import { hex } from './ids.ts';
-import { type Claim, type Identity, OTHER_CLUSTER_HINT } from './majority.ts';
-import { claimOf } from './member.ts';
+import { type ReportedIdentity, type Identity, OTHER_CLUSTER_HINT } from './majority.ts';
+import { identityOf } from './member.ts';
 import { RANGE_PAGE } from './range-page.ts';
-import { within } from './time-limit.ts';
+import { withTimeout } from './time-limit.ts';
 import type { ClusterAccess } from './types.ts';
 import { parseHeader } from './watch-parser.ts';
 
@@ -26,10 +26,10 @@ export interface Attempt {
   readonly clusterId: bigint;
   readonly call: <Request, Reply>(codec: Codec<Request, Reply>, request: Request) => Promise<Reply>;
   /** Sends one message on a stream. */
-  readonly converse: <Request, Reply, Result>(
+  readonly exchange: <Request, Reply, Result>(
     codec: Codec<Request, Reply>,
     request: Request,
-    conversation: Conversation<Reply, Result>,
+    conversation: StreamExchange<Reply, Result>,
   ) => Promise<Result>;
 }
 
@@ -47,17 +47,17 @@ interface AttemptLimits extends Pick<LinkCall, 'clusterId' | 'signal'> {
   readonly token: string | undefined;
 }
 
-interface Live {
+interface Connection {
   readonly client: Client;
   readonly context: SecureContext | undefined;
   broken: number;
   /** Undefined until the member responds, and after each disconnect. */
-  identity: Claim | undefined;
+  identity: ReportedIdentity | undefined;
   /** Set when a different cluster responded on this connection, which closes the connection. */
   foreign: Identity | undefined;
 }
 
-export class Link {
+export class EndpointLink {
   readonly endpoint: Endpoint;
   /** The last reported identity and its performance.now() time. The connection may have dropped since. */
   last: { readonly identity: Identity; readonly atMs: number } | undefined;
@@ -65,9 +65,9 @@ export class Link {
   readonly #credentials: Credentials;
   readonly #maxReplyBytes: number;
   readonly #closed = new AbortController();
-  #live: Live | undefined;
-  #asking: Promise<Claim> | undefined;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #connection: Connection | undefined;
+  #pendingIdentity: Promise<ReportedIdentity> | undefined;
+  #lastRequestMs = Number.NEGATIVE_INFINITY;
 
   constructor(access: ClusterAccess, endpoint: Endpoint, maxReplyBytes: number) {
     this.#access = access;
@@ -76,55 +76,55 @@ export class Link {
     this.#maxReplyBytes = maxReplyBytes;
   }
 
-  get present(): Claim | undefined {
-    return this.#live?.identity;
+  get currentIdentity(): ReportedIdentity | undefined {
+    return this.#connection?.identity;
   }
 
-  get sinceAskedMs(): number {
-    return performance.now() - this.#askedMs;
+  get sinceLastRequestMs(): number {
+    return performance.now() - this.#lastRequestMs;
   }
 
   /** Requests the member's cluster ID and member ID. Concurrent callers share one request. */
-  identify(signal: AbortSignal | undefined): Promise<Claim> {
-    this.#asking ??= this.#ask()
+  identify(signal: AbortSignal | undefined): Promise<ReportedIdentity> {
+    this.#pendingIdentity ??= this.#fetchIdentity()
       .catch((error: unknown) => {
         // Otherwise gRPC would try to connect every two seconds.
         this.drop();
         throw error;
       })
       .finally(() => {
-        this.#asking = undefined;
+        this.#pendingIdentity = undefined;
       });
-    return abortable(this.#asking, signal, `identifying the member at ${this.endpoint.url}`);
+    return abortable(this.#pendingIdentity, signal, `identifying the member at ${this.endpoint.url}`);
   }
 
   /** @throws WardenError `cluster-ids-disagree` if a member of a different cluster responds */
   async call<T>({ what, timeoutMs, signal, clusterId }: LinkCall, operation: (attempt: Attempt) => Promise<T>): Promise<T> {
     const end = Date.now() + timeoutMs;
     const context = { endpoint: this.endpoint.url, method: what, user: this.#access.user, signal, deadlineMs: timeoutMs };
-    const attempt = (inTime: AbortSignal): Promise<T> =>
-      this.#credentials.authenticated(this.endpoint, { signal: inTime, optional: false }, async (token) => {
-        const live = await this.#admit(clusterId, inTime);
+    const attempt = (timeoutSignal: AbortSignal): Promise<T> =>
+      this.#credentials.authenticated(this.endpoint, { signal: timeoutSignal, optional: false }, async (token) => {
+        const connection = await this.#admit(clusterId, timeoutSignal);
         try {
           if (signal?.aborted) throw interruption(signal, what);
-          const result = await abortable(operation(this.#attempt(live, { clusterId, end, signal, token })), signal, what);
-          if (live.foreign === undefined) return result;
+          const result = await abortable(operation(this.#attempt(connection, { clusterId, end, signal, token })), signal, what);
+          if (connection.foreign === undefined) return result;
         } catch (error) {
-          if (live.foreign === undefined) throw explainCall(error, context);
+          if (connection.foreign === undefined) throw explainCall(error, context);
         }
-        throw strayError(this.#access.name, live.foreign, clusterId);
+        throw strayError(this.#access.name, connection.foreign, clusterId);
       });
     try {
-      return await within(timeoutMs, signal, attempt);
+      return await withTimeout(timeoutMs, signal, attempt);
     } catch (error) {
       // TCP may take 15 minutes to detect a dead connection, so do not reuse this one.
-      if (error instanceof WardenError && BREAKS.has(error.code) && signal?.aborted !== true) this.drop();
+      if (error instanceof WardenError && CONNECTION_FAILURE_CODES.has(error.code) && signal?.aborted !== true) this.drop();
       throw error;
     }
   }
 
   /** Whether the member serves a linearizable read, which proves that it is part of a quorum. */
-  async agrees(call: LinkCall): Promise<boolean> {
+  async hasQuorum(call: LinkCall): Promise<boolean> {
     try {
       await this.call(call, (attempt) => attempt.call(RANGE_PAGE, { key: Buffer.from('health'), limit: 1n, keysOnly: true }));
       return true;
@@ -134,10 +134,10 @@ export class Link {
   }
 
   drop(): void {
-    const live = this.#live;
-    this.#live = undefined;
-    if (live === undefined) return;
-    live.client.close();
+    const connection = this.#connection;
+    this.#connection = undefined;
+    if (connection === undefined) return;
+    connection.client.close();
   }
 
   close(): void {
@@ -145,42 +145,42 @@ export class Link {
     this.drop();
   }
 
-  async #admit(clusterId: bigint, signal: AbortSignal): Promise<Live> {
-    const live = this.#connected();
+  async #admit(clusterId: bigint, signal: AbortSignal): Promise<Connection> {
+    const connection = this.#currentConnection();
     // A different member can respond only after a disconnect.
-    const identity = live.identity ?? (await this.identify(signal));
+    const identity = connection.identity ?? (await this.identify(signal));
     if (identity.clusterId !== clusterId) throw strayError(this.#access.name, identity, clusterId);
-    return this.#connected();
+    return this.#currentConnection();
   }
 
-  async #ask(): Promise<Claim> {
+  async #fetchIdentity(): Promise<ReportedIdentity> {
     const { requestTimeoutMs: timeoutMs, dialTimeoutMs, user } = this.#access;
     const { signal } = this.#closed;
     const { url } = this.endpoint;
-    this.#askedMs = performance.now();
-    for (let again = false; ; again = true) {
-      const live = this.#connected();
-      const { broken } = live;
+    this.#lastRequestMs = performance.now();
+    for (let isRetry = false; ; isRetry = true) {
+      const connection = this.#currentConnection();
+      const { broken } = connection;
       // Older releases respond without authentication, which may be impossible without quorum.
       const reply = await this.#credentials.authenticated(this.endpoint, { signal, optional: true }, (token) =>
-        callUnary(live.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
+        callUnary(connection.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
           throw explainCall(error, { endpoint: url, method: 'Maintenance/Status', user, signal, deadlineMs: timeoutMs });
         }),
       );
-      const identity = claimOf(url, reply);
+      const identity = identityOf(url, reply);
       this.last = { identity, atMs: performance.now() };
-      if (live.broken === broken) live.identity = identity;
+      if (connection.broken === broken) connection.identity = identity;
       // Otherwise the connection dropped during the call, so identify the member on the new connection.
-      if (live === this.#live && live.identity !== undefined) return identity;
-      if (again) throw new WardenError('unreachable', `the connection to ${url} keeps dropping`);
+      if (connection === this.#connection && connection.identity !== undefined) return identity;
+      if (isRetry) throw new WardenError('unreachable', `the connection to ${url} keeps dropping`);
     }
   }
 
-  #connected(): Live {
+  #currentConnection(): Connection {
     if (this.#closed.signal.aborted) throw new WardenError('interrupted', `the connection to ${this.endpoint.url} was closed`);
     const { secure } = this.endpoint;
     const context = secure ? this.#credentials.tls.context() : undefined;
-    if (this.#live !== undefined && this.#live.context === context) return this.#live;
+    if (this.#connection !== undefined && this.#connection.context === context) return this.#connection;
     this.drop();
     const { tls } = this.#credentials;
     const secured =
@@ -192,30 +192,30 @@ export class Link {
       'grpc.max_receive_message_length': this.#maxReplyBytes,
       ...(secure ? tls.channelOptions(this.endpoint) : {}),
     });
-    const live: Live = { client, context, broken: 0, identity: undefined, foreign: undefined };
-    onBreak(client, () => {
-      live.broken++;
-      live.identity = undefined;
+    const connection: Connection = { client, context, broken: 0, identity: undefined, foreign: undefined };
+    onDisconnect(client, () => {
+      connection.broken++;
+      connection.identity = undefined;
     });
-    this.#live = live;
-    return live;
+    this.#connection = connection;
+    return connection;
   }
 
-  #attempt(live: Live, { clusterId, end, signal, token }: AttemptLimits): Attempt {
+  #attempt(connection: Connection, { clusterId, end, signal, token }: AttemptLimits): Attempt {
     const { dialTimeoutMs } = this.#access;
     const refuseStray = (): void => {
-      if (live.foreign !== undefined) throw failure(Code.FAILED_PRECONDITION, 'a different cluster responded');
+      if (connection.foreign !== undefined) throw failure(Code.FAILED_PRECONDITION, 'a different cluster responded');
     };
     const requireMember = (): void => {
       refuseStray();
       // After a disconnect, gRPC would reconnect to whichever member is now behind the address.
-      if (live.identity === undefined) throw failure(Code.UNAVAILABLE, 'the connection was lost');
+      if (connection.identity === undefined) throw failure(Code.UNAVAILABLE, 'the connection was lost');
     };
     const watched = <Request, Reply>(codec: Codec<Request, Reply>): Codec<Request, Reply> => ({
       path: codec.path,
       encode: (request) => codec.encode(request),
       decode: (bytes) => {
-        this.#lookAt(bytes, live);
+        this.#checkResponseHeader(bytes, connection);
         return codec.decode(bytes);
       },
     });
@@ -224,27 +224,32 @@ export class Link {
       call: async (codec, request) => {
         requireMember();
         const timeoutMs = end - Date.now();
-        const reply = await callUnary(live.client, this.endpoint, watched(codec), request, { token, signal, dialTimeoutMs, timeoutMs });
+        const reply = await callUnary(connection.client, this.endpoint, watched(codec), request, {
+          token,
+          signal,
+          dialTimeoutMs,
+          timeoutMs,
+        });
         refuseStray();
         return reply;
       },
-      converse: async (codec, request, conversation) => {
+      exchange: async (codec, request, conversation) => {
         requireMember();
-        return converse(live.client, watched(codec), request, { ...conversation, token, end });
+        return exchangeOnStream(connection.client, watched(codec), request, { ...conversation, token, end });
       },
     };
   }
 
   /** A different member may respond after a disconnect, or behind a proxy that forwards individual calls. */
-  #lookAt(reply: Buffer, live: Live): void {
+  #checkResponseHeader(reply: Buffer, connection: Connection): void {
     const header = headerOf(reply);
-    const { identity } = live;
+    const { identity } = connection;
     // After a disconnect, compare with the last known identity.
     const expected = identity ?? this.last?.identity;
     if (header === undefined || expected === undefined || header.clusterId === expected.clusterId) return;
-    live.foreign = { endpoint: this.endpoint.url, ...header };
-    this.last = { identity: live.foreign, atMs: performance.now() };
-    if (live === this.#live) this.drop();
+    connection.foreign = { endpoint: this.endpoint.url, ...header };
+    this.last = { identity: connection.foreign, atMs: performance.now() };
+    if (connection === this.#connection) this.drop();
   }
 }
 
@@ -258,16 +263,16 @@ export function strayError(name: string, { endpoint, clusterId }: Identity, expe
   );
 }
 
-const BREAKS = new Set<WardenError['code']>(['unreachable', 'timeout', 'tls-failed']);
+const CONNECTION_FAILURE_CODES = new Set<WardenError['code']>(['unreachable', 'timeout', 'tls-failed']);
 
 /** Calls the listener each time an established connection drops. */
-function onBreak(client: Client, listener: () => void): void {
+function onDisconnect(client: Client, listener: () => void): void {
   const channel = client.getChannel();
   const state = channel.getConnectivityState(false);
   if (state === connectivityState.SHUTDOWN) return;
   channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => {
     if (state === connectivityState.READY) listener();
-    onBreak(client, listener);
+    onDisconnect(client, listener);
   });
 }
 

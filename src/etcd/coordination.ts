@@ -10,13 +10,13 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { WardenError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
-import { CoordinationClient } from './coordination-client.ts';
+import { FailoverClient } from './coordination-client.ts';
 import { type Campaign, runCampaign } from './election.ts';
 import { holdLock, type Lock } from './held-lock.ts';
 import { describeHolder, type Holder, LeasedKey } from './leased-key.ts';
 import { identityKey } from './own-keys.ts';
 import { readKey, swapKey } from './single-key.ts';
-import { readSlot, recordSlot, served } from './slots.ts';
+import { readSlot, recordSlot, isSlotServed } from './slots.ts';
 import type { ClusterAccess } from './types.ts';
 
 export type { Campaign } from './election.ts';
@@ -92,7 +92,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
   const holder = `${hostname()} pid ${process.pid} ${randomBytes(3).toString('hex')}`;
   const prefix = options.keyPrefix.replace(/\/+$/, '');
   const logger = (options.logger ?? silentLogger).child({ cluster: access.name });
-  const client = new CoordinationClient(access, { clusterId: options.clusterId, logger });
+  const client = new FailoverClient(access, { clusterId: options.clusterId, logger });
   const held = new Set<Lock>();
   const campaigns = new Set<Campaign>();
   const slotKey = `${prefix}/slots/${access.name}`;
@@ -108,7 +108,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     const own = { ...value(purpose), holder: `${holder} ${randomBytes(3).toString('hex')}` };
     const key = new LeasedKey(client, `${prefix}/lock`, own, ttlSeconds);
     let acquired = await key.acquire(signal);
-    if (outlive && acquired.outcome === 'held-by-other' && !(await key.holderLives(signal))) acquired = await key.acquire(signal);
+    if (outlive && acquired.outcome === 'held-by-other' && !(await key.isHolderAlive(signal))) acquired = await key.acquire(signal);
     if (acquired.outcome === 'held-by-other') return { ...acquired, holder: describeHolder(acquired.holder) };
     if (acquired.outcome === 'unavailable') return unavailable(acquired.error, signal);
     const lock = holdLock(key, ttlSeconds, logger);
@@ -119,7 +119,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
   async function unavailable({ code, message }: WardenError, signal: AbortSignal | undefined): Promise<LockResult> {
     if (code !== 'no-space' && code !== 'corrupt') return { outcome: 'unavailable', reason: message, code };
     try {
-      const leader = await elected(signal);
+      const leader = await readActiveDaemon(signal);
       const alarm = code === 'no-space' ? 'NOSPACE' : 'CORRUPT';
       // acquire() read the key before it requested a lease, so no other process holds the lock.
       const reason = `${alarm} is active, so etcd grants no leases; no process holds the lock, active daemon: ${leader ?? 'none'}`;
@@ -134,21 +134,21 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     return new LeasedKey(client, key, value(''), leaderTtlSeconds).read(signal);
   }
 
-  async function elected(signal?: AbortSignal): Promise<string | undefined> {
+  async function readActiveDaemon(signal?: AbortSignal): Promise<string | undefined> {
     const found = await readHolder(leaderKey, signal);
     return found && describeHolder(found);
   }
 
   return {
     lock,
-    elected,
+    elected: readActiveDaemon,
     holders: async (signal) => {
       const [leader, lockHolder] = await Promise.all([readHolder(leaderKey, signal), readHolder(`${prefix}/lock`, signal)]);
       return { elected: leader, lock: lockHolder };
     },
-    slotServed: async (slot, signal) => served(await readSlot(client, slotKey, signal), slot, Date.now()),
+    slotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
-    identityRevision: (signal) => identityRevision(client, identityKey(prefix), signal),
+    identityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
     campaign: (purpose) => {
       const campaign = runCampaign(new LeasedKey(client, leaderKey, value(purpose), leaderTtlSeconds), leaderTtlSeconds, logger);
       campaigns.add(campaign);
@@ -166,7 +166,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
  * All etcd instances started with default settings have the same cluster ID and member ID, but the revision of this key
  * differs. A copy of a cluster has the key too, so the key alone never proves identity.
  */
-async function identityRevision(client: CoordinationClient, key: string, signal: AbortSignal | undefined): Promise<bigint> {
+async function ensureIdentityRevision(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<bigint> {
   return client.run(`reading ${key}`, signal, async (attempt) => {
     const present = await readKey(attempt, key);
     if (present !== undefined) return present.modRevision;

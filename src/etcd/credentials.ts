@@ -6,32 +6,32 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
-import { abortable, authDisabled, explainCall, shownUser, tokenRefused } from './call-errors.ts';
+import { abortable, authDisabled, explainCall, redactUser, isTokenRejected } from './call-errors.ts';
 import { Channel, type Codec } from './channel.ts';
 import { AUTHENTICATE } from './codecs.ts';
-import { throughElections } from './elections.ts';
+import { retryDuringElection } from './elections.ts';
 import { type Endpoint, parseEndpoint } from './endpoint.ts';
-import { sharesLog } from './same-log.ts';
+import { sharesRaftLog } from './same-log.ts';
 import { TlsMaterial } from './tls.ts';
 import type { ClusterAccess } from './types.ts';
 
 /** Authentication moves on to the next endpoint if the previous one has not responded for this long. */
 const LOGIN_STAGGER_MS = 1_000;
 /** The failure is cached because without quorum each authentication runs into its timeout, and one job makes several. */
-const NO_QUORUM_REMEMBERED_MS = 5_000;
+const NO_QUORUM_CACHE_TTL_MS = 5_000;
 /** How long the membership check of a discovered address is cached. The address may be reassigned to a different host. */
-const SHOWN_REMEMBERED_MS = 60_000;
-const NOT_SHOWN_REMEMBERED_MS = 10_000;
+const VERIFIED_CACHE_TTL_MS = 60_000;
+const UNVERIFIED_CACHE_TTL_MS = 10_000;
 
 /** Keyed by access object, so that all clients of a job authenticate only once. */
-const known = new WeakMap<ClusterAccess, Credentials>();
+const cached = new WeakMap<ClusterAccess, Credentials>();
 
 /** @throws WardenError `config-invalid` */
 export function credentialsOf(access: ClusterAccess): Credentials {
-  let credentials = known.get(access);
+  let credentials = cached.get(access);
   if (credentials === undefined) {
     credentials = new Credentials(access);
-    known.set(access, credentials);
+    cached.set(access, credentials);
   }
   return credentials;
 }
@@ -54,10 +54,10 @@ export class Credentials {
   #loggedIn = false;
   #login: Promise<string | undefined> | undefined;
   /** The tokens of endpoints that rejected the shared token, by URL. */
-  readonly #own = new Map<string, Promise<string | undefined>>();
+  readonly #endpointTokens = new Map<string, Promise<string | undefined>>();
   /** By URL: whether an address from the member list belongs to the cluster, and when that result expires. */
-  readonly #shown = new Map<string, { readonly belongs: Promise<boolean>; until: number }>();
-  #undecided: { readonly error: WardenError; readonly until: number } | undefined;
+  readonly #membershipChecks = new Map<string, { readonly belongs: Promise<boolean>; until: number }>();
+  #quorumFailure: { readonly error: WardenError; readonly until: number } | undefined;
 
   constructor(access: ClusterAccess) {
     this.#access = access;
@@ -88,16 +88,16 @@ export class Credentials {
     try {
       return await attempt(token);
     } catch (error) {
-      if (error instanceof WardenError && error.code === 'timeout') this.#doubt(token);
-      if (!this.#mayHelp(at, error)) throw error;
+      if (error instanceof WardenError && error.code === 'timeout') this.#refreshTokenInBackground(token);
+      if (!this.#newTokenMayHelp(at, error)) throw error;
     }
-    const renewed = await this.#renewed(token, signal, at);
-    await this.#requireOurs(at, signal);
+    const renewed = await this.#renewToken(token, signal, at);
+    await this.#requireClusterMember(at, signal);
     try {
       return await attempt(renewed);
     } catch (error) {
-      if (!this.#mayHelp(at, error) || !this.#isConfigured(at)) throw error;
-      return await attempt(await this.#ownTokenOr(error, renewed, signal, at));
+      if (!this.#newTokenMayHelp(at, error) || !this.#isConfigured(at)) throw error;
+      return await attempt(await this.#fetchEndpointTokenOr(error, renewed, signal, at));
     }
   }
 
@@ -108,17 +108,17 @@ export class Credentials {
   async tokenAt(at: Endpoint, { signal, optional }: LoginOptions): Promise<string | undefined> {
     if (!this.#mayHaveSecrets(at)) return undefined;
     try {
-      const own = this.#own.get(at.url);
+      const own = this.#endpointTokens.get(at.url);
       if (own !== undefined) return await abortable(own, signal, 'authentication');
       const token = this.#loggedIn ? this.#token : await this.#logInOnce(signal);
-      if (token !== undefined) await this.#requireOurs(at, signal);
+      if (token !== undefined) await this.#requireClusterMember(at, signal);
       return token;
     } catch (error) {
       const code = error instanceof WardenError ? error.code : undefined;
       if (optional && (code === 'login-needs-quorum' || code === 'refused')) return undefined;
       // A different endpoint rejected the password, and it may belong to a different cluster.
       if (code === 'login-failed' && this.#configured.length > 1 && this.#isConfigured(at))
-        return await this.#ownTokenOr(error, undefined, signal, at);
+        return await this.#fetchEndpointTokenOr(error, undefined, signal, at);
       throw error;
     }
   }
@@ -126,7 +126,7 @@ export class Credentials {
   /** Replaces the token, whether it has expired or not. @returns false when no token is needed */
   async renew(at: Endpoint, signal: AbortSignal | undefined): Promise<boolean> {
     const token = await this.tokenAt(at, { signal, optional: false });
-    if (token !== undefined) await this.#renewed(token, signal, at);
+    if (token !== undefined) await this.#renewToken(token, signal, at);
     return token !== undefined;
   }
 
@@ -139,38 +139,38 @@ export class Credentials {
     return this.#configured.some((one) => one.url === url);
   }
 
-  #mayHelp(at: Endpoint, error: unknown): boolean {
-    return this.#mayHaveSecrets(at) && error instanceof WardenError && error.code === 'login-failed' && tokenRefused(error.cause);
+  #newTokenMayHelp(at: Endpoint, error: unknown): boolean {
+    return this.#mayHaveSecrets(at) && error instanceof WardenError && error.code === 'login-failed' && isTokenRejected(error.cause);
   }
 
   /** @throws WardenError `refused` if the address was discovered and has not proved that it belongs to the cluster */
-  async #requireOurs(at: Endpoint, signal: AbortSignal | undefined): Promise<void> {
+  async #requireClusterMember(at: Endpoint, signal: AbortSignal | undefined): Promise<void> {
     const { name, tls, user } = this.#access;
     if (this.#isConfigured(at) || (at.secure && tls?.insecureSkipVerify !== true)) return;
-    if (await abortable(this.#belongs(at), signal, `identifying the member at ${at.url}`)) return;
-    const who = user === undefined ? '' : ` of user ${shownUser(user)}`;
+    if (await abortable(this.#checkMembership(at), signal, `identifying the member at ${at.url}`)) return;
+    const ofUser = user === undefined ? '' : ` of user ${redactUser(user)}`;
     throw new WardenError(
       'refused',
-      `refusing to send the token${who} to ${at.url}: the address comes from the member list of ${name} and has not proved that it belongs to this cluster. If it does, add ${at.url} to --endpoints, or to \`endpoints\` in the configuration`,
+      `refusing to send the token${ofUser} to ${at.url}: the address comes from the member list of ${name} and has not proved that it belongs to this cluster. If it does, add ${at.url} to --endpoints, or to \`endpoints\` in the configuration`,
     );
   }
 
-  #belongs(at: Endpoint): Promise<boolean> {
-    const known = this.#shown.get(at.url);
-    if (known !== undefined && performance.now() < known.until) return known.belongs;
+  #checkMembership(at: Endpoint): Promise<boolean> {
+    const cached = this.#membershipChecks.get(at.url);
+    if (cached !== undefined && performance.now() < cached.until) return cached.belongs;
     // The check is inconclusive without quorum, so the previous result still applies.
-    const asked = sharesLog({ tls: this.tls, ask: (...call) => this.#ask(...call) }, at, this.#configured);
-    const belongs = asked.then(async (shares) => shares ?? (await known?.belongs) ?? false);
+    const check = sharesRaftLog({ tls: this.tls, call: (...call) => this.#call(...call) }, at, this.#configured);
+    const belongs = check.then(async (shares) => shares ?? (await cached?.belongs) ?? false);
     const entry = { belongs, until: Number.POSITIVE_INFINITY };
-    this.#shown.set(at.url, entry);
-    void belongs.then((yes) => {
-      entry.until = performance.now() + (yes ? SHOWN_REMEMBERED_MS : NOT_SHOWN_REMEMBERED_MS);
+    this.#membershipChecks.set(at.url, entry);
+    void belongs.then((verified) => {
+      entry.until = performance.now() + (verified ? VERIFIED_CACHE_TTL_MS : UNVERIFIED_CACHE_TTL_MS);
     });
     return belongs;
   }
 
   /** Makes one call on a dedicated connection. Only configured endpoints receive a token. */
-  #ask<Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal): Promise<Reply> {
+  #call<Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal): Promise<Reply> {
     const { requestTimeoutMs: timeoutMs, dialTimeoutMs, user } = this.#access;
     const attempt = async (token: string | undefined): Promise<Reply> => {
       const channel = new Channel(at, this.tls, {});
@@ -190,50 +190,50 @@ export class Credentials {
    * index (server/auth/simple_token.go). After a restore this takes hours, so a timeout is a reason to authenticate
    * again. The old token stays in use until that succeeds, because it cannot be replaced without quorum.
    */
-  #doubt(token: string | undefined): void {
+  #refreshTokenInBackground(token: string | undefined): void {
     if (token !== undefined && token === this.#token) this.#logInOnce(undefined).catch(() => undefined);
   }
 
   /** Authenticates only if no other caller has renewed the token in the meantime. */
-  async #renewed(refused: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
-    if (this.#own.has(at.url)) return this.#ownToken(refused, signal, at);
-    if (this.#loggedIn && this.#token !== refused) return this.#token;
+  async #renewToken(rejected: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
+    if (this.#endpointTokens.has(at.url)) return this.#fetchEndpointToken(rejected, signal, at);
+    if (this.#loggedIn && this.#token !== rejected) return this.#token;
     this.#loggedIn = false;
     return this.#logInOnce(signal);
   }
 
   /** If the endpoint cannot authenticate users (a learner cannot), the earlier rejection is the more informative error. */
-  async #ownTokenOr(
-    refusal: unknown,
-    refused: string | undefined,
+  async #fetchEndpointTokenOr(
+    rejection: unknown,
+    rejected: string | undefined,
     signal: AbortSignal | undefined,
     at: Endpoint,
   ): Promise<string | undefined> {
     try {
-      return await this.#ownToken(refused, signal, at);
+      return await this.#fetchEndpointToken(rejected, signal, at);
     } catch (error) {
-      throw signal?.aborted === true ? error : refusal;
+      throw signal?.aborted === true ? error : rejection;
     }
   }
 
-  async #ownToken(refused: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
-    const before = this.#own.get(at.url);
-    const known = before === undefined ? undefined : await abortable(before, signal, 'authentication');
-    if (known !== undefined && known !== refused) return known;
+  async #fetchEndpointToken(rejected: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
+    const before = this.#endpointTokens.get(at.url);
+    const cached = before === undefined ? undefined : await abortable(before, signal, 'authentication');
+    if (cached !== undefined && cached !== rejected) return cached;
     // Another caller may have started to authenticate in the meantime.
-    if (this.#own.get(at.url) === before) {
+    if (this.#endpointTokens.get(at.url) === before) {
       const login = this.#logInAt([at]);
-      this.#own.set(at.url, login);
+      this.#endpointTokens.set(at.url, login);
       login.catch(() => {
-        if (this.#own.get(at.url) === login) this.#own.delete(at.url);
+        if (this.#endpointTokens.get(at.url) === login) this.#endpointTokens.delete(at.url);
       });
     }
-    return abortable(this.#own.get(at.url) ?? Promise.resolve(undefined), signal, 'authentication');
+    return abortable(this.#endpointTokens.get(at.url) ?? Promise.resolve(undefined), signal, 'authentication');
   }
 
   /** All callers share one authentication request. If one caller aborts, it continues for the others. */
   async #logInOnce(signal: AbortSignal | undefined): Promise<string | undefined> {
-    if (this.#undecided !== undefined && performance.now() < this.#undecided.until) throw this.#undecided.error;
+    if (this.#quorumFailure !== undefined && performance.now() < this.#quorumFailure.until) throw this.#quorumFailure.error;
     this.#login ??= this.#logIn().finally(() => {
       this.#login = undefined;
     });
@@ -248,7 +248,7 @@ export class Credentials {
       return this.#token;
     } catch (error) {
       if (error instanceof WardenError && error.code === 'login-needs-quorum')
-        this.#undecided = { error, until: performance.now() + NO_QUORUM_REMEMBERED_MS };
+        this.#quorumFailure = { error, until: performance.now() + NO_QUORUM_CACHE_TTL_MS };
       throw error;
     }
   }
@@ -257,13 +257,13 @@ export class Credentials {
     const { user, password, name } = this.#access;
     if (user === undefined) return undefined;
     if (password === undefined)
-      throw new WardenError('config-invalid', `user ${shownUser(user)} of cluster ${name} has no password`, {
+      throw new WardenError('config-invalid', `user ${redactUser(user)} of cluster ${name} has no password`, {
         hint: 'use --password-file, `passwordFile` in the configuration, or the environment variable ETCDCTL_PASSWORD',
       });
     const secret = password();
     const stop = new AbortController();
     const failures: WardenError[] = [];
-    const tries = endpoints
+    const attempts = endpoints
       .filter((endpoint) => this.#mayHaveSecrets(endpoint))
       .map(async (endpoint, index) => {
         try {
@@ -278,9 +278,9 @@ export class Credentials {
         }
       });
     try {
-      return await Promise.any(tries);
+      return await Promise.any(attempts);
     } catch (error) {
-      throw loginError(failures, shownUser(user), error);
+      throw loginError(failures, redactUser(user), error);
     } finally {
       stop.abort();
     }
@@ -290,7 +290,7 @@ export class Credentials {
     const { requestTimeoutMs: timeoutMs, dialTimeoutMs } = this.#access;
     const channel = new Channel(endpoint, this.tls, {});
     try {
-      const reply = await throughElections({ timeoutMs, signal }, (leftMs) =>
+      const reply = await retryDuringElection({ timeoutMs, signal }, (leftMs) =>
         channel.unary(AUTHENTICATE, { name, password }, { token: undefined, timeoutMs: leftMs, dialTimeoutMs, signal }),
       );
       return reply.token;
@@ -313,16 +313,16 @@ export class Credentials {
 
 /** Picks the most informative error: a rejection over lost quorum, and any response over no response. */
 function loginError(failures: readonly WardenError[], user: string, thrown: unknown): WardenError {
-  const refused = failures.find((failure) => failure.code === 'login-failed' || failure.code === 'tls-failed');
-  if (refused !== undefined) return refused;
-  const undecided = failures.find(({ code }) => code === 'no-quorum' || code === 'request-timed-out' || code === 'timeout');
-  if (undecided !== undefined) {
+  const rejected = failures.find((failure) => failure.code === 'login-failed' || failure.code === 'tls-failed');
+  if (rejected !== undefined) return rejected;
+  const quorumFailure = failures.find(({ code }) => code === 'no-quorum' || code === 'request-timed-out' || code === 'timeout');
+  if (quorumFailure !== undefined) {
     return new WardenError(
       'login-needs-quorum',
-      `user ${user} cannot authenticate because the cluster has no quorum: ${undecided.message}`,
+      `user ${user} cannot authenticate because the cluster has no quorum: ${quorumFailure.message}`,
       {
         hint: 'etcd checks passwords through raft. Without quorum, use a client certificate whose common name is a user with the root role',
-        cause: undecided,
+        cause: quorumFailure,
       },
     );
   }

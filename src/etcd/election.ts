@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { describeHolder, fromOtherCluster, type LeasedKey } from './leased-key.ts';
+import { describeHolder, isClusterMismatch, type LeasedKey } from './leased-key.ts';
 
 /**
  * - `leader`: this daemon is active, and its lease is valid.
@@ -30,15 +30,15 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
   const listeners: ((leadership: Leadership) => void)[] = [];
   const settled = Promise.withResolvers<void>();
   let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been queried yet' };
-  let told = false;
+  let announced = false;
 
-  function become(next: Leadership): void {
+  function transitionTo(next: Leadership): void {
     const changed =
-      !told ||
+      !announced ||
       next.role !== leadership.role ||
       (next.role === 'standby' && leadership.role === 'standby' && next.leader !== leadership.leader);
     leadership = next;
-    told = true;
+    announced = true;
     settled.resolve();
     if (!changed) return;
     logger.info({ ...next }, 'leadership');
@@ -51,24 +51,24 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
       if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) return;
     }
     let acquired = await key.acquire(stop.signal);
-    if (acquired.outcome === 'unavailable' && fromOtherCluster(acquired.error)) {
+    if (acquired.outcome === 'unavailable' && isClusterMismatch(acquired.error)) {
       // A majority of the endpoints now belong to a different cluster, for example after a restore. Campaign there.
-      become({ role: 'unknown', reason: acquired.error.message });
+      transitionTo({ role: 'unknown', reason: acquired.error.message });
       key.leave();
       acquired = await key.acquire(stop.signal);
     }
-    if (acquired.outcome === 'held') become({ role: 'leader' });
-    else if (acquired.outcome === 'held-by-other') become({ role: 'standby', leader: describeHolder(acquired.holder) });
-    else become({ role: 'unknown', reason: acquired.error.message });
+    if (acquired.outcome === 'held') transitionTo({ role: 'leader' });
+    else if (acquired.outcome === 'held-by-other') transitionTo({ role: 'standby', leader: describeHolder(acquired.holder) });
+    else transitionTo({ role: 'unknown', reason: acquired.error.message });
   }
 
   async function run(): Promise<void> {
     const periodMs = (ttlSeconds * 1000) / 3;
     for (;;) {
-      const asked = performance.now();
+      const startedMs = performance.now();
       await poll();
       // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
-      const spentMs = leadership.role === 'leader' ? performance.now() - asked : 0;
+      const spentMs = leadership.role === 'leader' ? performance.now() - startedMs : 0;
       await sleep(Math.max(0, periodMs - spentMs), undefined, { signal: stop.signal, ref: false });
     }
   }
@@ -84,13 +84,13 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
     },
     onChange: (listener) => {
       listeners.push(listener);
-      if (told) listener(leadership);
+      if (announced) listener(leadership);
     },
     settled: settled.promise,
     resign: async () => {
       stop.abort();
       await running;
-      become({ role: 'unknown', reason: 'this daemon has resigned' });
+      transitionTo({ role: 'unknown', reason: 'this daemon has resigned' });
       await key.release();
     },
   };

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { throughElections } from './elections.ts';
+import { retryDuringElection } from './elections.ts';
 
 const DROPPED = new Error('2 UNKNOWN: raft proposal dropped');
 
 /** Throws these errors in order, then succeeds. */
-function answers(...failures: readonly Error[]): { ask: (leftMs: number) => Promise<string>; given: number[] } {
+function failThenSucceed(...failures: readonly Error[]): { ask: (leftMs: number) => Promise<string>; given: number[] } {
   const given: number[] = [];
   return {
     given,
@@ -19,7 +19,7 @@ function answers(...failures: readonly Error[]): { ask: (leftMs: number) => Prom
 
 describe('retrying during a raft election', () => {
   test('a transient rejection is retried with the remaining time', async () => {
-    const refusals = [
+    const rejections = [
       'raft proposal dropped',
       'etcdserver: no leader',
       'etcdserver: leader changed',
@@ -27,14 +27,14 @@ describe('retrying during a raft election', () => {
       'etcdserver: too many requests',
       'etcdserver: request timed out, possibly due to previous leader failure',
     ];
-    const asked = refusals.map(async (details) => {
-      const { ask, given } = answers(
+    const calls = rejections.map(async (details) => {
+      const { ask: attempt, given } = failThenSucceed(
         new WardenError('no-quorum', `Maintenance/Alarm at http://m1:2379: ${details}`, { cause: new Error(details) }),
       );
-      return { answer: await throughElections({ timeoutMs: 5_000, signal: undefined }, ask), given };
+      return { answer: await retryDuringElection({ timeoutMs: 5_000, signal: undefined }, attempt), given };
     });
-    for (const { answer, given } of await Promise.all(asked)) {
-      expect(answer).toBe('well');
+    for (const { answer: result, given } of await Promise.all(calls)) {
+      expect(result).toBe('well');
       expect(given).toEqual([5_000, expect.any(Number)]);
       expect(given[1]).toBeLessThanOrEqual(4_900);
     }
@@ -42,39 +42,41 @@ describe('retrying during a raft election', () => {
 
   test('any other failure is thrown immediately', async () => {
     for (const details of ['etcdserver: request timed out', 'etcdserver: permission denied', 'connect ECONNREFUSED 127.0.0.1:1']) {
-      const { ask, given } = answers(new Error(details), DROPPED);
-      await expect(throughElections({ timeoutMs: 5_000, signal: undefined }, ask)).rejects.toThrow(details);
+      const { ask: attempt, given } = failThenSucceed(new Error(details), DROPPED);
+      await expect(retryDuringElection({ timeoutMs: 5_000, signal: undefined }, attempt)).rejects.toThrow(details);
       expect(given).toHaveLength(1);
     }
   });
 
   test('the rejection is thrown at the deadline, even if the last attempt timed out', async () => {
-    const dropped = answers(...Array.from({ length: 99 }, () => DROPPED));
-    let tries = 0;
+    const dropped = failThenSucceed(...Array.from({ length: 99 }, () => DROPPED));
+    let attempts = 0;
     const late = async (leftMs: number): Promise<never> => {
-      if (tries++ === 0) throw DROPPED;
+      if (attempts++ === 0) throw DROPPED;
       await new Promise((resolve) => setTimeout(resolve, leftMs));
       throw new WardenError('timeout', 'did not respond');
     };
     const limit = { timeoutMs: 1000, signal: undefined };
     await Promise.all([
-      expect(throughElections(limit, dropped.ask)).rejects.toBe(DROPPED),
-      expect(throughElections(limit, late)).rejects.toBe(DROPPED),
+      expect(retryDuringElection(limit, dropped.ask)).rejects.toBe(DROPPED),
+      expect(retryDuringElection(limit, late)).rejects.toBe(DROPPED),
     ]);
     expect(dropped.given.length).toBeGreaterThan(1);
-    expect(tries).toBe(2);
-    await expect(throughElections({ timeoutMs: 50, signal: undefined }, () => Promise.reject(new Error('late')))).rejects.toThrow('late');
+    expect(attempts).toBe(2);
+    await expect(retryDuringElection({ timeoutMs: 50, signal: undefined }, () => Promise.reject(new Error('late')))).rejects.toThrow(
+      'late',
+    );
   });
 
   test('an abort skips the retry delay and throws the error of the call', async () => {
     const stop = new AbortController();
     const stopped = new WardenError('interrupted', 'stopped');
-    const asking = throughElections({ timeoutMs: 60_000, signal: stop.signal }, async () => {
+    const pending = retryDuringElection({ timeoutMs: 60_000, signal: stop.signal }, async () => {
       if (stop.signal.aborted) throw stopped;
       setImmediate(() => stop.abort());
       throw DROPPED;
     });
-    await expect(asking).rejects.toBe(stopped);
-    await expect(throughElections({ timeoutMs: 60_000, signal: stop.signal }, answers(DROPPED).ask)).rejects.toBe(DROPPED);
+    await expect(pending).rejects.toBe(stopped);
+    await expect(retryDuringElection({ timeoutMs: 60_000, signal: stop.signal }, failThenSucceed(DROPPED).ask)).rejects.toBe(DROPPED);
   });
 });

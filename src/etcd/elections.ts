@@ -10,39 +10,39 @@ import { upstreamMessage } from './error-causes.ts';
  * arrives as UNKNOWN) and api/v3rpc/rpctypes/error.go. They are the same from 3.4 to 3.7. A member returns `too many
  * requests` when it has received far more entries than it has applied.
  */
-const REFUSED_FOR_NOW =
+const TRANSIENT_REJECTION =
   /raft proposal dropped|etcdserver: (no leader|leader changed|not capable|too many requests|request timed out, possibly due to previous leader failure)/;
-const PAUSE_MS = 100;
+const RETRY_DELAY_MS = 100;
 
-export function refusedForNow(error: unknown): boolean {
-  return REFUSED_FOR_NOW.test(upstreamMessage(error));
+export function isTransientRejection(error: unknown): boolean {
+  return TRANSIENT_REJECTION.test(upstreamMessage(error));
 }
 
-export interface Patience {
+export interface RetryLimits {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
 /**
  * Use only for reads and other idempotent calls.
- * @param ask receives the remaining milliseconds
+ * @param attempt receives the remaining milliseconds
  * @throws the error of the last attempt, or the last rejection if the deadline has passed
  */
-export async function throughElections<T>({ timeoutMs, signal }: Patience, ask: (leftMs: number) => Promise<T>): Promise<T> {
-  const end = performance.now() + timeoutMs;
+export async function retryDuringElection<T>({ timeoutMs, signal }: RetryLimits, attempt: (leftMs: number) => Promise<T>): Promise<T> {
+  const deadline = performance.now() + timeoutMs;
   let leftMs = timeoutMs;
-  let refusal: unknown;
+  let rejection: unknown;
   for (;;) {
     try {
-      return await ask(leftMs);
+      return await attempt(leftMs);
     } catch (error) {
-      const refused = refusedForNow(error);
-      leftMs = Math.floor(end - performance.now() - PAUSE_MS);
+      const rejected = isTransientRejection(error);
+      leftMs = Math.floor(deadline - performance.now() - RETRY_DELAY_MS);
       // The earlier rejection is more informative than the timeout of a last attempt that had too little time.
-      if (!refused && leftMs <= 0 && signal?.aborted !== true) throw refusal ?? error;
-      if (!refused || leftMs <= 0 || signal?.aborted === true) throw error;
-      refusal = error;
+      if (!rejected && leftMs <= 0 && signal?.aborted !== true) throw rejection ?? error;
+      if (!rejected || leftMs <= 0 || signal?.aborted === true) throw error;
+      rejection = error;
     }
-    await sleep(PAUSE_MS, undefined, { signal }).catch(() => undefined);
+    await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => undefined);
   }
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { hostAndPort, isLoopback, parseEndpoint, whyNotDial } from './endpoint.ts';
+import { hostAndPort, isLoopback, parseEndpoint, dialRefusalReason } from './endpoint.ts';
 
 describe('endpoints', () => {
   test.each([
@@ -31,7 +31,7 @@ describe('endpoints', () => {
     ['http://[fe80::1%eth0]:2379', /use an address that is not link-local/],
     ['a:2379,b:2379', /contains several addresses/],
     ['etcd:2379/v3', /did you mean etcd:2379\?/],
-  ])('%s is rejected with the cause or the correct spelling', (address, words) => {
+  ])('%s is rejected with the cause or the correct spelling', (address, expected) => {
     let refused: unknown;
     try {
       parseEndpoint(address, false);
@@ -39,7 +39,7 @@ describe('endpoints', () => {
       refused = error;
     }
     const { message, hint } = refused as WardenError;
-    expect(`${message}\n${hint}`).toMatch(words);
+    expect(`${message}\n${hint}`).toMatch(expected);
   });
 
   test('any input either parses or throws the documented error', () => {
@@ -72,11 +72,11 @@ describe('endpoints', () => {
     ['http://10.0.0.2:2379', ['http://10.0.0.1:2379', 'https://10.0.0.3:2379'], /a configured endpoint uses https/],
     ['https://10.0.0.2:2379', ['https://10.0.0.1:2379'], undefined],
   ])('advertised address %s is checked against configured endpoints %j', (advertised, configured, reason) => {
-    const why = whyNotDial(
+    const actual = dialRefusalReason(
       parseEndpoint(advertised, false),
       configured.map((address) => parseEndpoint(address, false)),
     );
-    if (reason === undefined) expect(why).toBeUndefined();
-    else expect(why).toMatch(reason);
+    if (reason === undefined) expect(actual).toBeUndefined();
+    else expect(actual).toMatch(reason);
   });
 });

@@ -1,6 +1,6 @@
 /** Member addresses. The member list can contain any address, so it decides neither where credentials are sent nor which scheme is used. */
 import { isIPv4, isIPv6 } from 'node:net';
-import { readEndpoint, type Endpoint } from '../config/endpoint.ts';
+import { tryParseEndpoint, type Endpoint } from '../config/endpoint.ts';
 import { WardenError } from '../errors.ts';
 
 export type { Endpoint };
@@ -10,11 +10,13 @@ export type { Endpoint };
  * @throws WardenError `config-invalid`
  */
 export function parseEndpoint(address: string, secureByDefault: boolean): Endpoint {
-  const endpoint = readEndpoint(address, secureByDefault);
+  const endpoint = tryParseEndpoint(address, secureByDefault);
   if ('url' in endpoint) return endpoint;
   throw new WardenError('config-invalid', `endpoint ${JSON.stringify(address.replace(/[^/]*@/, ''))} ${endpoint.wrong}`, {
     hint:
-      endpoint.meant === undefined ? 'endpoints look like https://10.0.0.1:2379 or etcd-0.example:2379' : `did you mean ${endpoint.meant}?`,
+      endpoint.suggestion === undefined
+        ? 'endpoints look like https://10.0.0.1:2379 or etcd-0.example:2379'
+        : `did you mean ${endpoint.suggestion}?`,
   });
 }
 
@@ -42,7 +44,7 @@ function isUnspecified(endpoint: Endpoint): boolean {
  * their operators configured. The default is `http://localhost:2379`, which reaches the right process only on the same
  * host.
  */
-export function whyNotDial(advertised: Endpoint, configured: readonly Endpoint[]): string | undefined {
+export function dialRefusalReason(advertised: Endpoint, configured: readonly Endpoint[]): string | undefined {
   if (isUnspecified(advertised)) return 'it is a wildcard address';
   if (isLoopback(advertised) && !configured.some(isLoopback)) return 'it is a loopback address, which is only valid on its own host';
   if (!configured.some((one) => one.secure === advertised.secure))

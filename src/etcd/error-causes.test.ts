@@ -4,8 +4,8 @@ import { errorDetails, WardenError } from '../errors.ts';
 import { explainCall } from './call-errors.ts';
 import { ConnectionError, includesTimeout, memberErrorOf, upstreamMessage, withoutInternalFields } from './error-causes.ts';
 import { dialTimeout, failure } from './http2-call.ts';
-import { explainSilence } from './majority.ts';
-import { isLateConnection, isStopped } from './view.ts';
+import { combineEndpointErrors } from './majority.ts';
+import { isDialTimeout, isStopped } from './view.ts';
 
 const CALL = { endpoint: 'http://10.0.0.1:2379', method: 'Maintenance/Status', user: undefined, signal: undefined, deadlineMs: 5_000 };
 
@@ -16,13 +16,13 @@ function reworded(error: Error): Error {
 test('a refused connection means a stopped member, whatever our message says', () => {
   const refused = reworded(explainCall(failure(Code.UNAVAILABLE, 'connect ECONNREFUSED 10.0.0.1:2379'), CALL));
   expect(isStopped(memberErrorOf(refused))).toBe(true);
-  expect(isLateConnection(memberErrorOf(refused))).toBe(false);
+  expect(isDialTimeout(memberErrorOf(refused))).toBe(false);
   expect(isStopped(memberErrorOf(new WardenError('unreachable', 'no ECONNREFUSED here')))).toBe(false);
 });
 
 test('a dial timeout is recognized, whatever our message says', () => {
   const late = reworded(explainCall(reworded(dialTimeout(2_000)), CALL));
-  expect(isLateConnection(memberErrorOf(late))).toBe(true);
+  expect(isDialTimeout(memberErrorOf(late))).toBe(true);
   expect(isStopped(memberErrorOf(late))).toBe(false);
 });
 
@@ -36,9 +36,9 @@ test('the reason of a connection error stays out of JSON', () => {
 test('a timeout is found behind a more informative failure', () => {
   const timeout = new WardenError('timeout', 'late');
   const tls = new WardenError('tls-failed', 'bad certificate');
-  expect(includesTimeout(explainSilence('main', [tls, timeout]))).toBe(true);
+  expect(includesTimeout(combineEndpointErrors('main', [tls, timeout]))).toBe(true);
   expect(includesTimeout(new WardenError('login-needs-quorum', 'no login', { cause: timeout }))).toBe(true);
-  expect(includesTimeout(explainSilence('main', [tls, new WardenError('unreachable', 'did not respond within 5 ms')]))).toBe(false);
+  expect(includesTimeout(combineEndpointErrors('main', [tls, new WardenError('unreachable', 'did not respond within 5 ms')]))).toBe(false);
 });
 
 test("the upstream message is etcd's text, without our wording", () => {

@@ -1,16 +1,16 @@
 import { command } from '../quote.ts';
-import { shownUser } from './call-errors.ts';
+import { redactUser } from './call-errors.ts';
 import type { ClusterAccess } from './types.ts';
 
-type Reach = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
+type ConnectionSettings = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
 
 /** Builds an `etcdctl ARGS` command for an operator to paste, with this cluster's certificates. */
-export function etcdctl(access: Reach, ...words: readonly string[]): string {
-  return withoutVariables(command('etcdctl', ...etcdctlFlags(access), ...words));
+export function etcdctl(access: ConnectionSettings, ...args: readonly string[]): string {
+  return unsetConflictingEnv(command('etcdctl', ...etcdctlFlags(access), ...args));
 }
 
 /** etcdctl rejects a flag if the matching environment variable is also set, as it is in a shell that configures etcd-warden that way. */
-export function withoutVariables(line: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
+export function unsetConflictingEnv(line: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
   const names = [...line.matchAll(/ '?--([a-z-]+)/g)].map(([, flag = '']) => `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`);
   // Users and roles are changed as root, who has a different password.
   if (/^etcdctl (?:role|user) /.test(line)) names.push('ETCDCTL_PASSWORD');
@@ -18,15 +18,15 @@ export function withoutVariables(line: string, env: Readonly<Record<string, stri
   return present.length === 0 ? line : `env ${present.map((name) => `-u ${name}`).join(' ')} ${line}`;
 }
 
-export function etcdctlFlags({ endpoints, tls = {}, user }: Reach): string[] {
-  const given = (flag: string, value: string | undefined): string[] => (value === undefined ? [] : [flag, value]);
+export function etcdctlFlags({ endpoints, tls = {}, user }: ConnectionSettings): string[] {
+  const optionalFlag = (flag: string, value: string | undefined): string[] => (value === undefined ? [] : [flag, value]);
   return [
     `--endpoints=${endpoints.join(',')}`,
-    ...given('--cacert', tls.caFile),
-    ...given('--cert', tls.certFile),
-    ...given('--key', tls.keyFile),
+    ...optionalFlag('--cacert', tls.caFile),
+    ...optionalFlag('--cert', tls.certFile),
+    ...optionalFlag('--key', tls.keyFile),
     ...(tls.insecureSkipVerify === true ? ['--insecure-skip-tls-verify'] : []),
     // Without a password, etcdctl prompts for one.
-    ...given('--user', shownUser(user)),
+    ...optionalFlag('--user', redactUser(user)),
   ];
 }

@@ -3,16 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../errors.ts';
 import { interruption } from './call-errors.ts';
 
-export interface HandOver<View> {
+export interface LeadershipTransfer<View> {
   /**
    * Sends MoveLeader. Regardless of the response, only the members show who leads, because another process may also
    * have transferred leadership.
    */
-  readonly ask: () => Promise<unknown>;
-  readonly look: () => Promise<View>;
+  readonly request: () => Promise<unknown>;
+  readonly probe: () => Promise<View>;
   /** Returns why the transfer is not complete, or undefined if it is. */
-  readonly whyNot: (view: View) => string | undefined;
-  readonly patienceMs: number;
+  readonly pendingReason: (view: View) => string | undefined;
+  readonly timeoutMs: number;
   readonly pollMs: number;
   readonly signal: AbortSignal;
 }
@@ -21,18 +21,20 @@ export interface HandOver<View> {
  * @returns the cluster view with the new leader, or the reason why the transfer did not complete in time
  * @throws WardenError `interrupted`
  */
-export async function handOverLeadership<View>(task: HandOver<View>): Promise<{ readonly view: View } | { readonly reason: string }> {
-  const { signal, patienceMs, pollMs } = task;
-  const failure = await task.ask().then(() => undefined, asError);
-  const endMs = performance.now() + patienceMs;
+export async function transferLeadership<View>(
+  task: LeadershipTransfer<View>,
+): Promise<{ readonly view: View } | { readonly reason: string }> {
+  const { signal, timeoutMs, pollMs } = task;
+  const failure = await task.request().then(() => undefined, asError);
+  const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
     // A probe can fail during an election.
-    const view = await task.look().catch(() => undefined);
+    const view = await task.probe().catch(() => undefined);
     if (signal.aborted) throw interruption(signal, 'the leadership transfer');
-    const reason = view === undefined ? 'the members do not respond' : task.whyNot(view);
+    const reason = view === undefined ? 'the members do not respond' : task.pendingReason(view);
     if (view !== undefined && reason === undefined) return { view };
-    if (performance.now() >= endMs)
-      return { reason: `after ${patienceMs / 1000} s ${reason}${failure === undefined ? '' : ` (${failure.message})`}` };
+    if (performance.now() >= deadlineMs)
+      return { reason: `after ${timeoutMs / 1000} s ${reason}${failure === undefined ? '' : ` (${failure.message})`}` };
     await sleep(pollMs, undefined, { signal }).catch(() => undefined);
   }
 }

@@ -8,8 +8,8 @@ import { bugAffecting } from '../etcd-bugs.ts';
 import { interruption } from './call-errors.ts';
 import { withoutInternalFields } from './error-causes.ts';
 import { withMember } from './member.ts';
-import { askHash } from './member-hash.ts';
-import { compareParts, type DifferentParts } from './parts.ts';
+import { fetchMemberHash } from './member-hash.ts';
+import { compareByKey, type KeyDifferences } from './parts.ts';
 import type { ClusterAccess, ClusterView, Member, MemberHash } from './types.ts';
 import { labelOf } from './view.ts';
 
@@ -26,7 +26,7 @@ export interface HashComparison {
   readonly members: readonly HashedMember[];
   readonly message: string;
   /** Set if the hashes differ and none has a majority. */
-  readonly parts?: DifferentParts | undefined;
+  readonly parts?: KeyDifferences | undefined;
 }
 
 export interface HashOptions {
@@ -45,7 +45,7 @@ export type Hashable = Pick<Member, 'id' | 'name' | 'learner' | 'endpoint' | 'st
  * Hashes from before and after a write or compaction are not comparable. A few rounds are enough, because a cluster
  * compacts at most every few minutes.
  */
-const ROUNDS = 4;
+const MAX_ROUNDS = 4;
 
 /**
  * Members count as different only if two rounds find a mismatch.
@@ -62,20 +62,20 @@ export async function compareHashes(
   let before: bigint | undefined;
   let differed = false;
   for (let round = 1; ; round++) {
-    const revision = await newestRevision(voters, options);
-    const still = revision === before;
+    const revision = await fetchLatestRevision(voters, options);
+    const idle = revision === before;
     before = revision;
     const members: HashedMember[] = [];
-    for (const voter of voters) members.push(await hashOf(voter, { revision, still }, options));
+    for (const voter of voters) members.push(await fetchVoterHash(voter, { revision, still: idle }, options));
     if (signal.aborted) throw interruption(signal, 'the hash comparison');
-    const { verdict, message, again } = judgeHashes(revision, members, voters);
+    const { verdict, message, again } = evaluateHashes(revision, members, voters);
     const isFirst = verdict === 'differ' && !differed;
     differed ||= verdict === 'differ';
-    if ((again || isFirst) && round < ROUNDS) continue;
+    if ((again || isFirst) && round < MAX_ROUNDS) continue;
     progress({ step: 'hash', message, finished: true });
     if (options.byKey !== false && verdict === 'differ' && !isFirst && outvoted(members) === undefined) {
-      const asked = voters.filter(({ id }) => members.some((member) => member.id === id && member.hash !== undefined));
-      const parts = await compareParts(asked, { voters: voters.length, revision }, options).catch(() => undefined);
+      const hashed = voters.filter(({ id }) => members.some((member) => member.id === id && member.hash !== undefined));
+      const parts = await compareByKey(hashed, { voters: voters.length, revision }, options).catch(() => undefined);
       if (signal.aborted) throw interruption(signal, 'the data comparison');
       return { verdict, revision, members, message, ...(parts && { parts }) };
     }
@@ -86,7 +86,7 @@ export async function compareHashes(
 }
 
 /** Returns the highest revision of any voter. The other voters apply it shortly. */
-async function newestRevision(voters: readonly Hashable[], { access, context: { signal } }: HashOptions): Promise<bigint> {
+async function fetchLatestRevision(voters: readonly Hashable[], { access, context: { signal } }: HashOptions): Promise<bigint> {
   const revisions = await Promise.all(
     voters.map(async ({ endpoint, reachable, status }) => {
       if (endpoint === undefined || !reachable) return 0n;
@@ -104,24 +104,24 @@ async function newestRevision(voters: readonly Hashable[], { access, context: { 
  * restarted member has no cached hash. Without new writes these hashes never become comparable. So if the revision has
  * not changed since the last round (`still`), this requests revision 0, the latest, whose hash is always computed.
  */
-async function hashOf(
+async function fetchVoterHash(
   voter: Hashable,
-  { revision, still }: { readonly revision: bigint; readonly still: boolean },
+  { revision, still: idle }: { readonly revision: bigint; readonly still: boolean },
   { access, context, timeoutMs }: HashOptions,
 ): Promise<HashedMember> {
   const { id, endpoint, status, reachable } = voter;
-  const known = { id, member: labelOf(voter) };
-  const silence = { code: 'unreachable', message: 'the member does not respond' } as const;
+  const identity = { id, member: labelOf(voter) };
+  const unreachable = { code: 'unreachable', message: 'the member does not respond' } as const;
   if (endpoint === undefined || status === undefined || !reachable)
-    return { ...known, error: withoutInternalFields(voter.error ?? silence) };
+    return { ...identity, error: withoutInternalFields(voter.error ?? unreachable) };
   try {
-    const question = { label: known.member, revision: still ? 0n : revision, timeoutMs };
-    const answer = await askHash(access, { ...status, endpoint, memberId: id }, question, context);
-    if (still && answer.currentRevision !== revision)
-      throw new WardenError('changed-meanwhile', `the member had moved on to revision ${answer.currentRevision}`);
-    return hashedMember(id, known.member, answer);
+    const request = { label: identity.member, revision: idle ? 0n : revision, timeoutMs };
+    const response = await fetchMemberHash(access, { ...status, endpoint, memberId: id }, request, context);
+    if (idle && response.currentRevision !== revision)
+      throw new WardenError('changed-meanwhile', `the member had moved on to revision ${response.currentRevision}`);
+    return hashedMember(id, identity.member, response);
   } catch (error) {
-    return { ...known, error: errorDetails(error) };
+    return { ...identity, error: errorDetails(error) };
   }
 }
 
@@ -130,19 +130,19 @@ export function hashedMember(id: bigint, member: string, { hash, compactRevision
 }
 
 /** These errors are transient, because the next round compares a newer revision. */
-const PASSING: ReadonlySet<string> = new Set(['revision-compacted', 'revision-future', 'changed-meanwhile']);
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(['revision-compacted', 'revision-future', 'changed-meanwhile']);
 
 /** Whether all members responded, and the comparison failed only because of the chosen revision. */
-export function onlyMoved(members: readonly HashedMember[]): boolean {
-  return members.every(({ error }) => error === undefined || PASSING.has(error.code));
+export function hasOnlyTransientErrors(members: readonly HashedMember[]): boolean {
+  return members.every(({ error }) => error === undefined || TRANSIENT_CODES.has(error.code));
 }
 
 /** @returns the IDs of the voters whose hash differs from the majority; undefined if no hash has a majority */
 export function outvoted(members: readonly HashedMember[]): readonly bigint[] | undefined {
-  const told = members.filter(({ hash }) => hash !== undefined);
-  const groups = Map.groupBy(told, (member) => `${member.hash} ${compactedTo(member)}`);
-  const most = [...groups.values()].find((group) => group.length * 2 > members.length);
-  return most && told.filter((member) => !most.includes(member)).map(({ id }) => id);
+  const hashed = members.filter(({ hash }) => hash !== undefined);
+  const groups = Map.groupBy(hashed, (member) => `${member.hash} ${compactedTo(member)}`);
+  const majority = [...groups.values()].find((group) => group.length * 2 > members.length);
+  return majority && hashed.filter((member) => !majority.includes(member)).map(({ id }) => id);
 }
 
 /** A member that has never compacted reports -1 or 0. */
@@ -151,29 +151,33 @@ export function compactedTo({ compactRevision = 0n }: Pick<HashedMember, 'compac
 }
 
 /** @returns `again`: whether another round may be more conclusive */
-export function judgeHashes(
+export function evaluateHashes(
   revision: bigint,
   members: readonly HashedMember[],
   voters: readonly Pick<Member, 'status'>[],
 ): Pick<HashComparison, 'verdict' | 'message'> & { readonly again: boolean } {
   if (members.length === 1)
     return { verdict: 'unclear', message: 'there is only one member, so there is nothing to compare', again: false };
-  const told = members.filter(({ hash }) => hash !== undefined);
-  if (new Set(told.map(compactedTo)).size > 1)
+  const hashed = members.filter(({ hash }) => hash !== undefined);
+  if (new Set(hashed.map(compactedTo)).size > 1)
     return { verdict: 'unclear', message: 'the members were hashed before and after a compaction', again: true };
-  if (new Set(told.map(({ hash }) => hash)).size > 1) {
-    const each = told.map(({ member, hash }) => `${member} ${(hash ?? 0).toString(16)}`).join(', ');
-    const excuse = voters.map(({ status }) => bugAffecting('hash', status?.version ?? '')).find((reason) => reason !== undefined);
+  if (new Set(hashed.map(({ hash }) => hash)).size > 1) {
+    const each = hashed.map(({ member, hash }) => `${member} ${(hash ?? 0).toString(16)}`).join(', ');
+    const knownBug = voters.map(({ status }) => bugAffecting('hash', status?.version ?? '')).find((reason) => reason !== undefined);
     // A member whose hash failed because of a write or compaction can still break the tie in the next round.
-    const again = outvoted(members) === undefined && members.some(({ error }) => error !== undefined && PASSING.has(error.code));
-    return excuse === undefined
+    const again = outvoted(members) === undefined && members.some(({ error }) => error !== undefined && TRANSIENT_CODES.has(error.code));
+    return knownBug === undefined
       ? { verdict: 'differ', message: `members have different data at revision ${revision}: ${each}`, again }
-      : { verdict: 'unclear', message: `hashes at revision ${revision} differ (${each}), but ${excuse}`, again: false };
+      : { verdict: 'unclear', message: `hashes at revision ${revision} differ (${each}), but ${knownBug}`, again: false };
   }
   const failed = members.filter(({ hash }) => hash === undefined);
   if (failed.length > 0) {
-    const why = failed.map(({ member, error }) => `${member}: ${error?.message ?? ''}`).join('; ');
-    return { verdict: 'unclear', message: `not every member returned a hash for revision ${revision}: ${why}`, again: onlyMoved(failed) };
+    const details = failed.map(({ member, error }) => `${member}: ${error?.message ?? ''}`).join('; ');
+    return {
+      verdict: 'unclear',
+      message: `not every member returned a hash for revision ${revision}: ${details}`,
+      again: hasOnlyTransientErrors(failed),
+    };
   }
   return { verdict: 'agree', message: `all ${members.length} voters have the same data at revision ${revision}`, again: false };
 }

@@ -8,7 +8,7 @@ const TTL_SECONDS = 0.3;
 const PERIOD_MS = 100;
 
 /** A key whose first renewal times out. `wasLate` reports whether the next renewal came too late. */
-function silentOnce(): { readonly key: LeasedKey; readonly wasLate: Promise<boolean> } {
+function keyWithOneTimeout(): { readonly key: LeasedKey; readonly wasLate: Promise<boolean> } {
   const { promise: wasLate, resolve } = Promise.withResolvers<boolean>();
   let renewals = 0;
   const key = {
@@ -30,7 +30,7 @@ function silentOnce(): { readonly key: LeasedKey; readonly wasLate: Promise<bool
 }
 
 test('after a renewal times out, the lock and the leadership are renewed before their leases expire', async () => {
-  const [locked, elected] = [silentOnce(), silentOnce()];
+  const [locked, elected] = [keyWithOneTimeout(), keyWithOneTimeout()];
   const lock = holdLock(locked.key, TTL_SECONDS, silentLogger);
   const campaign = runCampaign(elected.key, TTL_SECONDS, silentLogger);
   expect(await Promise.all([locked.wasLate, elected.wasLate])).toEqual([false, false]);

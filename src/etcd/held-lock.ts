@@ -25,40 +25,40 @@ export interface Lock {
 export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lock {
   const stop = new AbortController();
   const listeners: ((heldByOther: string | undefined) => void)[] = [];
-  const tell = (holder: string | undefined): void => {
+  const notifyLost = (holder: string | undefined): void => {
     for (const listener of listeners) listener(holder);
   };
 
   async function keepRenewing(): Promise<void> {
     const periodMs = (ttlSeconds * 1000) / 3;
-    let restMs = periodMs;
+    let delayMs = periodMs;
     let lost = false;
     let lastReason = '';
     for (;;) {
-      await sleep(restMs, undefined, { signal: stop.signal, ref: false });
-      restMs = periodMs;
+      await sleep(delayMs, undefined, { signal: stop.signal, ref: false });
+      delayMs = periodMs;
       if (!lost) {
-        const asked = performance.now();
+        const startedMs = performance.now();
         const renewed = await key.renew(stop.signal);
         if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) {
           // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
-          restMs = Math.max(0, asked + periodMs - performance.now());
+          delayMs = Math.max(0, startedMs + periodMs - performance.now());
           continue;
         }
         lost = true;
-        tell(undefined);
+        notifyLost(undefined);
       }
-      const again = await key.acquire(stop.signal);
-      if (again.outcome === 'held') {
+      const reacquired = await key.acquire(stop.signal);
+      if (reacquired.outcome === 'held') {
         logger.info({}, 'reacquired the cluster lock');
         lost = false;
         lastReason = '';
-      } else if (again.outcome === 'held-by-other') {
-        tell(describeHolder(again.holder));
+      } else if (reacquired.outcome === 'held-by-other') {
+        notifyLost(describeHolder(reacquired.holder));
         return;
-      } else if (again.error.code !== lastReason) {
-        lastReason = again.error.code;
-        logger.warn({ reason: again.error.message, error: again.error }, 'lost the cluster lock and cannot reacquire it');
+      } else if (reacquired.error.code !== lastReason) {
+        lastReason = reacquired.error.code;
+        logger.warn({ reason: reacquired.error.message, error: reacquired.error }, 'lost the cluster lock and cannot reacquire it');
       }
     }
   }

@@ -10,9 +10,9 @@ import { type Endpoint, hostAndPort } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
 /** The flow control window. Loopback needs 1 MiB; a 10 Gbit/s link with 5 ms latency needs 6 MiB. */
-const WINDOW = 8 * 1024 * 1024;
+const WINDOW_BYTES = 8 * 1024 * 1024;
 /** etcd sends GOAWAY too_many_pings if pings are less than 5 s apart. */
-const PING_EVERY_MS = 30_000;
+const PING_INTERVAL_MS = 30_000;
 const PING_TIMEOUT_MS = 10_000;
 /** A hung member does not read the stream reset either. */
 const CANCEL_TIMEOUT_MS = 1_000;
@@ -31,7 +31,7 @@ interface StreamOptions extends StreamLimits {
   /** A parser error fails the call. See `ContentSink` for how long chunks stay valid. */
   readonly parser: { write(chunk: Buffer): void; turnEnds?(): void; readonly atBoundary: boolean };
   /** See `ContentSink`. */
-  readonly restMs?: number;
+  readonly batchDelayMs?: number;
   /** Called once, unless the call is canceled. The error has gRPC's `code` and `details`, and is undefined on success. */
   readonly ended: (error: Error | undefined) => void;
 }
@@ -46,7 +46,17 @@ export interface StreamCall {
   readonly cancel: () => void;
 }
 
-export function callStream({ endpoint, tls, method, headers, token, dialTimeoutMs, parser, restMs, ended }: StreamOptions): StreamCall {
+export function callStream({
+  endpoint,
+  tls,
+  method,
+  headers,
+  token,
+  dialTimeoutMs,
+  parser,
+  batchDelayMs,
+  ended,
+}: StreamOptions): StreamCall {
   let done = false;
   let ending = false;
   let trailers: IncomingHttpHeaders | undefined;
@@ -54,7 +64,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   let early: Buffer[] | undefined = [];
   const socket = new ContentSocket(endpoint, tls, {
     content: (bytes) => parse(() => (early === undefined ? parser.write(bytes) : void early.push(Buffer.from(bytes)))),
-    restMs,
+    batchDelayMs,
     turnEnds: parser.turnEnds === undefined ? undefined : () => parse(() => parser.turnEnds?.()),
   });
   const session = openSession(endpoint, socket);
@@ -87,15 +97,15 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   // Only the SETTINGS frame proves that the server speaks HTTP/2.
   session.once('remoteSettings', () => {
     clearTimeout(dial);
-    if (!session.destroyed) session.setLocalWindowSize(WINDOW);
+    if (!session.destroyed) session.setLocalWindowSize(WINDOW_BYTES);
   });
   session.on('error', (error) => finish(failure(Code.UNAVAILABLE, asError(error).message)));
   session.on('close', () => void (ending || finish(failure(Code.UNAVAILABLE, 'the connection was closed'))));
 
-  request.on('response', (answer) => {
+  request.on('response', (received) => {
     // If the call fails before the first message, the status is in the headers and no trailers follow.
-    if (answer['grpc-status'] !== undefined) trailers = answer;
-    else if (answer[':status'] !== constants.HTTP_STATUS_OK) finish(failure(Code.UNKNOWN, `HTTP status ${answer[':status']}`));
+    if (received['grpc-status'] !== undefined) trailers = received;
+    else if (received[':status'] !== constants.HTTP_STATUS_OK) finish(failure(Code.UNKNOWN, `HTTP status ${received[':status']}`));
     else {
       const chunks = early ?? [];
       early = undefined;
@@ -105,8 +115,8 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
       });
     }
   });
-  request.on('trailers', (answer) => {
-    trailers = answer;
+  request.on('trailers', (received) => {
+    trailers = received;
   });
   request.resume(); // the payload bypasses this stream, so it only emits its end
   request.on('end', () => {
@@ -142,7 +152,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
 
 function openSession(endpoint: Endpoint, socket: ContentSocket): ClientHttp2Session {
   return connect(endpoint.url, {
-    settings: { initialWindowSize: WINDOW, enablePush: false },
+    settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
     createConnection: () => socket,
   });
 }
@@ -180,25 +190,25 @@ function decode(text: string): string {
 }
 
 /** No ping response can arrive while the socket is held, so the timeout is extended. */
-function keepAlive(session: ClientHttp2Session, socket: ContentSocket, dead: () => void): { stop(): void; extend(): void } {
-  let waiting: NodeJS.Timeout | undefined;
-  const every = setInterval(() => {
-    if (session.destroyed || session.closed || waiting !== undefined) return;
-    waiting = setTimeout(() => {
-      if (socket.isHeld) waiting?.refresh();
-      else dead();
+function keepAlive(session: ClientHttp2Session, socket: ContentSocket, onTimeout: () => void): { stop(): void; extend(): void } {
+  let pingTimer: NodeJS.Timeout | undefined;
+  const interval = setInterval(() => {
+    if (session.destroyed || session.closed || pingTimer !== undefined) return;
+    pingTimer = setTimeout(() => {
+      if (socket.isHeld) pingTimer?.refresh();
+      else onTimeout();
     }, PING_TIMEOUT_MS);
     session.ping(() => {
-      clearTimeout(waiting);
-      waiting = undefined;
+      clearTimeout(pingTimer);
+      pingTimer = undefined;
     });
-  }, PING_EVERY_MS);
+  }, PING_INTERVAL_MS);
   return {
     stop() {
-      clearInterval(every);
-      clearTimeout(waiting);
+      clearInterval(interval);
+      clearTimeout(pingTimer);
     },
-    extend: () => void waiting?.refresh(),
+    extend: () => void pingTimer?.refresh(),
   };
 }
 

@@ -4,9 +4,9 @@
  */
 import { asError, WardenError } from '../errors.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
-import { keysDenied, tokenRefused } from './call-errors.ts';
+import { keysDenied, isTokenRejected } from './call-errors.ts';
 import { TXN } from './codecs.ts';
-import { CoordinationClient } from './coordination-client.ts';
+import { FailoverClient } from './coordination-client.ts';
 import { upstreamMessage } from './error-causes.ts';
 import { LEASE_TTL } from './lease-ttl.ts';
 import { RANGE_PAGE } from './range-page.ts';
@@ -38,35 +38,42 @@ export function keyText(key: Buffer): string {
 }
 
 /** A value is at most 1.5 MiB by default, so 16 responses need 24 MiB. */
-const READS_AT_ONCE = 16;
-const MAX_REPLY = 64 * 1024 * 1024;
+const READ_CONCURRENCY = 16;
+const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 /** etcd allows 128 by default (--max-txn-ops), counted separately for conditions and operations. */
 const KEYS_PER_PROBE = 100;
 /** The LESS value of Compare.result. */
 const COMPARE_LESS = 2;
 
-const UNCLEAR = new Set<WardenError['code']>(['unreachable', 'timeout', 'no-quorum', 'request-timed-out', 'tls-failed', 'etcd-failed']);
+const AMBIGUOUS_CODES = new Set<WardenError['code']>([
+  'unreachable',
+  'timeout',
+  'no-quorum',
+  'request-timed-out',
+  'tls-failed',
+  'etcd-failed',
+]);
 /**
  * etcd rejects requests above --max-request-bytes or --max-txn-ops. If a request exceeds the limit by more than 512
  * KiB, its gRPC server rejects it first, with a different text. So does our own client above gRPC's limit.
  */
 const TOO_LARGE = /request is too large|too many operations|received message (after decompression )?larger than max|send message larger/i;
 /** etcd returns these errors before it proposes the transaction. */
-const REFUSED = /duplicate key|requested lease not found/;
+const REJECTED_BEFORE_PROPOSAL = /duplicate key|requested lease not found/;
 
 /** Whether the request was too large. Nothing was written, and a smaller transaction may succeed. */
-export function refusedForSize(error: WardenError): boolean {
+export function isTooLargeError(error: WardenError): boolean {
   return TOO_LARGE.test(upstreamMessage(error));
 }
 
 export class KeysClient {
   readonly #access: ClusterAccess;
-  readonly #client: CoordinationClient;
+  readonly #client: FailoverClient;
   #clusterId: bigint | undefined;
 
   constructor(access: ClusterAccess) {
     this.#access = access;
-    this.#client = new CoordinationClient(access, { maxReplyBytes: MAX_REPLY });
+    this.#client = new FailoverClient(access, { maxReplyBytes: MAX_REPLY_BYTES });
   }
 
   /**
@@ -76,7 +83,7 @@ export class KeysClient {
    */
   async read(keys: readonly Buffer[], signal: AbortSignal | undefined): Promise<Map<string, LiveKey>> {
     const found = new Map<string, LiveKey>();
-    for (let at = 0; at < keys.length; at += READS_AT_ONCE) await this.#read(keys.slice(at, at + READS_AT_ONCE), found, signal);
+    for (let at = 0; at < keys.length; at += READ_CONCURRENCY) await this.#read(keys.slice(at, at + READ_CONCURRENCY), found, signal);
     return found;
   }
 
@@ -107,12 +114,12 @@ export class KeysClient {
     const [first] = keys;
     if (first === undefined) return;
     for (let at = 0; at < keys.length; at += KEYS_PER_PROBE) {
-      const some = keys.slice(at, at + KEYS_PER_PROBE);
+      const batch = keys.slice(at, at + KEYS_PER_PROBE);
       try {
         await this.#client.run('checking write permission for the keys', signal, ({ call }) =>
           call(TXN, {
-            compare: [{ key: some[0] ?? first, target: COMPARE_MOD, result: COMPARE_LESS, modRevision: 0n }],
-            success: some.map((key) => ({ requestPut: { key } })),
+            compare: [{ key: batch[0] ?? first, target: COMPARE_MOD, result: COMPARE_LESS, modRevision: 0n }],
+            success: batch.map((key) => ({ requestPut: { key } })),
           }),
         );
       } catch (error) {
@@ -142,17 +149,17 @@ export class KeysClient {
           });
         } catch (error) {
           // etcd checks the token first, so the transaction was not applied. It is resent to the same endpoint with a new token.
-          if (tokenRefused(error)) sent = false;
+          if (isTokenRejected(error)) sent = false;
           throw error;
         }
       });
       if (reply === undefined) return { outcome: 'unclear', error: new WardenError('timeout', 'the response to a transaction was lost') };
       return { outcome: reply.succeeded ? 'put' : 'changed' };
     } catch (error) {
-      const known = this.#explain(error, 'write');
-      if (UNCLEAR.has(known.code) && !REFUSED.test(upstreamMessage(known)) && !refusedForSize(known))
-        return { outcome: 'unclear', error: known };
-      throw known;
+      const explained = this.#explain(error, 'write');
+      if (AMBIGUOUS_CODES.has(explained.code) && !REJECTED_BEFORE_PROPOSAL.test(upstreamMessage(explained)) && !isTooLargeError(explained))
+        return { outcome: 'unclear', error: explained };
+      throw explained;
     }
   }
 
@@ -161,7 +168,7 @@ export class KeysClient {
     return this.#clusterId;
   }
 
-  async leaseLives(lease: bigint, signal: AbortSignal | undefined): Promise<boolean> {
+  async isLeaseAlive(lease: bigint, signal: AbortSignal | undefined): Promise<boolean> {
     try {
       const reply = await this.#client.run(`checking lease ${lease.toString(16)}`, signal, ({ call }) => call(LEASE_TTL, lease));
       return reply.left > 0n;

@@ -7,12 +7,12 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from './codecs.ts';
-import type { Attempt, CoordinationClient } from './coordination-client.ts';
+import type { Attempt, FailoverClient } from './coordination-client.ts';
 import { upstreamMessage } from './error-causes.ts';
 import { hex } from './ids.ts';
 import { LEASE_TTL } from './lease-ttl.ts';
 import { readKey, swapKey } from './single-key.ts';
-import { within } from './time-limit.ts';
+import { withTimeout } from './time-limit.ts';
 
 /** The value of the key, readable with etcdctl. */
 export interface Holder {
@@ -24,21 +24,21 @@ export interface Holder {
 }
 
 /** `cluster` is the hex ID of the cluster in which the key was written. It may be absent. */
-interface Stored extends Holder {
+interface StoredHolder extends Holder {
   readonly cluster?: string | undefined;
 }
 
-export type Acquired =
+export type AcquireResult =
   | { readonly outcome: 'held' }
   | { readonly outcome: 'held-by-other'; readonly holder: Holder; readonly stays?: boolean }
   | { readonly outcome: 'unavailable'; readonly error: WardenError };
 
-const EXPIRY_MS = 2_000;
-const LOOK_AGAIN_MS = 1_000;
+const TTL_REQUEST_TIMEOUT_MS = 2_000;
+const HOLDER_POLL_INTERVAL_MS = 1_000;
 /** The holder is assumed to be alive after this many polls without a response. */
-const SILENT_LOOKS = 10;
+const MAX_FAILED_POLLS = 10;
 
-interface Present {
+interface KeyState {
   readonly holder: Holder;
   readonly modRevision: bigint;
   /**
@@ -53,10 +53,10 @@ interface Present {
 }
 
 /** The holder that is reported when another process changed the key between two requests. */
-const UNKNOWN: Holder = { holder: 'unknown process', purpose: '', since: '' };
+const UNKNOWN_HOLDER: Holder = { holder: 'unknown process', purpose: '', since: '' };
 
 export class LeasedKey {
-  readonly #client: CoordinationClient;
+  readonly #client: FailoverClient;
   readonly #key: string;
   readonly #value: Holder;
   readonly #ttlSeconds: number;
@@ -64,9 +64,9 @@ export class LeasedKey {
   /** The cluster in which the key was acquired. It protects nothing in any other cluster. */
   #clusterId: bigint | undefined;
   /** The performance.now() time until which the lease is guaranteed, measured from before the request. */
-  #until = 0;
+  #validUntilMs = 0;
 
-  constructor(client: CoordinationClient, key: string, value: Holder, ttlSeconds: number) {
+  constructor(client: FailoverClient, key: string, value: Holder, ttlSeconds: number) {
     this.#client = client;
     this.#key = key;
     this.#value = value;
@@ -79,19 +79,19 @@ export class LeasedKey {
 
   /** Whether the lease is still valid according to the local clock. */
   get alive(): boolean {
-    return performance.now() < this.#until;
+    return performance.now() < this.#validUntilMs;
   }
 
   /** Once acquired, the key can only be acquired again in the same cluster; see {@link leave}. */
-  async acquire(signal: AbortSignal | undefined): Promise<Acquired> {
+  async acquire(signal: AbortSignal | undefined): Promise<AcquireResult> {
     try {
       // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
-      const present = await this.#present(signal);
+      const present = await this.#readState(signal);
       if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
         return { outcome: 'held-by-other', holder: present.holder, stays: present.stays };
       const dead = present?.dead === true ? present.modRevision : undefined;
       const lease = newLeaseId();
-      const asked = performance.now();
+      const startedMs = performance.now();
       const ttlSeconds = this.#ttlSeconds;
       const { found, clusterId } = await this.#run(`acquiring ${this.#key}`, signal, async (attempt) => {
         await grant(attempt, lease, ttlSeconds);
@@ -103,18 +103,18 @@ export class LeasedKey {
       }
       this.#lease = lease;
       this.#clusterId = clusterId;
-      this.#until = asked + ttlSeconds * 1000;
+      this.#validUntilMs = startedMs + ttlSeconds * 1000;
       return { outcome: 'held' };
     } catch (error) {
-      const known = error instanceof WardenError ? error : new WardenError('etcd-failed', asError(error).message, { cause: error });
-      if (known.code === 'interrupted') throw known;
-      return { outcome: 'unavailable', error: known };
+      const wardenError = error instanceof WardenError ? error : new WardenError('etcd-failed', asError(error).message, { cause: error });
+      if (wardenError.code === 'interrupted') throw wardenError;
+      return { outcome: 'unavailable', error: wardenError };
     }
   }
 
-  /** Ignores a holder that is {@link Present.dead}. @throws WardenError if the key cannot be read */
+  /** Ignores a holder that is {@link KeyState.dead}. @throws WardenError if the key cannot be read */
   async read(signal: AbortSignal | undefined): Promise<Holder | undefined> {
-    const present = await this.#present(signal);
+    const present = await this.#readState(signal);
     return present === undefined || present.dead ? undefined : present.holder;
   }
 
@@ -125,7 +125,7 @@ export class LeasedKey {
   async otherHolder(signal: AbortSignal | undefined): Promise<Holder | undefined> {
     const present = await this.read(signal);
     if (present?.holder === this.#value.holder) return undefined;
-    this.#until = 0;
+    this.#validUntilMs = 0;
     return present;
   }
 
@@ -135,24 +135,24 @@ export class LeasedKey {
    * 3.5.23 and 3.6.5, and again since 3.7 with FastLeaseKeepAlive.
    */
   async renew(signal: AbortSignal | undefined): Promise<'renewed' | 'lost' | 'unclear'> {
-    const asked = performance.now();
+    const startedMs = performance.now();
     // A renewal must finish before the next one is due, and each endpoint gets half of that time. A member that is
     // blocked by a defragmentation accepts the call but does not respond.
     const periodMs = Math.ceil((this.#ttlSeconds * 1000) / 3);
     try {
-      const ttl = await within(periodMs, signal, (inTime) =>
-        this.#run(`renewing ${this.#key}`, inTime, (attempt) => this.#keepAlive(attempt), periodMs / 2),
+      const ttl = await withTimeout(periodMs, signal, (timeoutSignal) =>
+        this.#run(`renewing ${this.#key}`, timeoutSignal, (attempt) => this.#keepAlive(attempt), periodMs / 2),
       );
       if (ttl <= 0) {
-        this.#until = 0;
+        this.#validUntilMs = 0;
         return 'lost';
       }
-      this.#until = asked + ttl * 1000;
+      this.#validUntilMs = startedMs + ttl * 1000;
       return 'renewed';
     } catch (error) {
       if (error instanceof WardenError && error.code === 'interrupted') throw error;
-      if (!fromOtherCluster(error)) return 'unclear';
-      this.#until = 0;
+      if (!isClusterMismatch(error)) return 'unclear';
+      this.#validUntilMs = 0;
       return 'lost';
     }
   }
@@ -162,25 +162,25 @@ export class LeasedKey {
    * and bring back the key of a dead process with a fresh lease. So this polls the remaining TTL until it increases or
    * the lease expires. A key that disappears before its lease expires was released by a live holder.
    */
-  async holderLives(signal: AbortSignal | undefined): Promise<boolean> {
+  async isHolderAlive(signal: AbortSignal | undefined): Promise<boolean> {
     let before: { readonly lease: bigint; readonly ttl: number; readonly untilMs: number } | undefined;
-    for (let silent = 0; silent < SILENT_LOOKS;) {
+    for (let failedPolls = 0; failedPolls < MAX_FAILED_POLLS;) {
       const kv = await this.#run(`reading ${this.#key}`, signal, (attempt) => readKey(attempt, this.#key));
       if (kv === undefined) return before !== undefined && performance.now() < before.untilMs;
       if (kv.lease === 0n) return true;
-      const ttl = await this.#secondsLeft(kv.lease, signal);
+      const ttl = await this.#fetchRemainingTtl(kv.lease, signal);
       if (ttl !== undefined && ttl < 0) return false;
       if (before !== undefined && (before.lease !== kv.lease || (ttl !== undefined && ttl > before.ttl))) return true;
-      if (ttl === undefined) silent++;
+      if (ttl === undefined) failedPolls++;
       else before = { lease: kv.lease, ttl, untilMs: performance.now() + ttl * 1000 };
-      await sleep(LOOK_AGAIN_MS, undefined, { signal }).catch(() => undefined);
+      await sleep(HOLDER_POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
     return true;
   }
 
   /** Abandons the cluster in which the key was held, because a majority of the endpoints now belong to a different one. */
   leave(): void {
-    this.#until = 0;
+    this.#validUntilMs = 0;
     this.#lease = 0n;
     this.#clusterId = undefined;
     this.#client.chooseAgain();
@@ -188,14 +188,14 @@ export class LeasedKey {
 
   /** Revokes the lease, which deletes the key. This works even while NOSPACE is active. */
   async release(signal?: AbortSignal): Promise<void> {
-    this.#until = 0;
+    this.#validUntilMs = 0;
     if (this.#lease === 0n) return;
     const lease = this.#lease;
     this.#lease = 0n;
     await this.#revoke(lease, signal);
   }
 
-  async #present(signal: AbortSignal | undefined): Promise<Present | undefined> {
+  async #readState(signal: AbortSignal | undefined): Promise<KeyState | undefined> {
     const { kv, clusterId } = await this.#run(`reading ${this.#key}`, signal, async (attempt) => ({
       kv: await readKey(attempt, this.#key),
       clusterId: attempt.clusterId,
@@ -206,15 +206,15 @@ export class LeasedKey {
     const stays = kv.lease === 0n;
     if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, stays };
     // The remaining TTL is truncated to seconds. At 0 the lease may still be valid, so only -1 counts as expired.
-    const ttl = stays || holder.holder === this.#value.holder ? undefined : await this.#secondsLeft(kv.lease, signal);
+    const ttl = stays || holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
     return { holder, modRevision, dead: ttl !== undefined && ttl < 0, stays };
   }
 
   /** Returns undefined if etcd does not respond, for example because the leader is blocked. */
-  async #secondsLeft(lease: bigint, signal: AbortSignal | undefined): Promise<number | undefined> {
+  async #fetchRemainingTtl(lease: bigint, signal: AbortSignal | undefined): Promise<number | undefined> {
     try {
-      return await within(EXPIRY_MS, signal, (inTime) =>
-        this.#run(`checking the lease of ${this.#key}`, inTime, async ({ call }) => Number((await call(LEASE_TTL, lease)).left)),
+      return await withTimeout(TTL_REQUEST_TIMEOUT_MS, signal, (timeoutSignal) =>
+        this.#run(`checking the lease of ${this.#key}`, timeoutSignal, async ({ call }) => Number((await call(LEASE_TTL, lease)).left)),
       );
     } catch (error) {
       if (signal?.aborted === true) throw error;
@@ -231,20 +231,20 @@ export class LeasedKey {
   }
 
   /**
-   * @param dead mod revision of a key to take over, because its holder is {@link Present.dead}
+   * @param dead mod revision of a key to take over, because its holder is {@link KeyState.dead}
    * @returns undefined when this process holds the key, otherwise the holder
    */
   async #create(attempt: Attempt, lease: bigint, dead: bigint | undefined): Promise<Holder | undefined> {
-    const stored: Stored = { ...this.#value, cluster: hex(attempt.clusterId) };
+    const stored: StoredHolder = { ...this.#value, cluster: hex(attempt.clusterId) };
     const own = { key: this.#key, value: JSON.stringify(stored), lease };
     const { done, found } = await swapKey(attempt, { ...own, modRevision: 0n });
     if (done) return undefined;
-    if (found === undefined) return UNKNOWN;
+    if (found === undefined) return UNKNOWN_HOLDER;
     const present = parseHolder(found.value.toString());
     if (found.modRevision !== dead && (present.holder !== this.#value.holder || found.lease === lease)) return present;
     // The key belongs to a dead process, or to an earlier lease of this process and would expire with that lease.
     const moved = await swapKey(attempt, { ...own, modRevision: found.modRevision });
-    return moved.done ? undefined : UNKNOWN;
+    return moved.done ? undefined : UNKNOWN_HOLDER;
   }
 
   #run<T>(what: string, signal: AbortSignal | undefined, operation: (attempt: Attempt) => Promise<T>, timeoutMs?: number): Promise<T> {
@@ -266,7 +266,7 @@ export class LeasedKey {
  * Whether the endpoint that responded belongs to a different cluster, or the endpoints belong to several clusters and
  * none has a majority.
  */
-export function fromOtherCluster(error: unknown): error is WardenError {
+export function isClusterMismatch(error: unknown): error is WardenError {
   return error instanceof WardenError && error.code === 'cluster-ids-disagree';
 }
 
@@ -283,8 +283,8 @@ async function grant({ call }: Attempt, lease: bigint, ttlSeconds: number): Prom
  * etcd renews leases over a stream. Exchanging a single message leaves no stream open between renewals.
  * @returns the remaining seconds, or 0 if the lease is gone
  */
-function keepAliveOnce({ converse }: Attempt, lease: bigint): Promise<number> {
-  return converse(LEASE_KEEP_ALIVE, { id: lease }, { answered: ({ ttl }) => Number(ttl), ends: true });
+function keepAliveOnce({ exchange }: Attempt, lease: bigint): Promise<number> {
+  return exchange(LEASE_KEEP_ALIVE, { id: lease }, { onResponse: ({ ttl }) => Number(ttl), ends: true });
 }
 
 /** Returns 62 random bits. The ID is positive and never 0, which would let etcd choose the ID. */
@@ -292,7 +292,7 @@ function newLeaseId(): bigint {
   return (randomBytes(8).readBigUInt64BE() & 0x3fff_ffff_ffff_ffffn) | 1n;
 }
 
-function parseHolder(text: string): Stored {
+function parseHolder(text: string): StoredHolder {
   try {
     const value: unknown = JSON.parse(text);
     if (typeof value === 'object' && value !== null && 'holder' in value && typeof value.holder === 'string') {
@@ -307,7 +307,7 @@ function parseHolder(text: string): Stored {
   } catch {
     // The key was written manually.
   }
-  return { holder: text.slice(0, 100) || UNKNOWN.holder, purpose: '', since: '' };
+  return { holder: text.slice(0, 100) || UNKNOWN_HOLDER.holder, purpose: '', since: '' };
 }
 
 /** For example `host pid 12 (backup of a) since 2026-…`. Omits the random suffixes that only make holders unique. */

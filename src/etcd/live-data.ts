@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WardenError } from '../errors.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
-import { refusedForSize } from './keys.ts';
+import { isTooLargeError } from './keys.ts';
 import type { LiveRangeBounds } from './live-range.ts';
 import { withMember } from './member.ts';
 import type { PageRequest, RangePage } from './range-page.ts';
@@ -13,17 +13,17 @@ import type { ClusterAccess } from './types.ts';
 
 export interface LiveLimits {
   /** The limits of the full scan: bytes of keys and values, and duration. */
-  readonly mostBytes: number;
-  readonly mostMs: number;
+  readonly maxBytes: number;
+  readonly maxMs: number;
   /** The limits of the estimate that follows an incomplete scan. */
   readonly prefixes: number;
   readonly estimateMs: number;
 }
 
 /** This much data is read in a second or two and is small compared with a snapshot. A busy host takes longer. */
-export const QUICK_LOOK: LiveLimits = { mostBytes: 64 * 1024 * 1024, mostMs: 8_000, prefixes: 200, estimateMs: 3_000 };
+export const QUICK_SCAN_LIMITS: LiveLimits = { maxBytes: 64 * 1024 * 1024, maxMs: 8_000, prefixes: 200, estimateMs: 3_000 };
 
-export interface LiveReading {
+export interface LiveScan {
   /**
    * Returns a prefix of the key, such as its directory, or an empty buffer. For each prefix etcd scans all keys after
    * it, so fewer are better.
@@ -35,7 +35,7 @@ export interface LiveReading {
   readonly bounds?: LiveRangeBounds;
 }
 
-export interface LiveAmount {
+export interface LiveScanResult {
   readonly keys: number;
   /** The size of the keys and values that were read. The database needs somewhat more. */
   readonly bytes: number;
@@ -48,13 +48,13 @@ export interface LiveAmount {
 const PAGE_BYTES = 4 * 1024 * 1024;
 const FIRST_PAGE_KEYS = 16;
 /** etcd loads a complete page into memory, and larger values may follow. */
-const MOST_PAGE_KEYS = 500;
+const MAX_PAGE_KEYS = 500;
 /** A page may have this many times as many keys as the previous page. */
-const GROWTH = 4;
+const PAGE_GROWTH_FACTOR = 4;
 
 const SAMPLED_KEYS = 4n;
 /** The samples of a prefix start at several positions, because adjacent keys have similar sizes. */
-const SAMPLED_AT = ['', '4', 'b', 'm'].map((text) => Buffer.from(text));
+const SAMPLE_POSITIONS = ['', '4', 'b', 'm'].map((text) => Buffer.from(text));
 
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end. */
 const NUL = Buffer.alloc(1);
@@ -62,25 +62,25 @@ const NUL = Buffer.alloc(1);
 export type Range = (request: PageRequest) => Promise<Pick<RangePage, 'count' | 'more' | 'records'>>;
 
 /** @throws WardenError `permission-denied`, or the reason why the member does not respond */
-export function readLiveData(access: ClusterAccess, endpoint: string, reading: LiveReading, signal: AbortSignal): Promise<LiveAmount> {
+export function readLiveData(access: ClusterAccess, endpoint: string, scan: LiveScan, signal: AbortSignal): Promise<LiveScanResult> {
   return withMember(access, endpoint, (client) =>
-    readKeys((request) => client.page({ ...request, serializable: true }, signal), reading, signal),
+    readKeys((request) => client.page({ ...request, serializable: true }, signal), scan, signal),
   );
 }
 
-export async function readKeys(range: Range, reading: LiveReading, signal: AbortSignal): Promise<LiveAmount> {
-  const { from: key = NUL, to: rangeEnd = NUL } = reading.bounds ?? {};
+export async function readKeys(range: Range, scan: LiveScan, signal: AbortSignal): Promise<LiveScanResult> {
+  const { from: key = NUL, to: rangeEnd = NUL } = scan.bounds ?? {};
   const span = { key: key.length === 0 ? NUL : key, rangeEnd };
-  const gentle: Range = async (request) => {
+  const throttled: Range = async (request) => {
     const startedMs = performance.now();
     const page = await range(request);
     await sleep(performance.now() - startedMs, undefined, { signal });
     return page;
   };
   const keys = Number((await range({ ...span, countOnly: true })).count);
-  const { seen, bytes, isEnd } = await readPages(gentle, span, keys, reading);
+  const { seen, bytes, isEnd } = await readPages(throttled, span, keys, scan);
   const whole = isEnd || seen >= keys;
-  return { keys, bytes, whole, missed: whole ? 0 : Math.max(0, keys - (await estimate(gentle, span, reading))) };
+  return { keys, bytes, whole, missed: whole ? 0 : Math.max(0, keys - (await estimate(throttled, span, scan))) };
 }
 
 interface Span {
@@ -96,16 +96,16 @@ async function readPages(
   range: Range,
   { key: first, rangeEnd: last }: Span,
   keys: number,
-  { begin, prefixOf, limits }: LiveReading,
+  { begin, prefixOf, limits }: LiveScan,
 ): Promise<{ readonly seen: number; readonly bytes: number; readonly isEnd: boolean }> {
-  const take = begin();
-  const endMs = performance.now() + limits.mostMs;
+  const onRecord = begin();
+  const deadlineMs = performance.now() + limits.maxMs;
   let key = first;
   let end: Buffer | undefined;
   let [seen, bytes, limit] = [0, 0, FIRST_PAGE_KEYS];
-  while (seen < keys && bytes < limits.mostBytes && performance.now() < endMs) {
+  while (seen < keys && bytes < limits.maxBytes && performance.now() < deadlineMs) {
     const page = await range({ key, rangeEnd: end ?? last, limit: BigInt(limit) }).catch((error: unknown) => {
-      if (limit > 1 && error instanceof WardenError && refusedForSize(error)) return undefined;
+      if (limit > 1 && error instanceof WardenError && isTooLargeError(error)) return undefined;
       throw error;
     });
     if (page === undefined) {
@@ -114,7 +114,7 @@ async function readPages(
     }
     const records = page.records.map(parseKeyValue);
     const size = records.reduce((sum, record) => sum + record.key.length + record.value.length, 0);
-    for (const record of records) take(record, 1);
+    for (const record of records) onRecord(record, 1);
     seen += records.length;
     bytes += size;
     const [from, to] = [records[0], records.at(-1)];
@@ -122,7 +122,10 @@ async function readPages(
       key = Buffer.concat([to.key, NUL]);
       const prefix = prefixOf(to.key);
       if (prefix.length > 0 && prefix.equals(prefixOf(from.key))) end ??= endOf(prefix, last);
-      limit = Math.max(1, Math.min(MOST_PAGE_KEYS, GROWTH * limit, Math.floor((PAGE_BYTES * records.length) / Math.max(1, size))));
+      limit = Math.max(
+        1,
+        Math.min(MAX_PAGE_KEYS, PAGE_GROWTH_FACTOR * limit, Math.floor((PAGE_BYTES * records.length) / Math.max(1, size))),
+      );
     } else if (end === undefined) return { seen, bytes, isEnd: true };
     else {
       key = end;
@@ -134,12 +137,12 @@ async function readPages(
 }
 
 /** Samples each prefix and skips the remaining keys. @returns the number of keys that the samples represent */
-async function estimate(range: Range, { key: first, rangeEnd: last }: Span, { prefixOf, begin, limits }: LiveReading): Promise<number> {
-  const take = begin();
-  const endMs = performance.now() + limits.estimateMs;
+async function estimate(range: Range, { key: first, rangeEnd: last }: Span, { prefixOf, begin, limits }: LiveScan): Promise<number> {
+  const onRecord = begin();
+  const deadlineMs = performance.now() + limits.estimateMs;
   let covered = 0;
   let key: Buffer | undefined = first;
-  for (let prefixes = 0; key !== undefined && prefixes < limits.prefixes && performance.now() < endMs; prefixes += 1) {
+  for (let prefixes = 0; key !== undefined && prefixes < limits.prefixes && performance.now() < deadlineMs; prefixes += 1) {
     const [next] = (await range({ key, rangeEnd: last, limit: 1n, keysOnly: true })).records.map(parseKeyValue);
     if (next === undefined) break;
     const own = prefixOf(next.key);
@@ -149,9 +152,9 @@ async function estimate(range: Range, { key: first, rangeEnd: last }: Span, { pr
     const rangeEnd = end ?? last;
     const from = prefix.compare(first) < 0 ? first : prefix;
     const keys = Number((await range({ key: from, rangeEnd, countOnly: true })).count);
-    const pages = await Promise.all(SAMPLED_AT.map((at) => range({ key: Buffer.concat([from, at]), rangeEnd, limit: SAMPLED_KEYS })));
+    const pages = await Promise.all(SAMPLE_POSITIONS.map((at) => range({ key: Buffer.concat([from, at]), rangeEnd, limit: SAMPLED_KEYS })));
     const samples = pages.flatMap(({ records }) => records.map(parseKeyValue));
-    for (const sample of samples) take(sample, keys / samples.length);
+    for (const sample of samples) onRecord(sample, keys / samples.length);
     if (samples.length > 0) covered += keys;
     key = end;
   }

@@ -5,7 +5,7 @@
 import { WardenError } from '../errors.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import { keysDenied } from './call-errors.ts';
-import { CoordinationClient } from './coordination-client.ts';
+import { FailoverClient } from './coordination-client.ts';
 import { type PageRequest, RANGE_PAGE, type RangePage } from './range-page.ts';
 import type { ClusterAccess } from './types.ts';
 
@@ -24,18 +24,18 @@ export interface LiveRangeBounds {
 
 /** A key without its value takes about 100 bytes. */
 const PAGE_KEYS = 1000n;
-const MAX_REPLY = 64 * 1024 * 1024;
+const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end (RangeRequest in api/etcdserverpb). */
 const NUL = Buffer.alloc(1);
 
 export class LiveRange {
-  readonly #client: CoordinationClient;
+  readonly #client: FailoverClient;
   readonly #user: string | undefined;
   #pinned: { readonly clusterId: bigint; readonly revision: bigint } | undefined;
 
   constructor(access: ClusterAccess) {
-    this.#client = new CoordinationClient(access, { maxReplyBytes: MAX_REPLY });
+    this.#client = new FailoverClient(access, { maxReplyBytes: MAX_REPLY_BYTES });
     this.#user = access.user;
   }
 

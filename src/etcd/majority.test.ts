@@ -1,30 +1,30 @@
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { clusterThatCounts, distinct, type Identity, majorityOf, explainSilence } from './majority.ts';
+import { selectCluster, distinctMembers, type Identity, majorityClusterOf, combineEndpointErrors } from './majority.ts';
 
 const at = (endpoint: string, clusterId: bigint, memberId: bigint): Identity => ({ endpoint, clusterId, memberId });
 
 describe('cluster selection', () => {
   test('selects the cluster of more than half of the members', () => {
-    expect(majorityOf([])).toBeUndefined();
-    expect(majorityOf([at('a', 1n, 1n)])).toBe(1n);
-    expect(majorityOf([at('a', 2n, 9n), at('b', 1n, 1n), at('c', 1n, 2n)])).toBe(1n);
-    expect(majorityOf([at('a', 2n, 9n), at('b', 1n, 1n)])).toBeUndefined();
-    expect(majorityOf([at('a', 3n, 8n), at('b', 2n, 9n), at('c', 1n, 1n), at('d', 1n, 2n)])).toBeUndefined();
+    expect(majorityClusterOf([])).toBeUndefined();
+    expect(majorityClusterOf([at('a', 1n, 1n)])).toBe(1n);
+    expect(majorityClusterOf([at('a', 2n, 9n), at('b', 1n, 1n), at('c', 1n, 2n)])).toBe(1n);
+    expect(majorityClusterOf([at('a', 2n, 9n), at('b', 1n, 1n)])).toBeUndefined();
+    expect(majorityClusterOf([at('a', 3n, 8n), at('b', 2n, 9n), at('c', 1n, 1n), at('d', 1n, 2n)])).toBeUndefined();
   });
 
   test('a member with two addresses has one vote, and members with the same ID in different clusters have one each', () => {
     const twice = [at('a', 2n, 9n), at('localhost', 2n, 9n), at('b', 1n, 1n)];
-    expect(distinct(twice)).toHaveLength(2);
-    expect(majorityOf(twice)).toBeUndefined();
+    expect(distinctMembers(twice)).toHaveLength(2);
+    expect(majorityClusterOf(twice)).toBeUndefined();
     // A member ID is derived from the peer URLs and the cluster token, so a member that is restarted as a new cluster may keep its ID.
-    expect(distinct([at('a', 2n, 1n), at('b', 1n, 1n)])).toHaveLength(2);
+    expect(distinctMembers([at('a', 2n, 1n), at('b', 1n, 1n)])).toHaveLength(2);
   });
 
   test('without a majority, the only cluster with quorum is selected; otherwise the error lists all endpoints', async () => {
     const two = [at('http://a:1', 0xaan, 1n), at('http://b:1', 0xbbn, 2n)];
-    const choose = (answers: readonly Identity[], ...working: bigint[]) =>
-      clusterThatCounts('prod', answers, ({ clusterId }) => Promise.resolve(working.includes(clusterId)));
+    const choose = (identities: readonly Identity[], ...working: bigint[]) =>
+      selectCluster('prod', identities, ({ clusterId }) => Promise.resolve(working.includes(clusterId)));
     expect(await choose([at('a', 1n, 1n)])).toBe(1n);
     expect(await choose(two, 0xbbn)).toBe(0xbbn);
     for (const working of [[], [0xaan, 0xbbn]])
@@ -39,12 +39,18 @@ test('if no endpoint responds, the error has the most informative code and each 
   const refused = new WardenError('unreachable', 'connection refused');
   const denied = new WardenError('permission-denied', 'not root', { hint: 'grant it' });
   const odd = new WardenError('etcd-failed', 'odd');
-  expect(explainSilence('prod', [odd, refused, denied, denied])).toMatchObject({
+  expect(combineEndpointErrors('prod', [odd, refused, denied, denied])).toMatchObject({
     code: 'permission-denied',
     message: 'cannot query any member of prod: odd; connection refused; not root',
     hint: 'grant it',
   });
-  expect(explainSilence('prod', [refused])).toMatchObject({ code: 'unreachable', hint: expect.stringContaining('--endpoints') as string });
-  expect(explainSilence('prod', [new WardenError('timeout', 'late')])).toMatchObject({ code: 'timeout', hint: undefined });
-  expect(explainSilence('prod', [new Error('anything')])).toMatchObject({ code: 'unreachable', message: 'no endpoint of prod responds' });
+  expect(combineEndpointErrors('prod', [refused])).toMatchObject({
+    code: 'unreachable',
+    hint: expect.stringContaining('--endpoints') as string,
+  });
+  expect(combineEndpointErrors('prod', [new WardenError('timeout', 'late')])).toMatchObject({ code: 'timeout', hint: undefined });
+  expect(combineEndpointErrors('prod', [new Error('anything')])).toMatchObject({
+    code: 'unreachable',
+    message: 'no endpoint of prod responds',
+  });
 });

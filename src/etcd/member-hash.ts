@@ -18,22 +18,22 @@ const MS_PER_THOUSAND_KEYS = 1.1;
 const MS_PER_MEGABYTE = 0.5;
 /** Reading from an ordinary disk takes 30 times as long. The factor is doubled, because a timeout does not end the write stall. */
 const COLD_FACTOR = 60;
-const SHORTEST_LIMIT_MS = 10_000;
-const REPORT_EVERY_MS = 10_000;
+const MIN_HASH_TIMEOUT_MS = 10_000;
+const PROGRESS_INTERVAL_MS = 10_000;
 /** A follower normally applies committed entries almost immediately. */
-const LAG_PATIENCE_MS = 10_000;
-const LAG_POLL_MS = 100;
+const CATCH_UP_TIMEOUT_MS = 10_000;
+const CATCH_UP_POLL_INTERVAL_MS = 100;
 
 /** Predicts the write stall of a member that computes its hash, in milliseconds. */
-export function ordinaryMs(bytes: number, keyCount: number): number {
+export function predictHashStallMs(bytes: number, keyCount: number): number {
   return (bytes / 1e6) * MS_PER_MEGABYTE + (keyCount / 1e3) * MS_PER_THOUSAND_KEYS;
 }
 
-export function hashLimitMs(predictedMs: number): number {
-  return Math.max(SHORTEST_LIMIT_MS, predictedMs * COLD_FACTOR);
+export function hashTimeoutMs(predictedMs: number): number {
+  return Math.max(MIN_HASH_TIMEOUT_MS, predictedMs * COLD_FACTOR);
 }
 
-export interface HashQuestion {
+export interface HashRequest {
   /** The member's name, for messages. */
   readonly label: string;
   /** 0n means the latest revision, whose hash is always computed. For other revisions a member may return a cached hash. */
@@ -51,20 +51,22 @@ export interface HashQuestion {
  * @throws WardenError `unreachable` if a different member responds at the endpoint, `revision-compacted`,
  *   `revision-future` after 10 s, `permission-denied`, or any other call error
  */
-export async function askHash(
+export async function fetchMemberHash(
   access: ClusterAccess,
   { endpoint, clusterId, memberId, dbSizeInUse }: Pick<MemberStatus, 'endpoint' | 'clusterId' | 'memberId' | 'dbSizeInUse'>,
-  { label, revision, step = 'hash', ...limits }: HashQuestion,
+  { label, revision, step = 'hash', ...limits }: HashRequest,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
 ): Promise<MemberHash> {
-  const predictedMs = limits.predictedMs ?? ordinaryMs(dbSizeInUse, 0);
-  const timeoutMs = limits.timeoutMs ?? hashLimitMs(predictedMs);
+  const predictedMs = limits.predictedMs ?? predictHashStallMs(dbSizeInUse, 0);
+  const timeoutMs = limits.timeoutMs ?? hashTimeoutMs(predictedMs);
   const report = (message: string): void => progress({ step, message, subject: label });
   report(`${label} is hashing its data, which blocks writes on it for about ${formatDurationShort(Math.max(1, Math.round(predictedMs)))}`);
   // The daemon treats a job that reports no progress as stalled.
-  const reports = setInterval(() => report(`${label} is still hashing its data`), REPORT_EVERY_MS);
+  const reports = setInterval(() => report(`${label} is still hashing its data`), PROGRESS_INTERVAL_MS);
   try {
-    const hash = await withMember(access, endpoint, (client) => whenApplied(() => client.hashKv(revision, { timeoutMs, signal }), signal));
+    const hash = await withMember(access, endpoint, (client) =>
+      retryUntilApplied(() => client.hashKv(revision, { timeoutMs, signal }), signal),
+    );
     if (hash.clusterId === clusterId && hash.memberId === memberId) return hash;
     throw new WardenError('unreachable', `${endpoint} now leads to a different member, ${hex(hash.memberId)}`);
   } finally {
@@ -73,15 +75,15 @@ export async function askHash(
 }
 
 /** Polling is cheap: rejecting a future revision costs the member nothing. */
-async function whenApplied(ask: () => Promise<MemberHash>, signal: AbortSignal): Promise<MemberHash> {
-  const giveUpMs = performance.now() + LAG_PATIENCE_MS;
+async function retryUntilApplied(request: () => Promise<MemberHash>, signal: AbortSignal): Promise<MemberHash> {
+  const deadlineMs = performance.now() + CATCH_UP_TIMEOUT_MS;
   for (;;) {
     try {
-      return await ask();
+      return await request();
     } catch (error) {
       const lags = error instanceof WardenError && error.code === 'revision-future';
-      if (!lags || performance.now() >= giveUpMs) throw error;
+      if (!lags || performance.now() >= deadlineMs) throw error;
     }
-    await sleep(LAG_POLL_MS, undefined, { signal });
+    await sleep(CATCH_UP_POLL_INTERVAL_MS, undefined, { signal });
   }
 }

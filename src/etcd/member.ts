@@ -9,12 +9,12 @@ import { explainCall } from './call-errors.ts';
 import { Channel, type Codec } from './channel.ts';
 import * as calls from './codecs.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
-import { throughElections } from './elections.ts';
+import { retryDuringElection } from './elections.ts';
 import type { Endpoint } from './endpoint.ts';
 import { upstreamMessage } from './error-causes.ts';
 import { hex } from './ids.ts';
 import { LEASE_TTL, type LeaseTtl } from './lease-ttl.ts';
-import type { Claim, Identity } from './majority.ts';
+import type { ReportedIdentity, Identity } from './majority.ts';
 import type { Member, StatusResponse } from './proto/rpc_pb.ts';
 import { type PageRequest, RANGE_PAGE, type RangePage } from './range-page.ts';
 import { callSnapshot, SNAPSHOT_METHOD } from './snapshot-call.ts';
@@ -22,10 +22,10 @@ import { snapshotBatches } from './snapshot-stream.ts';
 import type { Alarm, ClusterAccess, ListedMember, MemberHash, MemberList, MemberStatus, SnapshotMessage } from './types.ts';
 
 /** Responses are small. This limit only protects memory from a broken server. */
-const MAX_REPLY = 64 * 1024 * 1024;
+const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 
 /** A leadership transfer gets one election timeout (1 s by default) plus a margin. */
-const HANDOVER_MS = 3_000;
+const LEADERSHIP_TRANSFER_TIMEOUT_MS = 3_000;
 
 const DEACTIVATE = 2;
 const NOSPACE = 1;
@@ -48,7 +48,7 @@ export class MemberClient {
     this.#credentials = credentialsOf(access);
     this.#address = this.#credentials.parse(endpoint);
     this.endpoint = this.#address.url;
-    this.#calls = new Channel(this.#address, this.#credentials.tls, { 'grpc.max_receive_message_length': MAX_REPLY });
+    this.#calls = new Channel(this.#address, this.#credentials.tls, { 'grpc.max_receive_message_length': MAX_REPLY_BYTES });
   }
 
   /** A local read, which works without quorum and on learners. */
@@ -71,7 +71,7 @@ export class MemberClient {
    */
   async memberList(options: { readonly linearizable?: boolean; readonly signal?: AbortSignal | undefined } = {}): Promise<MemberList> {
     const reply = await this.#read(calls.MEMBER_LIST, { linearizable: options.linearizable ?? false }, options.signal);
-    return { clusterId: reply.header?.clusterId ?? 0n, members: reply.members.map(listed) };
+    return { clusterId: reply.header?.clusterId ?? 0n, members: reply.members.map(toListedMember) };
   }
 
   /** After a lost response, only the member list shows what happened. See `changedNothing`. */
@@ -83,17 +83,17 @@ export class MemberClient {
     const reply = await this.#call(calls.MEMBER_ADD, { peerUrls: [...options.peerUrls], isLearner: options.learner }, options.signal);
     if (reply.member === undefined)
       throw new WardenError('etcd-failed', `Cluster/MemberAdd at ${this.endpoint}: the response contains no member`);
-    return { member: listed(reply.member), members: reply.members.map(listed) };
+    return { member: toListedMember(reply.member), members: reply.members.map(toListedMember) };
   }
 
   /** The ID of a removed member is never reused, and its process exits when it learns of the removal. */
   async memberRemove(memberId: bigint, signal?: AbortSignal): Promise<readonly ListedMember[]> {
-    return (await this.#call(calls.MEMBER_REMOVE, { id: memberId }, signal)).members.map(listed);
+    return (await this.#call(calls.MEMBER_REMOVE, { id: memberId }, signal)).members.map(toListedMember);
   }
 
   /** Call this on the leader, because only the leader knows the learner's progress. */
   async memberPromote(memberId: bigint, signal?: AbortSignal): Promise<readonly ListedMember[]> {
-    return (await this.#call(calls.MEMBER_PROMOTE, { id: memberId }, signal)).members.map(listed);
+    return (await this.#call(calls.MEMBER_PROMOTE, { id: memberId }, signal)).members.map(toListedMember);
   }
 
   /** Goes through raft, so it needs quorum. {@link status} lists the alarms without quorum. */
@@ -180,9 +180,9 @@ export class MemberClient {
         if (header?.memberId !== memberId)
           throw new WardenError('refused', `${this.endpoint} leads to a member other than ${hex(memberId)}; nothing was sent`);
       }
-      const answer = channel.unary(calls.DEFRAGMENT, {}, { token, signal, timeoutMs: undefined, dialTimeoutMs });
+      const response = channel.unary(calls.DEFRAGMENT, {}, { token, signal, timeoutMs: undefined, dialTimeoutMs });
       onSent?.();
-      await answer;
+      await response;
     } catch (error) {
       throw this.#explain(error, calls.DEFRAGMENT.path, signal, undefined);
     } finally {
@@ -197,7 +197,7 @@ export class MemberClient {
    * @throws WardenError `refused` if this member is not the leader, `timeout` if it is still the leader
    */
   async moveLeader(memberId: bigint, signal?: AbortSignal): Promise<void> {
-    const timeoutMs = Math.min(HANDOVER_MS, this.#access.requestTimeoutMs);
+    const timeoutMs = Math.min(LEADERSHIP_TRANSFER_TIMEOUT_MS, this.#access.requestTimeoutMs);
     try {
       await this.#call(calls.MOVE_LEADER, { targetId: memberId }, signal, timeoutMs);
     } catch (error) {
@@ -209,11 +209,15 @@ export class MemberClient {
       if (error.code !== 'timeout' && !/leader transfer/.test(upstreamMessage(error))) throw error;
       const { leader } = await this.status(signal);
       if (leader === memberId) return;
-      const who = leader === 0n ? 'has no leader' : `reports ${hex(leader)} as the leader`;
-      throw new WardenError('timeout', `${this.endpoint} ${who} and did not transfer leadership to ${hex(memberId)}: ${error.message}`, {
-        hint: 'check whether the target member is overloaded or partitioned',
-        cause: error,
-      });
+      const leaderText = leader === 0n ? 'has no leader' : `reports ${hex(leader)} as the leader`;
+      throw new WardenError(
+        'timeout',
+        `${this.endpoint} ${leaderText} and did not transfer leadership to ${hex(memberId)}: ${error.message}`,
+        {
+          hint: 'check whether the target member is overloaded or partitioned',
+          cause: error,
+        },
+      );
     }
   }
 
@@ -287,7 +291,7 @@ export class MemberClient {
   /** Retries a read-only call during a raft election, within a single deadline. */
   #read<Request, Reply>(codec: Codec<Request, Reply>, request: Request, signal: AbortSignal | undefined): Promise<Reply> {
     const { requestTimeoutMs: timeoutMs } = this.#access;
-    return throughElections({ timeoutMs, signal }, (leftMs) => this.#call(codec, request, signal, leftMs));
+    return retryDuringElection({ timeoutMs, signal }, (leftMs) => this.#call(codec, request, signal, leftMs));
   }
 
   async #call<Request, Reply>(
@@ -330,11 +334,11 @@ export async function withMember<T>(access: ClusterAccess, endpoint: string, wor
   }
 }
 
-function listed(member: Member): ListedMember {
+function toListedMember(member: Member): ListedMember {
   return { id: member.id, name: member.name, peerUrls: member.peerUrls, clientUrls: member.clientUrls, learner: member.isLearner };
 }
 
-export function claimOf(endpoint: string, reply: StatusResponse): Claim {
+export function identityOf(endpoint: string, reply: StatusResponse): ReportedIdentity {
   const memberId = reply.header?.memberId ?? 0n;
   return {
     endpoint,
@@ -347,7 +351,7 @@ export function claimOf(endpoint: string, reply: StatusResponse): Claim {
 
 function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): MemberStatus {
   return {
-    ...claimOf(endpoint, reply),
+    ...identityOf(endpoint, reply),
     name: '',
     version: reply.version,
     storageVersion: reply.storageVersion || undefined,
@@ -358,7 +362,7 @@ function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): M
     raftAppliedIndex: reply.raftAppliedIndex,
     raftTerm: reply.raftTerm,
     revision: reply.header?.revision ?? 0n,
-    alarms: reply.errors.flatMap(alarmIn),
+    alarms: reply.errors.flatMap(parseAlarm),
     latencyMs,
   };
 }
@@ -370,7 +374,7 @@ function quotaOf(reply: StatusResponse): number | undefined {
 }
 
 /** Status lists alarms as text, for example `memberID:4025405850709594487 alarm:NOSPACE `. */
-function alarmIn(text: string): Alarm[] {
+function parseAlarm(text: string): Alarm[] {
   const type = /alarm:(NOSPACE|CORRUPT)/.exec(text)?.[1];
   if (type !== 'NOSPACE' && type !== 'CORRUPT') return [];
   // etcd omits the ID if it is 0, which is possible for CORRUPT since 3.5.7 and 3.4.23.

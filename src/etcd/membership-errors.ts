@@ -8,7 +8,7 @@
  */
 import { type ErrorCode, WardenError } from '../errors.ts';
 
-const FAULTS: readonly { readonly text: string; readonly code: ErrorCode; readonly message: string; readonly hint: string }[] = [
+const REJECTIONS: readonly { readonly text: string; readonly code: ErrorCode; readonly message: string; readonly hint: string }[] = [
   {
     text: 'unhealthy cluster',
     code: 'peers-not-connected',
@@ -66,13 +66,15 @@ const FAULTS: readonly { readonly text: string; readonly code: ErrorCode; readon
 ];
 
 /** @param what the method and endpoint of the call */
-export function membershipRefusal(details: string, what: string, cause: Error): WardenError | undefined {
-  const fault = FAULTS.find(({ text }) => details.includes(text));
-  return fault === undefined ? undefined : new WardenError(fault.code, `${what}: ${fault.message}`, { hint: fault.hint, cause });
+export function explainMembershipRejection(details: string, what: string, cause: Error): WardenError | undefined {
+  const rejection = REJECTIONS.find(({ text }) => details.includes(text));
+  return rejection === undefined
+    ? undefined
+    : new WardenError(rejection.code, `${what}: ${rejection.message}`, { hint: rejection.hint, cause });
 }
 
-const BEFORE_ANYTHING: ReadonlySet<ErrorCode> = new Set([
-  ...FAULTS.map(({ code }) => code),
+const NO_CHANGE_CODES: ReadonlySet<ErrorCode> = new Set([
+  ...REJECTIONS.map(({ code }) => code),
   'permission-denied',
   'login-failed',
   'login-needs-quorum',
@@ -86,5 +88,5 @@ const BEFORE_ANYTHING: ReadonlySet<ErrorCode> = new Set([
 
 /** Whether the failed call certainly changed nothing. Otherwise only the member list shows what happened. */
 export function changedNothing(error: unknown): boolean {
-  return error instanceof WardenError && BEFORE_ANYTHING.has(error.code);
+  return error instanceof WardenError && NO_CHANGE_CODES.has(error.code);
 }

@@ -5,19 +5,19 @@ import { parseEndpoint } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
 /** etcd's metrics page is 100 to 200 KiB. */
-const MAX_LENGTH = 8 * 1024 * 1024;
+const MAX_PAGE_BYTES = 8 * 1024 * 1024;
 
 /** etcd's lines are shorter than 300 characters. */
-const MAX_LINE = 64 * 1024;
+const MAX_LINE_LENGTH = 64 * 1024;
 
-export interface PageParser<T> {
+export interface MetricsParser<T> {
   /** @throws RangeError if a line is too long */
   push(text: string): void;
   /** @returns undefined if these are not etcd metrics */
   end(): T | undefined;
 }
 
-export interface PageRules<T> {
+export interface MetricsRules<T> {
   /** Matches the start of the lines whose series are needed. */
   readonly wanted: RegExp;
   /** @param labels as on the page, such as `{To="8e9e05c52164694d"}`; empty if there are none */
@@ -26,7 +26,7 @@ export interface PageRules<T> {
 }
 
 /** Ignores values that are not finite. */
-export function pageParser<T>({ wanted, series, end }: PageRules<T>): PageParser<T> {
+export function createMetricsParser<T>({ wanted, series, end }: MetricsRules<T>): MetricsParser<T> {
   let rest = '';
 
   function line(text: string): void {
@@ -42,7 +42,7 @@ export function pageParser<T>({ wanted, series, end }: PageRules<T>): PageParser
     push(text) {
       const lines = (rest + text).split('\n');
       rest = lines.pop() ?? '';
-      if (rest.length > MAX_LINE) throw new RangeError(`a line of more than ${MAX_LINE} characters`);
+      if (rest.length > MAX_LINE_LENGTH) throw new RangeError(`a line of more than ${MAX_LINE_LENGTH} characters`);
       for (const one of lines) line(one);
     },
     end() {
@@ -61,45 +61,50 @@ export interface MetricsPage<T> {
   /** The TCP connect time. It measures only the network, because the member's kernel responds. */
   readonly connectMs: number;
   /** The time until the response headers arrived. The member sends them once it has collected its metrics. */
-  readonly answerMs: number;
+  readonly responseMs: number;
 }
 
-export async function readPage<T>(url: URL, tls: TlsMaterial, parser: PageParser<T>, signal: AbortSignal): Promise<MetricsPage<T>> {
+export async function fetchMetricsPage<T>(
+  url: URL,
+  tls: TlsMaterial,
+  parser: MetricsParser<T>,
+  signal: AbortSignal,
+): Promise<MetricsPage<T>> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const options = { agent: false, signal, headers: { accept: 'text/plain; version=0.0.4' } } as const;
   const secure = url.protocol === 'https:';
   // Importing node:http would also load fetch, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
   const sentMs = Date.now();
-  const began = performance.now();
+  const startedMs = performance.now();
   let connectMs = 0;
   const request = send(url, secure ? { ...options, ...tls.connectOptions(parseEndpoint(url.origin, true)) } : options, resolve);
-  request.on('socket', (socket) => socket.once('connect', () => (connectMs = performance.now() - began)));
+  request.on('socket', (socket) => socket.once('connect', () => (connectMs = performance.now() - startedMs)));
   request.on('error', reject).end();
   try {
     const response = await promise;
-    const answerMs = performance.now() - began;
+    const answerMs = performance.now() - startedMs;
     if (response.statusCode !== 200)
       throw new WardenError('etcd-failed', `${url.href} responded with ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd());
-    return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, answerMs };
+    return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, responseMs: answerMs };
   } finally {
     request.destroy();
   }
 }
 
-async function parse<T>(url: URL, response: IncomingMessage, parser: PageParser<T>): Promise<T> {
+async function parse<T>(url: URL, response: IncomingMessage, parser: MetricsParser<T>): Promise<T> {
   let length = 0;
   // Only label values can contain non-ASCII characters, and the parser does not need those.
   for await (const chunk of response.setEncoding('latin1') as AsyncIterable<string>) {
     length += chunk.length;
-    if (length > MAX_LENGTH) throw new WardenError('etcd-failed', `${url.href} responded with more than ${MAX_LENGTH} bytes`);
+    if (length > MAX_PAGE_BYTES) throw new WardenError('etcd-failed', `${url.href} responded with more than ${MAX_PAGE_BYTES} bytes`);
     try {
       parser.push(chunk);
     } catch (error) {
       throw new WardenError('etcd-failed', `${url.href} responded with ${asError(error).message}`, { cause: error });
     }
   }
-  const reading = parser.end();
-  if (reading === undefined) throw new WardenError('etcd-failed', `${url.href} did not respond with etcd metrics`);
-  return reading;
+  const content = parser.end();
+  if (content === undefined) throw new WardenError('etcd-failed', `${url.href} did not respond with etcd metrics`);
+  return content;
 }

@@ -11,40 +11,40 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { hex } from './ids.ts';
-import type { Claim } from './majority.ts';
+import type { ReportedIdentity } from './majority.ts';
 import { MemberClient } from './member.ts';
-import { within } from './time-limit.ts';
+import { withTimeout } from './time-limit.ts';
 import type { ClusterAccess } from './types.ts';
 
 /** A restarting member briefly lacks a few entries, so a difference must be observed twice. */
-const TIMES = 2;
-const PAUSE_MS = 100;
+const REQUIRED_OBSERVATIONS = 2;
+const RECHECK_DELAY_MS = 100;
 
 export const SEPARATE_HINT =
   'specify members of only one cluster with --endpoints or `endpoints` in the configuration. Hosts that were restored or started ' +
   'individually do not form a cluster: stop them, and restore all of them with one `etcd-warden restore` plan';
 
 /**
- * @param claims identities with the same cluster ID
+ * @param identities identities with the same cluster ID
  * @returns notes about comparisons that failed
  * @throws WardenError `separate-clusters`, `interrupted`
  */
-export async function refuseSeparateEtcds(
+export async function refuseSeparateClusters(
   access: ClusterAccess,
-  claims: readonly Claim[],
+  identities: readonly ReportedIdentity[],
   signal: AbortSignal | undefined,
 ): Promise<readonly string[]> {
   const notes: string[] = [];
-  let groups = await grouped(access, claims, contradict, signal, notes);
+  let groups = await groupByCluster(access, identities, contradict, signal, notes);
   if (groups.length < 2) return notes;
   // With several clusters, an endpoint that contradicts no other may belong to any of them.
-  groups = await grouped(access, claims, () => true, signal, notes);
+  groups = await groupByCluster(access, identities, () => true, signal, notes);
   if (groups.length < 2) return notes;
-  const who = groups.map((group) => group.map(({ endpoint }) => endpoint).join(' and ')).join('; ');
-  const id = hex(claims[0]?.clusterId ?? 0n);
+  const details = groups.map((group) => group.map(({ endpoint }) => endpoint).join(' and ')).join('; ');
+  const id = hex(identities[0]?.clusterId ?? 0n);
   throw new WardenError(
     'separate-clusters',
-    `the endpoints of ${access.name} all report cluster ${id}, but belong to ${groups.length} separate clusters: ${who}`,
+    `the endpoints of ${access.name} all report cluster ${id}, but belong to ${groups.length} separate clusters: ${details}`,
     { hint: SEPARATE_HINT },
   );
 }
@@ -54,10 +54,10 @@ export async function refuseSeparateEtcds(
  * @returns a note if the comparison failed
  * @throws WardenError `interrupted`
  */
-export async function leadsElsewhere(
+export async function leadsToSeparateCluster(
   access: ClusterAccess,
-  found: Claim,
-  known: readonly Claim[],
+  found: ReportedIdentity,
+  known: readonly ReportedIdentity[],
   signal: AbortSignal | undefined,
 ): Promise<boolean | string> {
   const other = known.find((one) => one.clusterId === found.clusterId && contradict(one, found));
@@ -65,45 +65,50 @@ export async function leadsElsewhere(
 }
 
 /** A learner keeps reporting a dead leader, and a member without a leader cannot commit anything. */
-function contradict(a: Claim, b: Claim): boolean {
+function contradict(a: ReportedIdentity, b: ReportedIdentity): boolean {
   if (a.role === 'learner' || b.role === 'learner' || a.leader === 0n || b.leader === 0n) return false;
   return a.memberId === b.memberId || a.leader !== b.leader;
 }
 
-async function grouped(
+async function groupByCluster(
   access: ClusterAccess,
-  claims: readonly Claim[],
-  doubtful: (a: Claim, b: Claim) => boolean,
+  identities: readonly ReportedIdentity[],
+  needsComparison: (a: ReportedIdentity, b: ReportedIdentity) => boolean,
   signal: AbortSignal | undefined,
   notes: string[],
-): Promise<Claim[][]> {
-  const groups: Claim[][] = [];
-  for (const claim of claims) {
-    let own: Claim[] | undefined;
+): Promise<ReportedIdentity[][]> {
+  const groups: ReportedIdentity[][] = [];
+  for (const identity of identities) {
+    let own: ReportedIdentity[] | undefined;
     for (const group of groups) {
-      const other = group.find((one) => doubtful(one, claim));
-      const separate = other === undefined ? false : await compare(access, other, claim, signal);
+      const other = group.find((one) => needsComparison(one, identity));
+      const separate = other === undefined ? false : await compare(access, other, identity, signal);
       if (typeof separate === 'string') notes.push(separate);
       if (separate === true) continue;
       own = group;
       break;
     }
-    if (own === undefined) groups.push([claim]);
-    else own.push(claim);
+    if (own === undefined) groups.push([identity]);
+    else own.push(identity);
   }
   return groups;
 }
 
 /** Returns true if the endpoints are certainly separate, or a note if the comparison failed. */
-async function compare(access: ClusterAccess, a: Claim, b: Claim, signal: AbortSignal | undefined): Promise<boolean | string> {
+async function compare(
+  access: ClusterAccess,
+  a: ReportedIdentity,
+  b: ReportedIdentity,
+  signal: AbortSignal | undefined,
+): Promise<boolean | string> {
   const [atA, atB] = [new MemberClient(access, a.endpoint), new MemberClient(access, b.endpoint)];
   try {
-    return await within(access.requestTimeoutMs, signal, async (inTime) => {
-      for (let time = 1; ; time++) {
+    return await withTimeout(access.requestTimeoutMs, signal, async (timeoutSignal) => {
+      for (let attempt = 1; ; attempt++) {
         // Compare in both directions, because one more entry can make the indexes equal by chance.
-        if ((await knows(atA, atB, inTime)) && (await knows(atB, atA, inTime))) return false;
-        if (time === TIMES) return true;
-        await sleep(PAUSE_MS, undefined, { signal: inTime });
+        if ((await seesCommit(atA, atB, timeoutSignal)) && (await seesCommit(atB, atA, timeoutSignal))) return false;
+        if (attempt === REQUIRED_OBSERVATIONS) return true;
+        await sleep(RECHECK_DELAY_MS, undefined, { signal: timeoutSignal });
       }
     });
   } catch (error) {
@@ -116,7 +121,7 @@ async function compare(access: ClusterAccess, a: Claim, b: Claim, signal: AbortS
 }
 
 /** Whether the reader sees an entry that the writer commits, and has no entry that the writer lacks. */
-async function knows(writer: MemberClient, reader: MemberClient, signal: AbortSignal): Promise<boolean> {
+async function seesCommit(writer: MemberClient, reader: MemberClient, signal: AbortSignal): Promise<boolean> {
   const before = await writer.status(signal);
   await writer.alarms(signal);
   await reader.linearizableRead(signal);

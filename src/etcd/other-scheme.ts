@@ -1,19 +1,19 @@
 /** Distinguishes a wrong URL scheme from a member that is down. Neither responds, but only the latter is an emergency. */
 import type { RequestOptions } from 'node:http';
 import { parseEndpoint } from './endpoint.ts';
-import type { Limits } from './peers.ts';
+import type { ProbeLimits } from './peers.ts';
 
 /**
  * Requests /version with the other scheme. Sends no certificate and no password.
  * @returns the correct address, or undefined if the port does not serve the other scheme either
  */
-export async function withOtherScheme(url: string, { signal, patienceMs }: Limits): Promise<string | undefined> {
+export async function probeOtherScheme(url: string, { signal, timeoutMs }: ProbeLimits): Promise<string | undefined> {
   const secure = !parseEndpoint(url, false).secure;
   const other = url.replace(/^https?:/, secure ? 'https:' : 'http:');
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const options: RequestOptions & { rejectUnauthorized: boolean } = {
     agent: false,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]),
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
     rejectUnauthorized: false,
   };
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');

@@ -6,9 +6,9 @@
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const prefix = keyPrefix.replace(/\/+$/, '');
   // `advance` is no longer written, but may still exist.
-  const whole = ['lock', 'identity', 'advance', 'probe'].map((name) => Buffer.from(`${prefix}/${name}`));
-  const below = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
-  return (key) => whole.some((own) => key.equals(own)) || below.some((own) => key.subarray(0, own.length).equals(own));
+  const exactKeys = ['lock', 'identity', 'advance', 'probe'].map((name) => Buffer.from(`${prefix}/${name}`));
+  const prefixes = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
+  return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
 }
 
 export function identityKey(keyPrefix: string): string {

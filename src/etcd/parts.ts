@@ -11,7 +11,7 @@ import type { RangePage } from './range-page.ts';
 import type { ClusterAccess, Member } from './types.ts';
 import { labelOf } from './view.ts';
 
-export interface DifferentParts {
+export interface KeyDifferences {
   /** The IDs of members that differ from the majority of voters in some key. */
   readonly wrong: readonly bigint[];
   /** One sentence for each of these members, with the first key that differs. */
@@ -19,13 +19,13 @@ export interface DifferentParts {
 }
 
 /** Large clusters are compared only partially. */
-const LONGEST_MS = 20_000;
+const COMPARISON_TIMEOUT_MS = 20_000;
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end. */
 const NUL = Buffer.alloc(1);
 const PAGE_BYTES = 4 * 2 ** 20;
-const FIRST_KEYS = 16;
-const MOST_KEYS = 1_000;
-const SHOWN_KEY = 80;
+const FIRST_PAGE_KEYS = 16;
+const MAX_PAGE_KEYS = 1_000;
+const MAX_SHOWN_KEY_LENGTH = 80;
 
 /**
  * @param members the voters that respond
@@ -33,17 +33,17 @@ const SHOWN_KEY = 80;
  * @returns undefined if some key has no majority, or if the latest data does not differ
  * @throws WardenError a member's error, for example if the revision was compacted
  */
-export async function compareParts(
+export async function compareByKey(
   members: readonly Pick<Member, 'id' | 'name' | 'endpoint'>[],
   { voters, revision }: { readonly voters: number; readonly revision: bigint },
   { access, context }: { readonly access: ClusterAccess; readonly context: Pick<JobContext, 'signal' | 'progress'> },
-): Promise<DifferentParts | undefined> {
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(LONGEST_MS)]);
+): Promise<KeyDifferences | undefined> {
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(COMPARISON_TIMEOUT_MS)]);
   const clients = members.map(({ endpoint = '' }) => new MemberClient(access, endpoint));
   const found = new Map<bigint, string>();
   context.progress({ step: 'compare', message: `comparing the keys of ${members.map(labelOf).join(', ')}` });
   try {
-    let limit = FIRST_KEYS;
+    let limit = FIRST_PAGE_KEYS;
     for (let from: Buffer | undefined = NUL; from !== undefined;) {
       const [first, ...others] = clients as [MemberClient, ...MemberClient[]];
       const page = await first.page({ key: from, rangeEnd: NUL, limit: BigInt(limit), revision, serializable: true }, signal);
@@ -56,7 +56,7 @@ export async function compareParts(
       if (outvoted === undefined) return undefined;
       for (const [index, key] of outvoted) if (!found.has(members[index]!.id)) found.set(members[index]!.id, key);
       const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
-      limit = Math.max(1, Math.min(MOST_KEYS, Math.floor((PAGE_BYTES * page.records.length) / Math.max(1, bytes))));
+      limit = Math.max(1, Math.min(MAX_PAGE_KEYS, Math.floor((PAGE_BYTES * page.records.length) / Math.max(1, bytes))));
       from = next;
     }
   } catch (error) {
@@ -86,11 +86,12 @@ export function outvotedIn(pages: readonly Pick<RangePage, 'records'>[], voters:
   );
   for (const key of [...new Set(byKey.flatMap((records) => [...records.keys()]))].sort()) {
     const records = byKey.map((own) => own.get(key));
-    const most = records.find((record) => records.filter((other) => other === record).length * 2 > voters);
+    const majority = records.find((record) => records.filter((other) => other === record).length * 2 > voters);
     // `undefined` can win the vote too: the majority then lacks the key.
-    if (records.filter((record) => record === most).length * 2 <= voters) return undefined;
+    if (records.filter((record) => record === majority).length * 2 <= voters) return undefined;
     for (const [index, record] of records.entries())
-      if (record !== most && !found.has(index)) found.set(index, JSON.stringify(Buffer.from(key, 'latin1').toString().slice(0, SHOWN_KEY)));
+      if (record !== majority && !found.has(index))
+        found.set(index, JSON.stringify(Buffer.from(key, 'latin1').toString().slice(0, MAX_SHOWN_KEY_LENGTH)));
   }
   return found;
 }

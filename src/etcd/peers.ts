@@ -11,7 +11,7 @@ import { asError } from '../errors.ts';
 import { parseEndpoint, isLoopback } from './endpoint.ts';
 import type { ClusterAccess, NewMember } from './types.ts';
 
-export interface PeerSight {
+export interface PeerObservation {
   readonly member: string;
   readonly url: string;
   readonly clusterId: bigint | undefined;
@@ -20,7 +20,7 @@ export interface PeerSight {
   readonly started: readonly string[];
 }
 
-export interface EndpointSight {
+export interface EndpointObservation {
   readonly endpoint: string;
   readonly clusterId: bigint;
   /** Empty when unknown. */
@@ -28,27 +28,31 @@ export interface EndpointSight {
   readonly started: readonly string[];
 }
 
-export interface Limits {
+export interface ProbeLimits {
   readonly signal: AbortSignal;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 /** Returns only the peer URLs that accept connections. */
-export async function askPeers(members: readonly NewMember[], tls: ClusterAccess['tls'], limits: Limits): Promise<PeerSight[]> {
-  const sights = await Promise.all(
+export async function probePeers(
+  members: readonly NewMember[],
+  tls: ClusterAccess['tls'],
+  limits: ProbeLimits,
+): Promise<PeerObservation[]> {
+  const observations = await Promise.all(
     members.flatMap(({ name, peerUrls }) =>
-      peerUrls.map(async (url): Promise<PeerSight[]> => {
-        const answer = await askPeer(url, tls, limits);
-        if (answer === undefined) return [];
-        const { clusterId, started, why } = answer;
+      peerUrls.map(async (url): Promise<PeerObservation[]> => {
+        const result = await probePeer(url, tls, limits);
+        if (result === undefined) return [];
+        const { clusterId, started, why } = result;
         return [{ member: name, url, clusterId, started, ...(why === undefined ? {} : { why }) }];
       }),
     ),
   );
-  return sights.flat();
+  return observations.flat();
 }
 
-interface PeerAnswer extends Pick<PeerSight, 'clusterId' | 'why' | 'started'> {
+interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started'> {
   readonly clientUrls?: readonly string[];
 }
 
@@ -57,22 +61,26 @@ interface PeerAnswer extends Pick<PeerSight, 'clusterId' | 'why' | 'started'> {
  * calls.
  * @returns undefined if the address is not a peer port
  */
-export async function clientUrlsBehind(url: string, tls: ClusterAccess['tls'], limits: Limits): Promise<readonly string[] | undefined> {
-  const answer = await askPeer(url, tls, limits);
-  return answer?.clusterId === undefined ? undefined : (answer.clientUrls ?? []);
+export async function fetchClientUrlsFromPeer(
+  url: string,
+  tls: ClusterAccess['tls'],
+  limits: ProbeLimits,
+): Promise<readonly string[] | undefined> {
+  const result = await probePeer(url, tls, limits);
+  return result?.clusterId === undefined ? undefined : (result.clientUrls ?? []);
 }
 
 /** A member takes about 200 bytes. */
-const MAX_LIST = 64 * 1024;
+const MAX_MEMBER_LIST_BYTES = 64 * 1024;
 
 /** Returns undefined if nothing listens at the URL. */
-async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienceMs }: Limits): Promise<PeerAnswer | undefined> {
-  const { promise, resolve } = Promise.withResolvers<PeerAnswer | undefined>();
+async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeoutMs }: ProbeLimits): Promise<PeerProbeResult | undefined> {
+  const { promise, resolve } = Promise.withResolvers<PeerProbeResult | undefined>();
   let connected = false;
   const secure = url.startsWith('https:');
   const options: RequestOptions & { rejectUnauthorized?: boolean } = {
     agent: false,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]),
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
     ...(secure ? { ...(await clientContext(tls)), rejectUnauthorized: false } : {}),
   };
   // Importing node:http reads all its exports, and some of them load undici, which takes 70 ms.
@@ -84,26 +92,27 @@ async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienc
       response.destroy();
       return;
     }
-    const known = (found: Pick<PeerAnswer, 'started' | 'clientUrls'>): void => resolve({ clusterId: BigInt(`0x${id}`), ...found });
+    const resolveMember = (found: Pick<PeerProbeResult, 'started' | 'clientUrls'>): void =>
+      resolve({ clusterId: BigInt(`0x${id}`), ...found });
     let body = '';
     response.setEncoding('utf8');
     response.on('data', (text: string) => {
       body += text;
-      if (body.length > MAX_LIST) response.destroy();
+      if (body.length > MAX_MEMBER_LIST_BYTES) response.destroy();
     });
-    response.on('end', () => known(startedIn(body)));
+    response.on('end', () => resolveMember(parseMemberUrls(body)));
     // The headers already contained the cluster ID.
-    response.on('close', () => known({ started: [] }));
-    response.on('error', () => known({ started: [] }));
+    response.on('close', () => resolveMember({ started: [] }));
+    response.on('error', () => resolveMember({ started: [] }));
   });
   request.on('socket', (socket) => socket.once('connect', () => (connected = true)));
-  request.on('error', (error) => resolve(connected ? { clusterId: undefined, why: reasonOf(error, patienceMs), started: [] } : undefined));
+  request.on('error', (error) => resolve(connected ? { clusterId: undefined, why: reasonOf(error, timeoutMs), started: [] } : undefined));
   request.end();
   return promise;
 }
 
 /** Members are identified by URL, because JSON.parse would round their IDs. */
-function startedIn(body: string): Required<Pick<PeerAnswer, 'started' | 'clientUrls'>> {
+function parseMemberUrls(body: string): Required<Pick<PeerProbeResult, 'started' | 'clientUrls'>> {
   let list: unknown;
   try {
     list = JSON.parse(body);
@@ -135,27 +144,27 @@ async function clientContext(tls: ClusterAccess['tls']): Promise<{ readonly secu
   }
 }
 
-function reasonOf(error: Error, patienceMs: number): string {
-  return error.name === 'AbortError' || error.name === 'TimeoutError' ? `no response within ${patienceMs} ms` : asError(error).message;
+function reasonOf(error: Error, timeoutMs: number): string {
+  return error.name === 'AbortError' || error.name === 'TimeoutError' ? `no response within ${timeoutMs} ms` : asError(error).message;
 }
 
 /** Returns only the endpoints that respond. Tries without authentication first, because authentication waits for quorum. */
-export async function askEndpoints(access: ClusterAccess, { signal, patienceMs }: Limits): Promise<EndpointSight[]> {
-  const hasty: ClusterAccess = { ...access, requestTimeoutMs: patienceMs, dialTimeoutMs: patienceMs };
-  const sights = await Promise.all(
+export async function probeEndpoints(access: ClusterAccess, { signal, timeoutMs }: ProbeLimits): Promise<EndpointObservation[]> {
+  const probeAccess: ClusterAccess = { ...access, requestTimeoutMs: timeoutMs, dialTimeoutMs: timeoutMs };
+  const observations = await Promise.all(
     access.endpoints.map(async (endpoint) => {
-      const sight = await askEndpoint({ ...hasty, user: undefined, password: undefined }, endpoint, signal);
-      if (access.user === undefined || (sight !== undefined && sight.peerUrls.length > 0)) return sight;
+      const observation = await probeEndpoint({ ...probeAccess, user: undefined, password: undefined }, endpoint, signal);
+      if (access.user === undefined || (observation !== undefined && observation.peerUrls.length > 0)) return observation;
       // Since 3.5.28 and 3.6.9, etcd reports less to unauthenticated clients.
-      return (await askEndpoint(hasty, endpoint, signal)) ?? sight;
+      return (await probeEndpoint(probeAccess, endpoint, signal)) ?? observation;
     }),
   );
-  return sights.filter((sight) => sight !== undefined);
+  return observations.filter((observation) => observation !== undefined);
 }
 
-async function askEndpoint(access: ClusterAccess, address: string, signal: AbortSignal): Promise<EndpointSight | undefined> {
+async function probeEndpoint(access: ClusterAccess, address: string, signal: AbortSignal): Promise<EndpointObservation | undefined> {
   try {
-    if (!(await listens(address, { signal, patienceMs: access.dialTimeoutMs }))) return undefined;
+    if (!(await isListening(address, { signal, timeoutMs: access.dialTimeoutMs }))) return undefined;
     const { withMember } = await import('./member.ts');
     const [status, list] = await withMember(access, address, (client) =>
       Promise.all([client.status(signal), client.memberList({ signal }).catch(() => undefined)]),
@@ -169,29 +178,29 @@ async function askEndpoint(access: ClusterAccess, address: string, signal: Abort
 }
 
 /** Opens a TCP connection and sends nothing. @throws WardenError `config-invalid` */
-export function listens(address: string, { signal, patienceMs }: Limits): Promise<boolean> {
+export function isListening(address: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
   const { host, port } = parseEndpoint(address, false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
   // A host name may resolve to two addresses, so each gets half of the timeout.
   const socket = connect({
     host,
     port,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]),
-    autoSelectFamilyAttemptTimeout: Math.ceil(patienceMs / 2),
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
   });
   socket.once('connect', () => resolve(true));
   socket.once('error', () => resolve(false));
   return promise.finally(() => socket.destroy());
 }
 
-export async function isOfThisMachine(url: string, { signal, patienceMs }: Limits): Promise<boolean> {
+export async function resolvesToThisHost(url: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
   const endpoint = parseEndpoint(url, false);
   if (isLoopback(endpoint)) return true;
   const own = new Set(Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address) ?? []));
   if (own.has(endpoint.host)) return true;
-  const { promise: late, resolve } = Promise.withResolvers<undefined>();
-  const timer = AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
+  const { promise: timedOut, resolve } = Promise.withResolvers<undefined>();
+  const timer = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
   timer.addEventListener('abort', () => resolve(undefined), { once: true });
-  const found = await Promise.race([lookup(endpoint.host, { all: true }).catch(() => undefined), late]);
+  const found = await Promise.race([lookup(endpoint.host, { all: true }).catch(() => undefined), timedOut]);
   return found?.some(({ address }) => own.has(address)) === true;
 }

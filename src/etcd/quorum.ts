@@ -7,8 +7,8 @@ import { labelOf } from './view.ts';
  * determine quorum, because it keeps reporting a dead leader.
  */
 export function knownQuorum({ quorum, listed, members }: Pick<ClusterView, 'quorum' | 'listed' | 'members'>): boolean | undefined {
-  const answering = members.filter(({ reachable }) => reachable);
-  if (quorum || answering.length === 0 || answering.some(({ learner }) => !learner)) return quorum;
+  const responding = members.filter(({ reachable }) => reachable);
+  if (quorum || responding.length === 0 || responding.some(({ learner }) => !learner)) return quorum;
   return listed === undefined || members.some(({ learner, started, askedAt }) => !learner && started && askedAt === undefined)
     ? undefined
     : false;
@@ -20,7 +20,7 @@ export function isVoter({ role }: Pick<MemberStatus, 'role'>): boolean {
   return role !== 'learner';
 }
 
-export function learnersText(list: readonly ListedMember[], listed: ClusterView['listed']): string {
+export function onlyLearnersNote(list: readonly ListedMember[], listed: ClusterView['listed']): string {
   if (listed === undefined) return `${QUORUM_UNKNOWN}: specify a voter with --endpoints`;
   const voters = list
     .filter(({ learner }) => !learner)
@@ -34,17 +34,17 @@ export function learnersText(list: readonly ListedMember[], listed: ClusterView[
  * So any leader that a voter reports is valid. A learner never campaigns (tickElection in raft.go), and keeps reporting
  * a dead leader.
  */
-export function isLed(members: readonly Member[]): boolean {
+export function hasLeader(members: readonly Member[]): boolean {
   return members.some(({ status }) => status !== undefined && isVoter(status) && status.leader !== 0n);
 }
 
 /** Returns the leader that most voters report. If possible, only voters in the quorum count. */
 export function leaderOf(members: readonly Member[]): bigint | undefined {
   const voters = members.filter(({ learner }) => !learner);
-  const working = voters.filter(({ readMs }) => readMs !== undefined);
-  const named = (working.length > 0 ? working : voters).flatMap(({ status }) =>
+  const inQuorum = voters.filter(({ readMs }) => readMs !== undefined);
+  const reported = (inQuorum.length > 0 ? inQuorum : voters).flatMap(({ status }) =>
     status === undefined || status.leader === 0n ? [] : [status.leader],
   );
-  const counts = [...Map.groupBy(named, (id) => id)].toSorted(([, a], [, b]) => b.length - a.length);
+  const counts = [...Map.groupBy(reported, (id) => id)].toSorted(([, a], [, b]) => b.length - a.length);
   return counts[0]?.[0];
 }

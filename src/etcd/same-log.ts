@@ -7,15 +7,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Codec } from './channel.ts';
 import { ALARM, STATUS, TXN } from './codecs.ts';
 import type { Endpoint } from './endpoint.ts';
-import { pageParser, readPage } from './metrics-page.ts';
-import { within } from './time-limit.ts';
+import { createMetricsParser, fetchMetricsPage } from './metrics-page.ts';
+import { withTimeout } from './time-limit.ts';
 import type { TlsMaterial } from './tls.ts';
 
 /** An idle copy may have the right index by chance, but not the next index too. */
-const TIMES = 2;
-const PAUSE_MS = 50;
+const REQUIRED_COMMITS = 2;
+const POLL_INTERVAL_MS = 50;
 /** A lagging member needs time to catch up. */
-const PATIENCE_MS = 3_000;
+const CHECK_TIMEOUT_MS = 3_000;
 
 export interface Indexes {
   /** Commits an entry. @returns its index in the raft log, or a higher index */
@@ -24,9 +24,9 @@ export interface Indexes {
   readonly applied: () => Promise<bigint>;
 }
 
-export interface Asking {
+export interface LogCheckClient {
   /** Makes one call. Only configured endpoints receive a token. */
-  readonly ask: <Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal) => Promise<Reply>;
+  readonly call: <Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal) => Promise<Reply>;
   readonly tls: TlsMaterial;
 }
 
@@ -34,41 +34,45 @@ export interface Asking {
  * @param configured each is tried, because one of them may belong to a different cluster
  * @returns undefined if nothing can be committed now, for example without quorum
  */
-export async function sharesLog({ ask, tls }: Asking, found: Endpoint, configured: readonly Endpoint[]): Promise<boolean | undefined> {
-  const soon = <T>(work: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> =>
-    within(PATIENCE_MS, undefined, work).catch(() => undefined);
+export async function sharesRaftLog(
+  { call, tls }: LogCheckClient,
+  found: Endpoint,
+  configured: readonly Endpoint[],
+): Promise<boolean | undefined> {
+  const bounded = <T>(work: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> =>
+    withTimeout(CHECK_TIMEOUT_MS, undefined, work).catch(() => undefined);
   // Every member except a learner serves an empty transaction to any client.
-  const theirs = soon(async (signal) => (await ask(found, TXN, {}, signal)).header?.clusterId);
-  const tries = configured.map(async (own) => {
+  const foundClusterId = bounded(async (signal) => (await call(found, TXN, {}, signal)).header?.clusterId);
+  const attempts = configured.map(async (own) => {
     let commits = false;
-    const follows = await soon(async (signal) => {
+    const follows = await bounded(async (signal) => {
       const commit = async (): Promise<bigint> => {
-        await ask(own, ALARM, { action: 0, memberId: 0n, alarm: 0 }, signal); // a read that goes through the raft log
+        await call(own, ALARM, { action: 0, memberId: 0n, alarm: 0 }, signal); // a read that goes through the raft log
         commits = true;
-        return (await ask(own, STATUS, {}, signal)).raftIndex;
+        return (await call(own, STATUS, {}, signal)).raftIndex;
       };
       const isForeign = async (): Promise<false> => {
-        const [foreign, { header }] = await Promise.all([theirs, ask(own, STATUS, {}, signal)]);
+        const [foreign, { header }] = await Promise.all([foundClusterId, call(own, STATUS, {}, signal)]);
         if (foreign !== undefined && foreign !== header?.clusterId) return false;
         return new Promise(() => {}); // an equal ID proves nothing
       };
-      const isOurs = followsLog({ commit, applied: () => appliedIndexAt(found, tls, signal) }, signal);
+      const isOurs = followsRaftLog({ commit, applied: () => fetchAppliedIndex(found, tls, signal) }, signal);
       // A different cluster ID is conclusive, and avoids the wait.
       return await Promise.race([isOurs, isForeign()]);
     });
     return follows ?? (commits ? false : undefined);
   });
-  const results = await Promise.all(tries);
+  const results = await Promise.all(attempts);
   return results.includes(true) || (results.includes(false) ? false : undefined);
 }
 
 /** Waits for entries until the signal aborts. */
-export async function followsLog({ commit, applied }: Indexes, signal: AbortSignal): Promise<boolean> {
+export async function followsRaftLog({ commit, applied }: Indexes, signal: AbortSignal): Promise<boolean> {
   let committed = await commit();
-  for (let time = 0; time < TIMES; time++) {
+  for (let round = 0; round < REQUIRED_COMMITS; round++) {
     let index = await applied();
     while (index < committed) {
-      await sleep(PAUSE_MS, undefined, { signal });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal });
       index = await applied();
     }
     committed = await commit();
@@ -79,12 +83,12 @@ export async function followsLog({ commit, applied }: Indexes, signal: AbortSign
 }
 
 /** etcd exposes this metric to any client, at its client address. */
-async function appliedIndexAt(endpoint: Endpoint, tls: TlsMaterial, signal: AbortSignal): Promise<bigint> {
+async function fetchAppliedIndex(endpoint: Endpoint, tls: TlsMaterial, signal: AbortSignal): Promise<bigint> {
   let index: bigint | undefined;
-  const parser = pageParser({
+  const parser = createMetricsParser({
     wanted: /^etcd_server_proposals_applied_total /,
     series: (_name, _labels, value) => void (index = BigInt(Math.trunc(value))),
     end: () => index,
   });
-  return (await readPage(new URL(`${endpoint.url}/metrics`), tls, parser, signal)).content;
+  return (await fetchMetricsPage(new URL(`${endpoint.url}/metrics`), tls, parser, signal)).content;
 }

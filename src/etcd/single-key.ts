@@ -25,7 +25,7 @@ export interface Swap {
   readonly modRevision: bigint;
 }
 
-export interface Swapped {
+export interface SwapResult {
   readonly done: boolean;
   /** The cluster revision after the transaction. */
   readonly revision: bigint;
@@ -33,7 +33,7 @@ export interface Swapped {
   readonly found: KeyValue | undefined;
 }
 
-export async function swapKey({ call }: Attempt, { key: name, value, lease = 0n, modRevision }: Swap): Promise<Swapped> {
+export async function swapKey({ call }: Attempt, { key: name, value, lease = 0n, modRevision }: Swap): Promise<SwapResult> {
   const key = Buffer.from(name);
   const { succeeded, header, responses } = await call(TXN, {
     compare: [{ key, target: COMPARE_MOD, modRevision }],

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { served } from './slots.ts';
+import { isSlotServed } from './slots.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const record = (slot: string) => ({ slot, id: 'x', by: 'somebody', at: slot });
@@ -14,5 +14,5 @@ test.each([
   ['2030-01-01T00:00:00Z', '2026-11-22T12:00:00Z', false],
   ['2030-01-01T00:00:00Z', '2030-01-01T00:00:00Z', true],
 ])('after %s, slot %s counts as served: %s', (recorded, slot, expected) => {
-  expect(served(recorded === undefined ? undefined : record(recorded), slot, NOW)).toBe(expected);
+  expect(isSlotServed(recorded === undefined ? undefined : record(recorded), slot, NOW)).toBe(expected);
 });

@@ -1,5 +1,5 @@
 /** Records the last served slot of a schedule, so that no other daemon serves it again. */
-import type { CoordinationClient } from './coordination-client.ts';
+import type { FailoverClient } from './coordination-client.ts';
 import { readKey, swapKey } from './single-key.ts';
 
 export interface SlotRecord {
@@ -13,32 +13,27 @@ export interface SlotRecord {
 /** A record further in the future than this comes from a wrong clock, and must not suppress backups until then. */
 const CLOCK_TOLERANCE_MS = 10 * 60_000;
 
-export async function readSlot(client: CoordinationClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
+export async function readSlot(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
   const found = await client.run(`reading ${key}`, signal, (attempt) => readKey(attempt, key));
   return found === undefined ? undefined : parseSlot(found.value.toString());
 }
 
 /** Whether this slot or a later one was served. Slots before a served slot no longer need a backup. */
-export function served(record: SlotRecord | undefined, slot: string, now: number): boolean {
+export function isSlotServed(record: SlotRecord | undefined, slot: string, now: number): boolean {
   if (record === undefined) return false;
   const recorded = Date.parse(record.slot);
-  const asked = Date.parse(slot);
-  if (recorded === asked) return true;
-  return recorded > asked && recorded <= now + CLOCK_TOLERANCE_MS;
+  const requested = Date.parse(slot);
+  if (recorded === requested) return true;
+  return recorded > requested && recorded <= now + CLOCK_TOLERANCE_MS;
 }
 
 /** Uses compare-and-swap, so that the newer slot wins if two daemons finish concurrently. */
-export async function recordSlot(
-  client: CoordinationClient,
-  key: string,
-  record: SlotRecord,
-  signal: AbortSignal | undefined,
-): Promise<void> {
+export async function recordSlot(client: FailoverClient, key: string, record: SlotRecord, signal: AbortSignal | undefined): Promise<void> {
   await client.run(`recording ${key}`, signal, async (attempt) => {
     let found = await readKey(attempt, key);
     for (;;) {
       const present = found === undefined ? undefined : parseSlot(found.value.toString());
-      if (served(present, record.slot, Date.now())) return;
+      if (isSlotServed(present, record.slot, Date.now())) return;
       const swapped = await swapKey(attempt, { key, value: JSON.stringify(record), modRevision: found?.modRevision ?? 0n });
       if (swapped.done) return;
       // Another daemon wrote first. The deadline of the attempt bounds this loop.

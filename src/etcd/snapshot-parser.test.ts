@@ -24,8 +24,8 @@ function collect(chunks: readonly Buffer[]) {
 }
 
 /** Splits the bytes at the given offsets. */
-function cutAt(bytes: Buffer, places: readonly number[]): Buffer[] {
-  const cuts = [...new Set(places.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b);
+function cutAt(bytes: Buffer, offsets: readonly number[]): Buffer[] {
+  const cuts = [...new Set(offsets.map((offset) => offset % (bytes.length + 1)))].sort((a, b) => a - b);
   return [0, ...cuts].map((from, index) => bytes.subarray(from, cuts[index] ?? bytes.length));
 }
 
@@ -33,7 +33,7 @@ describe('the snapshot parser', () => {
   test('the pieces add up to the database however the stream is split, and each reports how much remains', () => {
     const sizes = fc.array(fc.integer({ min: 0, max: 300 }), { minLength: 1, maxLength: 8 });
     fc.assert(
-      fc.property(sizes, fc.array(fc.nat(5_000)), fc.constantFrom('', '3.6.0'), (lengths, places, version) => {
+      fc.property(sizes, fc.array(fc.nat(5_000)), fc.constantFrom('', '3.6.0'), (lengths, offsets, version) => {
         const blobs = lengths.map((length, index) => Buffer.alloc(length, index + 1));
         const total = lengths.reduce((sum, length) => sum + length, 0);
         let left = total;
@@ -43,7 +43,7 @@ describe('the snapshot parser', () => {
             return framed(encode([2, left], [3, blob], [4, version]));
           }),
         );
-        const seen = collect(cutAt(stream, places));
+        const seen = collect(cutAt(stream, offsets));
         expect(seen.bytes).toEqual(Buffer.concat(blobs));
         expect(seen.atBoundary).toBe(true);
         // Each piece and what remains after it add up to what remained before it.

@@ -11,7 +11,7 @@ const PREFIX_LENGTH = 5;
 const FIELD = { remaining: 2, blob: 3, version: 4 } as const;
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 /** A version is a few characters long. Anything beyond this length is dropped. */
-const MAX_VERSION = 64;
+const MAX_VERSION_LENGTH = 64;
 
 type State = 'prefix' | 'tag' | 'remaining' | 'number' | 'length' | 'blob' | 'version' | 'skip';
 
@@ -59,7 +59,7 @@ export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void):
     }
     messageLeft--;
     if (state === 'version' || state === 'skip') {
-      if (state === 'version' && text.length < MAX_VERSION) text += String.fromCharCode(byte);
+      if (state === 'version' && text.length < MAX_VERSION_LENGTH) text += String.fromCharCode(byte);
       fieldLeft--;
       if (fieldLeft === 0) fieldEnds();
       return;

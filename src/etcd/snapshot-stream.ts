@@ -8,7 +8,7 @@ import { asError, WardenError } from '../errors.ts';
 import type { SnapshotCall, SnapshotSink } from './snapshot-call.ts';
 import type { SnapshotMessage } from './types.ts';
 
-export interface StreamWatch {
+export interface SnapshotStreamOptions {
   readonly endpoint: string;
   /** The maximum time without data, excluding the time in which the consumer is busy. */
   readonly idleTimeoutMs: number;
@@ -24,7 +24,7 @@ export interface StreamWatch {
  */
 export async function* snapshotBatches(
   open: (sink: SnapshotSink) => SnapshotCall,
-  watch: StreamWatch,
+  options: SnapshotStreamOptions,
 ): AsyncGenerator<readonly SnapshotMessage[], void, undefined> {
   let arrived: readonly SnapshotMessage[] | undefined;
   let received = 0;
@@ -35,10 +35,10 @@ export async function* snapshotBatches(
   function settle(next: 'ended' | WardenError): void {
     if (state !== 'open') return;
     state = next;
-    rouse();
+    wakeConsumer();
   }
 
-  function rouse(): void {
+  function wakeConsumer(): void {
     const waiting = wake;
     wake = undefined;
     waiting?.();
@@ -50,23 +50,23 @@ export async function* snapshotBatches(
       arrived = pieces;
       for (const { blob } of pieces) received += blob.length;
       ({ remaining } = pieces.at(-1)!);
-      rouse();
+      wakeConsumer();
     },
     end: () => settle('ended'),
-    failed: (error) => settle(received === 0 ? watch.explain(error) : cut(watch.explain(error))),
+    failed: (error) => settle(received === 0 ? options.explain(error) : truncatedError(options.explain(error))),
   };
   try {
     call = open(sink);
   } catch (error) {
-    throw watch.explain(error);
+    throw options.explain(error);
   }
-  const onAbort = (): void => settle(watch.explain(watch.signal?.reason));
-  watch.signal?.addEventListener('abort', onAbort, { once: true });
+  const onAbort = (): void => settle(options.explain(options.signal?.reason));
+  options.signal?.addEventListener('abort', onAbort, { once: true });
 
-  function cut(cause: WardenError): WardenError {
+  function truncatedError(cause: WardenError): WardenError {
     return new WardenError(
       'snapshot-cut',
-      `the snapshot from ${watch.endpoint} ended after ${received} of ${received + remaining + 32} bytes: ${cause.message}`,
+      `the snapshot from ${options.endpoint} ended after ${received} of ${received + remaining + 32} bytes: ${cause.message}`,
       { cause },
     );
   }
@@ -77,20 +77,20 @@ export async function* snapshotBatches(
     settle(
       new WardenError(
         'snapshot-stalled',
-        `the snapshot from ${watch.endpoint} stalled: no data for ${watch.idleTimeoutMs} ms, after ${received} bytes`,
+        `the snapshot from ${options.endpoint} stalled: no data for ${options.idleTimeoutMs} ms, after ${received} bytes`,
         { hint: 'the member is hung or the network is dropping packets; etcd-warden tries another member if there is one' },
       ),
     );
-  }, watch.idleTimeoutMs);
+  }, options.idleTimeoutMs);
 
-  function arrival(): Promise<void> {
+  function waitForData(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     wake = resolve;
     idle.refresh();
     return promise;
   }
 
-  const pace = createPace(watch.maxRate, watch.signal);
+  const throttle = createRateLimiter(options.maxRate, options.signal);
   let delivered = 0;
   try {
     for (;;) {
@@ -100,28 +100,28 @@ export async function* snapshotBatches(
         delivered = received;
         yield arrived;
         arrived = undefined;
-        const waiting = pace(delivered - before);
+        const waiting = throttle(delivered - before);
         if (waiting !== undefined)
           await waiting.catch((error: unknown) => {
-            throw watch.explain(asError(error));
+            throw options.explain(asError(error));
           });
         call.resume();
       } else if (state === 'ended') {
         return;
       } else {
-        await arrival();
+        await waitForData();
       }
     }
   } finally {
     clearTimeout(idle);
-    watch.signal?.removeEventListener('abort', onAbort);
+    options.signal?.removeEventListener('abort', onAbort);
     // This also ends the read transaction on the member.
     call.cancel();
   }
 }
 
 /** Returns a function that waits until the bytes so far are due. Idle time earns no credit, so the rate never exceeds the limit. */
-function createPace(maxRate: number, signal: AbortSignal | undefined): (bytes: number) => Promise<void> | undefined {
+function createRateLimiter(maxRate: number, signal: AbortSignal | undefined): (bytes: number) => Promise<void> | undefined {
   if (maxRate <= 0) return () => undefined;
   let due = performance.now();
   return (bytes) => {

@@ -4,7 +4,7 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { MemberClient } from './member.ts';
 import { isAuthEnabled } from '../mvcc/auth.ts';
-import { membersOf, type StoredMembership } from '../mvcc/members.ts';
+import { readStoredMembers, type StoredMembership } from '../mvcc/members.ts';
 import { PageMissing, StreamedPages } from './streamed-pages.ts';
 
 export interface StoredList extends StoredMembership {
@@ -21,7 +21,7 @@ export interface StreamOptions {
 /** @throws WardenError `not-bolt`, `bolt-damaged`, `not-etcd` */
 export async function readStoredList(file: RandomAccess, signal: AbortSignal): Promise<StoredList> {
   const db = await openBolt(file, signal);
-  return { ...(await membersOf(db, signal)), auth: await isAuthEnabled(db, signal) };
+  return { ...(await readStoredMembers(db, signal)), auth: await isAuthEnabled(db, signal) };
 }
 
 /** Streams a snapshot from the member, and cancels it as soon as the lists have arrived. */

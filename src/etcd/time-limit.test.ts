@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { interruption } from './call-errors.ts';
-import { within } from './time-limit.ts';
+import { withTimeout } from './time-limit.ts';
 
 /** Resolves with the abort reason. */
 function reasonOf(signal: AbortSignal): Promise<unknown> {
@@ -12,27 +12,27 @@ function reasonOf(signal: AbortSignal): Promise<unknown> {
 }
 
 test('the signal aborts after the timeout, which is classified like AbortSignal.timeout', async () => {
-  const timedOut = await within(1, undefined, async (inTime) => {
-    await reasonOf(inTime);
-    return interruption(inTime, 'a call');
+  const timedOut = await withTimeout(1, undefined, async (timeoutSignal) => {
+    await reasonOf(timeoutSignal);
+    return interruption(timeoutSignal, 'a call');
   });
   expect(timedOut).toMatchObject({ code: 'timeout', message: 'a call timed out' });
 });
 
 test("the signal aborts with the caller's signal and its reason, even if that has already aborted", async () => {
   const caller = new AbortController();
-  const why = new Error('stopped');
-  const during = within(60_000, caller.signal, (inTime) => {
-    caller.abort(why);
-    return reasonOf(inTime);
+  const reason = new Error('stopped');
+  const during = withTimeout(60_000, caller.signal, (timeoutSignal) => {
+    caller.abort(reason);
+    return reasonOf(timeoutSignal);
   });
-  expect(await during).toBe(why);
-  expect(await within(60_000, caller.signal, reasonOf)).toBe(why);
+  expect(await during).toBe(reason);
+  expect(await withTimeout(60_000, caller.signal, reasonOf)).toBe(reason);
 });
 
 test('the result or error of the work is passed on, and no abort listener remains', async () => {
   const { signal } = new AbortController();
-  expect(await within(60_000, signal, () => Promise.resolve(getEventListeners(signal, 'abort').length))).toBe(1);
-  await expect(within(60_000, signal, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
+  expect(await withTimeout(60_000, signal, () => Promise.resolve(getEventListeners(signal, 'abort').length))).toBe(1);
+  await expect(withTimeout(60_000, signal, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
   expect(getEventListeners(signal, 'abort')).toHaveLength(0);
 });

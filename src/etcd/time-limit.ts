@@ -3,7 +3,11 @@
  * AbortSignal.timeout, it leaks nothing: Node (24.21) retains those two until the timeout, and nested ones forever, at
  * 330 bytes per call.
  */
-export async function within<T>(timeoutMs: number, signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+export async function withTimeout<T>(
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
   const stop = new AbortController();
   const onAbort = (): void => stop.abort(signal?.reason);
   const timer = setTimeout(() => stop.abort(new DOMException('the operation timed out', 'TimeoutError')), timeoutMs);

@@ -8,7 +8,7 @@ import { checkServerIdentity, type ConnectionOptions, createSecureContext, type 
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { asError, WardenError } from '../errors.ts';
 import { readCertificates, toUtf8 } from '../config/files.ts';
-import { TRUST_EACH, trustMachine } from '../trust.ts';
+import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../trust.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from './types.ts';
 
@@ -87,10 +87,10 @@ export class TlsMaterial {
     const cert = read('certificate', certFile, readText);
     const key = read('key', keyFile, readText);
     try {
-      if (caFile === undefined) trustMachine();
-      return createSecureContext({ ...TRUST_EACH, ca, cert, key, minVersion: 'TLSv1.2' });
+      if (caFile === undefined) trustSystemCas();
+      return createSecureContext({ ...ALLOW_PARTIAL_CHAIN, ca, cert, key, minVersion: 'TLSv1.2' });
     } catch (error) {
-      const fault = faultOfPair(this.#access, cert, key, asError(error));
+      const fault = diagnoseKeyPair(this.#access, cert, key, asError(error));
       if (fault !== undefined) throw new WardenError('tls-failed', fault.message, { hint: fault.hint, cause: error });
       const files = [caFile, certFile, keyFile].filter((file) => file !== undefined).join(', ');
       throw new WardenError('tls-failed', `the TLS files cannot be used (${files}): ${asError(error).message}`, {
@@ -102,12 +102,12 @@ export class TlsMaterial {
 
   #stamp(): string {
     const { caFile, certFile, keyFile } = this.#access;
-    return [caFile, certFile, keyFile].map(stampOf).join(' ');
+    return [caFile, certFile, keyFile].map(readFileStamp).join(' ');
   }
 }
 
 /** Identifies the file at fault, which OpenSSL's error does not. */
-function faultOfPair(
+function diagnoseKeyPair(
   { certFile, keyFile }: TlsAccess,
   cert: Buffer | undefined,
   key: Buffer | undefined,
@@ -126,7 +126,7 @@ function faultOfPair(
 }
 
 /** Returns a value that changes when the file is replaced or rewritten. Kubernetes swaps a symbolic link, which changes the inode. */
-function stampOf(file: string | undefined): string {
+function readFileStamp(file: string | undefined): string {
   if (file === undefined) return '-';
   const stat = statSync(file, { throwIfNoEntry: false, bigint: true });
   return stat === undefined ? 'gone' : `${stat.ino}.${stat.size}.${stat.mtimeNs}.${stat.ctimeNs}`;
@@ -136,10 +136,10 @@ function readText(file: string): Buffer {
   return toUtf8(readFileSync(file));
 }
 
-function read<T>(what: string, file: string | undefined, how: (file: string) => T): T | undefined {
+function read<T>(what: string, file: string | undefined, reader: (file: string) => T): T | undefined {
   if (file === undefined) return undefined;
   try {
-    return how(file);
+    return reader(file);
   } catch (error) {
     throw new WardenError('tls-failed', `the ${what} file ${file} cannot be read: ${asError(error).message}`, { cause: error });
   }

@@ -5,7 +5,7 @@
 import { asError, WardenError } from '../errors.ts';
 import { abortable, keysDenied } from './call-errors.ts';
 import { DELETE, WATCH } from './codecs.ts';
-import { type Attempt, CoordinationClient } from './coordination-client.ts';
+import { type Attempt, FailoverClient } from './coordination-client.ts';
 import { credentialsOf } from './credentials.ts';
 import { MemberClient } from './member.ts';
 import { RANGE_PAGE } from './range-page.ts';
@@ -13,11 +13,11 @@ import { readKey, writeKey } from './single-key.ts';
 import type { ClusterAccess } from './types.ts';
 
 /** The timeout for a read at one member. A blocked member must not delay the others. */
-const READ_MS = 2_000;
+const READ_TIMEOUT_MS = 2_000;
 
-const SAYS_LITTLE = new Set<WardenError['code']>(['unreachable', 'learner', 'cluster-ids-disagree']);
+const UNINFORMATIVE_CODES = new Set<WardenError['code']>(['unreachable', 'learner', 'cluster-ids-disagree']);
 
-export type Upkeep = ReturnType<typeof openUpkeep>;
+export type MaintenanceClient = ReturnType<typeof openMaintenanceClient>;
 
 /**
  * Sends no request yet.
@@ -25,8 +25,8 @@ export type Upkeep = ReturnType<typeof openUpkeep>;
  * @param options.keyPrefix a prefix that a user without the root role may read
  * @throws WardenError `config-invalid` if an endpoint cannot be used
  */
-export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?: bigint; readonly keyPrefix?: string } = {}) {
-  const client = new CoordinationClient(access, { clusterId: options.clusterId });
+export function openMaintenanceClient(access: ClusterAccess, options: { readonly clusterId?: bigint; readonly keyPrefix?: string } = {}) {
+  const client = new FailoverClient(access, { clusterId: options.clusterId });
   /** This key is never written, so a watch on it has no events. */
   const unwritten = Buffer.from(`${(options.keyPrefix ?? '/etcd-warden').replace(/\/+$/, '')}/compacted`);
 
@@ -36,9 +36,9 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
     signal: AbortSignal | undefined,
     operation: (attempt: Attempt) => Promise<T>,
   ): Promise<T> {
-    const [doing, timeoutMs] = what === 'read' ? (['reading', READ_MS] as const) : (['writing', undefined] as const);
+    const [action, timeoutMs] = what === 'read' ? (['reading', READ_TIMEOUT_MS] as const) : (['writing', undefined] as const);
     try {
-      return await client.run(`${doing} ${key}`, signal, operation, { timeoutMs });
+      return await client.run(`${action} ${key}`, signal, operation, { timeoutMs });
     } catch (error) {
       if (error instanceof WardenError && error.code === 'permission-denied') throw keysDenied(error, access.user, what, key);
       throw error;
@@ -48,7 +48,7 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
   return {
     /** Like {@link MemberClient.compact}, at any member. To wait for another member, compact the same revision there. */
     async compact(revision: bigint, limits: Parameters<MemberClient['compact']>[1]): Promise<'compacted' | 'already'> {
-      const member = await quorate(access, client, limits.signal);
+      const member = await findMemberInQuorum(access, client, limits.signal);
       try {
         return await member.compact(revision, limits);
       } finally {
@@ -59,7 +59,7 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
     async compactRevision(signal?: AbortSignal): Promise<bigint | undefined> {
       try {
         return await client.run('reading the compact revision', signal, (attempt) => compactRevision(attempt, unwritten), {
-          timeoutMs: READ_MS,
+          timeoutMs: READ_TIMEOUT_MS,
         });
       } catch (error) {
         if (signal?.aborted) throw error;
@@ -87,13 +87,13 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
 }
 
 /** Returns the first member that serves a linearizable read. A call that takes minutes must not go to a hung member. */
-async function quorate(access: ClusterAccess, client: CoordinationClient, signal: AbortSignal | undefined): Promise<MemberClient> {
+async function findMemberInQuorum(access: ClusterAccess, client: FailoverClient, signal: AbortSignal | undefined): Promise<MemberClient> {
   const members = credentialsOf(access).endpoints.map(({ url }) => new MemberClient(access, url));
   const stop = new AbortController();
   const failures: WardenError[] = [];
   let first: MemberClient | undefined;
   try {
-    const tries = members.map(async (member) => {
+    const attempts = members.map(async (member) => {
       try {
         // A member that has become its own cluster would respond first.
         await client.admit(member.endpoint, stop.signal);
@@ -104,11 +104,11 @@ async function quorate(access: ClusterAccess, client: CoordinationClient, signal
         throw error;
       }
     });
-    first = await abortable(Promise.any(tries), signal, 'searching for a member that responds');
+    first = await abortable(Promise.any(attempts), signal, 'searching for a member that responds');
     return first;
   } catch (error) {
     if (error instanceof WardenError) throw error;
-    throw failures.find(({ code }) => !SAYS_LITTLE.has(code)) ?? failures[0] ?? error;
+    throw failures.find(({ code }) => !UNINFORMATIVE_CODES.has(code)) ?? failures[0] ?? error;
   } finally {
     stop.abort();
     for (const member of members) if (member !== first) member.close();
@@ -121,18 +121,18 @@ async function quorate(access: ClusterAccess, client: CoordinationClient, signal
  * whether anything was compacted. That read is linearizable, because the member serves the watch from its applied
  * state.
  */
-async function compactRevision({ call, converse }: Attempt, key: Buffer): Promise<bigint> {
+async function compactRevision({ call, exchange }: Attempt, key: Buffer): Promise<bigint> {
   try {
     await call(RANGE_PAGE, { key, revision: 1n, keysOnly: true });
     return 0n;
   } catch (error) {
     if (!asError(error).message.includes('required revision has been compacted')) throw error;
   }
-  return converse(
+  return exchange(
     WATCH,
     { createRequest: { key, startRevision: 1n } },
     {
-      answered({ compactRevision, canceled, cancelReason }) {
+      onResponse({ compactRevision, canceled, cancelReason }) {
         if (compactRevision > 0n) return compactRevision;
         if (canceled) throw new Error(cancelReason);
         return undefined;

@@ -7,7 +7,7 @@ export function isStopped(error: MemberError | undefined): boolean {
 }
 
 /** Whether the dial timeout expired. */
-export function isLateConnection(error: MemberError): boolean {
+export function isDialTimeout(error: MemberError): boolean {
   return error.connection === 'dial-timeout';
 }
 
@@ -38,7 +38,7 @@ function strayText({ clusterId, memberId, removed }: Stray, own: bigint): string
 }
 
 /** Returns the notes for the operator: absent members, stray endpoints and the notes of the probe. */
-export function remarksOf(view: ClusterView): string[] {
+export function notesOf(view: ClusterView): string[] {
   const absent = absentOf(view).map(({ endpoint, name, error, stray }) =>
     stray === undefined
       ? `${name ?? endpoint} does not respond: ${error}`

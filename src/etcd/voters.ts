@@ -39,7 +39,7 @@ export function hasMajority(members: readonly Member[]): boolean {
   return healthyOf({ members }).length >= majority(votersOf({ members }).length);
 }
 
-interface Heir {
+interface SuccessorCandidate {
   readonly readMs: number | undefined;
   /** The number of raft entries that the voter lacks. A lagging voter would first have to catch up. */
   readonly lag: bigint;
@@ -48,9 +48,9 @@ interface Heir {
 }
 
 /** Picks the next leader: a voter that serves reads, needs no pause itself, and lags the least. */
-export function successorAmong<T>(voters: readonly T[], heirOf: (voter: T) => Heir): T | undefined {
+export function successorAmong<T>(voters: readonly T[], candidateOf: (voter: T) => SuccessorCandidate): T | undefined {
   return voters
-    .map((voter) => ({ voter, ...heirOf(voter) }))
+    .map((voter) => ({ voter, ...candidateOf(voter) }))
     .filter(({ readMs }) => readMs !== undefined)
     .toSorted((a, b) => Number(a.due ?? false) - Number(b.due ?? false) || Number(a.lag - b.lag) || (a.readMs ?? 0) - (b.readMs ?? 0))[0]
     ?.voter;

@@ -3,16 +3,16 @@ import { status as Code } from '@grpc/grpc-js';
 import type { Endpoint } from './endpoint.ts';
 import { callStream, failure, type StreamLimits } from './http2-call.ts';
 import type { TlsMaterial } from './tls.ts';
-import { createWatchParser, progressRequest, type WatchAnswer, watchRequest } from './watch-parser.ts';
+import { createWatchParser, progressRequest, type WatchResponse, watchRequest } from './watch-parser.ts';
 
 export const WATCH_METHOD = 'Watch/Watch';
 
 /** At 5 000 writes per second, this delay batches a hundred writes into each read. */
-const REST_MS = 20;
+const BATCH_DELAY_MS = 20;
 
 export interface WatchSink {
   /** The events are valid only until the call returns. */
-  answer(answer: WatchAnswer): void;
+  onResponse(response: WatchResponse): void;
   /** Called once, when the stream has ended for any reason but `close`. */
   ended(error: Error): void;
 }
@@ -32,12 +32,12 @@ export function callWatch(endpoint: Endpoint, tls: TlsMaterial, startRevision: b
     endpoint,
     tls,
     method: WATCH_METHOD,
-    restMs: REST_MS,
+    batchDelayMs: BATCH_DELAY_MS,
     // Without a leader, the member would keep the stream open and send nothing.
     headers: { hasleader: 'true' },
     // A turn can contain more responses after the one that made the caller close.
-    parser: createWatchParser((answer) => {
-      if (!closed) sink.answer(answer);
+    parser: createWatchParser((response) => {
+      if (!closed) sink.onResponse(response);
     }),
     ended(error) {
       closed = true;

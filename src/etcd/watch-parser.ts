@@ -22,7 +22,7 @@ export interface WatchEvent {
   readonly record: Buffer;
 }
 
-export interface WatchAnswer {
+export interface WatchResponse {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** The member's latest revision. It is ahead of the events while the watch is catching up. */
@@ -38,12 +38,12 @@ export interface WatchAnswer {
   readonly events: readonly WatchEvent[];
 }
 
-const FRAME = 5;
+const PREFIX_LENGTH = 5;
 /**
  * A fragmented response is at most one event, or slightly more than `--max-request-bytes`. That flag has no upper
  * limit, but no member accepts a raft message above 512 MiB (rafthttp/msg_codec.go), and each event was such a message.
  */
-export const LONGEST_ANSWER = 512 * 2 ** 20;
+export const MAX_WATCH_RESPONSE_BYTES = 512 * 2 ** 20;
 
 export interface WatchParser {
   /** Chunks must stay valid until `turnEnds`. */
@@ -54,78 +54,86 @@ export interface WatchParser {
 
 /**
  * Merges the responses of one turn that contain only events, because a busy cluster sends one response per write.
- * @param take receives the responses in order. The events are valid only until it returns.
+ * @param onResponse receives the responses in order. The events are valid only until it returns.
  * @throws WardenError `not-etcd` for bytes that are not a watch response, RangeError for a message that etcd cannot
  *   send
  */
-export function createWatchParser(take: (answer: WatchAnswer) => void): WatchParser {
+export function createWatchParser(onResponse: (response: WatchResponse) => void): WatchParser {
   const parts: Buffer[] = [];
-  let held = 0;
-  let needed = FRAME;
-  let joined: Parsed | undefined;
+  let buffered = 0;
+  let needed = PREFIX_LENGTH;
+  let merged: ParsedResponse | undefined;
 
   function flush(): void {
-    const answer = joined;
-    joined = undefined;
-    if (answer !== undefined) take(answer);
+    const response = merged;
+    merged = undefined;
+    if (response !== undefined) onResponse(response);
   }
 
-  function add(answer: Parsed): void {
-    if (joined !== undefined && isPlain(answer) && answer.clusterId === joined.clusterId && answer.memberId === joined.memberId) {
-      for (const event of answer.events) joined.events.push(event);
-      joined.revision = answer.revision;
-      joined.raftTerm = answer.raftTerm;
+  function add(response: ParsedResponse): void {
+    if (
+      merged !== undefined &&
+      hasOnlyEvents(response) &&
+      response.clusterId === merged.clusterId &&
+      response.memberId === merged.memberId
+    ) {
+      for (const event of response.events) merged.events.push(event);
+      merged.revision = response.revision;
+      merged.raftTerm = response.raftTerm;
       return;
     }
     flush();
-    if (isPlain(answer)) joined = answer;
-    else take(answer);
+    if (hasOnlyEvents(response)) merged = response;
+    else onResponse(response);
   }
 
   return {
     write(chunk) {
-      held += chunk.length;
-      if (held < needed) {
+      buffered += chunk.length;
+      if (buffered < needed) {
         parts.push(Buffer.from(chunk));
         return;
       }
-      const bytes = parts.length === 0 ? chunk : Buffer.concat([...parts, chunk], held);
+      const bytes = parts.length === 0 ? chunk : Buffer.concat([...parts, chunk], buffered);
       let at = 0;
       for (;;) {
-        needed = FRAME;
-        if (bytes.length - at < FRAME) break;
+        needed = PREFIX_LENGTH;
+        if (bytes.length - at < PREFIX_LENGTH) break;
         if (bytes[at] !== 0) throw new RangeError('a compressed message, although compression was not requested');
         const length = bytes.readUInt32BE(at + 1);
-        if (length > LONGEST_ANSWER) throw new RangeError(`a message of ${length} bytes, but etcd sends at most ${LONGEST_ANSWER}`);
-        needed = FRAME + length;
+        if (length > MAX_WATCH_RESPONSE_BYTES)
+          throw new RangeError(`a message of ${length} bytes, but etcd sends at most ${MAX_WATCH_RESPONSE_BYTES}`);
+        needed = PREFIX_LENGTH + length;
         if (bytes.length - at < needed) break;
-        add(parseAnswer(bytes.subarray(at + FRAME, at + needed)));
+        add(parseWatchResponse(bytes.subarray(at + PREFIX_LENGTH, at + needed)));
         at += needed;
       }
       parts.length = 0;
-      held = bytes.length - at;
-      if (held > 0) parts.push(Buffer.from(bytes.subarray(at)));
+      buffered = bytes.length - at;
+      if (buffered > 0) parts.push(Buffer.from(bytes.subarray(at)));
     },
     turnEnds: flush,
     get atBoundary() {
-      return held === 0;
+      return buffered === 0;
     },
   };
 }
 
-type Parsed = { -readonly [Field in keyof Omit<WatchAnswer, 'events'>]: WatchAnswer[Field] } & { readonly events: WatchEvent[] };
+type ParsedResponse = { -readonly [Field in keyof Omit<WatchResponse, 'events'>]: WatchResponse[Field] } & {
+  readonly events: WatchEvent[];
+};
 
-function isPlain({ created, canceled, fragment, events }: WatchAnswer): boolean {
+function hasOnlyEvents({ created, canceled, fragment, events }: WatchResponse): boolean {
   return !created && !canceled && !fragment && events.length > 0;
 }
 
-const NOTHING = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
+const EMPTY_HEADER = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
 
 /** Parses one message without its gRPC prefix. */
-export function parseAnswer(bytes: Buffer): Parsed {
+export function parseWatchResponse(bytes: Buffer): ParsedResponse {
   const cursor: Cursor = { bytes, at: 0, what: 'a watch response' };
   const events: WatchEvent[] = [];
-  let header = NOTHING;
+  let header = EMPTY_HEADER;
   let [created, canceled, fragment] = [false, false, false];
   let compactRevision = 0n;
   let cancelReason = '';
@@ -150,9 +158,9 @@ function readFlag(cursor: Cursor, tag: number): boolean {
   return readUnsigned(cursor) !== 0;
 }
 
-export function parseHeader(bytes: Buffer): typeof NOTHING {
+export function parseHeader(bytes: Buffer): typeof EMPTY_HEADER {
   const cursor: Cursor = { bytes, at: 0, what: 'a response header' };
-  const header = { ...NOTHING };
+  const header = { ...EMPTY_HEADER };
   while (cursor.at < bytes.length) {
     const tag = readTag(cursor);
     const field = tag >>> 3;
@@ -193,8 +201,8 @@ export function progressRequest(): Buffer {
 }
 
 function message(body: Buffer): Buffer {
-  const framed = Buffer.alloc(FRAME + body.length);
+  const framed = Buffer.alloc(PREFIX_LENGTH + body.length);
   framed.writeUInt32BE(body.length, 1);
-  body.copy(framed, FRAME);
+  body.copy(framed, PREFIX_LENGTH);
   return framed;
 }

@@ -19,13 +19,13 @@ test('a response without a cluster ID is attributed to a proxy, not to a differe
   onTestFinished(() => void server.close());
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const access = accessOf({ ...clusterConfig(), endpoints: [endpoint] });
-  const answers: unknown[] = [];
-  const onAnswer = (answer: unknown): void => void answers.push(answer);
+  const responses: unknown[] = [];
+  const onResponse = (response: unknown): void => void responses.push(response);
   const members = ['http://10.0.0.1:2379', 'http://10.0.0.2:2379'];
-  const options = { endpoint, from: 1n, signal: AbortSignal.timeout(10_000), onAnswer, askEveryMs: 5_000, members };
+  const options = { endpoint, from: 1n, signal: AbortSignal.timeout(10_000), onResponse, progressIntervalMs: 5_000, members };
   await expect(watchMember(access, options)).rejects.toMatchObject({
     code: 'refused',
     hint: 'set endpoints to http://10.0.0.1:2379,http://10.0.0.2:2379',
   });
-  expect(answers).toEqual([]);
+  expect(responses).toEqual([]);
 });

@@ -4,10 +4,10 @@ import { explainCall, interruption } from './call-errors.ts';
 import { credentialsOf } from './credentials.ts';
 import type { ClusterAccess } from './types.ts';
 import { callWatch, WATCH_METHOD } from './watch-call.ts';
-import type { WatchAnswer } from './watch-parser.ts';
+import type { WatchResponse } from './watch-parser.ts';
 
 /** How long the remaining changes may take to arrive after the abort. */
-const LAST_MS = 1_000;
+const DRAIN_TIMEOUT_MS = 1_000;
 
 export interface WatchOptions {
   readonly endpoint: string;
@@ -20,20 +20,20 @@ export interface WatchOptions {
    * but responses that have already arrived are still delivered.
    * @returns `stop` to end the watch
    */
-  readonly onAnswer: (answer: WatchAnswer) => void | 'stop' | Promise<void>;
+  readonly onResponse: (response: WatchResponse) => void | 'stop' | Promise<void>;
   /** The interval between progress requests, which show that the stream is still alive. */
-  readonly askEveryMs: number;
+  readonly progressIntervalMs: number;
   /** The addresses that the members advertise, for error hints. */
   readonly members?: readonly string[];
 }
 
 /**
- * Resolves when `onAnswer` returns `stop`.
+ * Resolves when `onResponse` returns `stop`.
  * @throws WardenError the reason why the stream ended: `unreachable`, `no-quorum`, `permission-denied`, `interrupted`
  *   and so on
  */
 export async function watchMember(access: ClusterAccess, options: WatchOptions): Promise<void> {
-  const { endpoint, from, signal, onAnswer, askEveryMs, members = [] } = options;
+  const { endpoint, from, signal, onResponse, progressIntervalMs, members = [] } = options;
   const credentials = credentialsOf(access);
   const address = credentials.parse(endpoint);
   const token = await credentials.tokenAt(address, { signal, optional: false });
@@ -41,8 +41,8 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const fail = (error: Error): void =>
     reject(explainCall(error, { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined }));
-  let heard = true;
-  let last: NodeJS.Timeout | undefined;
+  let responded = true;
+  let drainTimer: NodeJS.Timeout | undefined;
   let waiting = 0;
   const call = callWatch(
     address,
@@ -50,21 +50,21 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
     from,
     { token, dialTimeoutMs: access.dialTimeoutMs },
     {
-      answer(answer) {
-        heard = true;
-        if (answer.clusterId === 0n) {
+      onResponse(response) {
+        responded = true;
+        if (response.clusterId === 0n) {
           call.close();
-          reject(throughProxy(address.url, members));
+          reject(grpcProxyError(address.url, members));
           return;
         }
-        const taken = onAnswer(answer);
-        if (taken === 'stop') {
+        const result = onResponse(response);
+        if (result === 'stop') {
           call.close();
           resolve();
-        } else if (taken !== undefined) {
+        } else if (result !== undefined) {
           waiting += 1;
           call.pause();
-          taken.then(
+          result.then(
             () => {
               waiting -= 1;
               if (waiting === 0) call.resume();
@@ -76,46 +76,48 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
           );
         }
         // The response to the final progress request arrives after all earlier changes.
-        if (last !== undefined && answer.events.length === 0) interrupt();
+        if (drainTimer !== undefined && response.events.length === 0) interrupt();
       },
       ended: fail,
     },
   );
-  const asking = setInterval(() => {
+  const progressTimer = setInterval(() => {
     if (waiting > 0) return;
-    if (!heard) {
+    if (!responded) {
       call.close();
       // The gRPC proxy does not forward progress requests.
       const hint = `if this address is an etcd grpc-proxy, set endpoints to ${addressesOf(members)}`;
       reject(
-        new WardenError('unreachable', `${address.url} did not respond to a watch progress request within ${2 * askEveryMs} ms`, { hint }),
+        new WardenError('unreachable', `${address.url} did not respond to a watch progress request within ${2 * progressIntervalMs} ms`, {
+          hint,
+        }),
       );
       return;
     }
-    heard = false;
+    responded = false;
     call.requestProgress();
-  }, askEveryMs);
+  }, progressIntervalMs);
   function interrupt(): void {
     call.close();
     reject(interruption(signal, 'the watch'));
   }
   const onAbort = (): void => {
-    last = setTimeout(interrupt, LAST_MS);
+    drainTimer = setTimeout(interrupt, DRAIN_TIMEOUT_MS);
     call.requestProgress();
   };
   signal.addEventListener('abort', onAbort, { once: true });
   try {
     await promise;
   } finally {
-    clearInterval(asking);
-    clearTimeout(last);
+    clearInterval(progressTimer);
+    clearTimeout(drainTimer);
     signal.removeEventListener('abort', onAbort);
     call.close();
   }
 }
 
 /** `etcd grpc-proxy` generates some responses itself, without a cluster ID. That does not indicate a different history. */
-function throughProxy(url: string, members: readonly string[]): WardenError {
+function grpcProxyError(url: string, members: readonly string[]): WardenError {
   return new WardenError('refused', `${url} is an etcd grpc-proxy, which does not report which cluster its changes come from`, {
     hint: `set endpoints to ${addressesOf(members)}`,
   });

@@ -1,26 +1,26 @@
 import { describe, expect, test } from 'vitest';
-import { seen, sightOf } from '../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../test/support/membership.ts';
 import type { HashComparison } from './hashes.ts';
-import { judgeData, type KnownData } from './wrong-data.ts';
+import { evaluateMemberData, type DataEvidence } from './wrong-data.ts';
 
-const members = [seen(1n), seen(2n), seen(3n)];
-const view = sightOf(members);
-const armed = (memberId: bigint): KnownData['view'] => sightOf(members, { alarms: [{ type: 'CORRUPT', memberId }] });
+const members = [memberView(1n), memberView(2n), memberView(3n)];
+const view = clusterViewOf(members);
+const withAlarm = (memberId: bigint): DataEvidence['view'] => clusterViewOf(members, { alarms: [{ type: 'CORRUPT', memberId }] });
 const REASON = 'm1 has other data than m3 at revisions 5 and 7';
 
 /** Undefined means that the member returns no hash. */
 function hashes(verdict: HashComparison['verdict'], ...values: (number | undefined)[]): HashComparison {
-  const told = values.map((hash, index) => ({
+  const hashed = values.map((hash, index) => ({
     id: BigInt(index + 1),
     member: `m${index + 1}`,
     error: hash === undefined ? ({ code: 'timeout', message: 'no response' } as const) : undefined,
     ...(hash === undefined ? {} : { hash, compactRevision: 5n }),
   }));
-  return { verdict, revision: 9n, members: told, message: `${verdict} at revision 9` };
+  return { verdict, revision: 9n, members: hashed, message: `${verdict} at revision 9` };
 }
 
-const verdict = (known: KnownData) => {
-  const { kind, wrong } = judgeData(known);
+const verdict = (known: DataEvidence) => {
+  const { kind, wrong } = evaluateMemberData(known);
   return [kind, ...wrong.map(({ name }) => name)];
 };
 
@@ -32,18 +32,18 @@ describe('the member with wrong data', () => {
   });
 
   test('is determined by the hashes, even if an alarm names a different member', () => {
-    expect(verdict({ view: armed(2n), hashes: hashes('differ', 8, 7, 7) })).toEqual(['named', 'm1']);
-    expect(verdict({ view: armed(2n) })).toEqual(['unknown']);
-    expect(judgeData({ view: armed(2n) }).evidence).toEqual(['CORRUPT is active for m2']);
-    expect(judgeData({ view: armed(0n) }).evidence).toEqual(['CORRUPT is active without a member ID']);
+    expect(verdict({ view: withAlarm(2n), hashes: hashes('differ', 8, 7, 7) })).toEqual(['named', 'm1']);
+    expect(verdict({ view: withAlarm(2n) })).toEqual(['unknown']);
+    expect(evaluateMemberData({ view: withAlarm(2n) }).evidence).toEqual(['CORRUPT is active for m2']);
+    expect(evaluateMemberData({ view: withAlarm(0n) }).evidence).toEqual(['CORRUPT is active without a member ID']);
   });
 
   test('is taken from the last compared backup, until the member is replaced or the members agree', () => {
     const recorded = { members: ['m1'], reason: REASON, wrong: [{ id: '1', name: 'm1' }] };
     expect(verdict({ view, recorded })).toEqual(['named', 'm1']);
-    expect(judgeData({ view, recorded }).evidence).toEqual([REASON]);
+    expect(evaluateMemberData({ view, recorded }).evidence).toEqual([REASON]);
     expect(verdict({ view, recorded, hashes: hashes('agree', 7, 7, 7) })).toEqual(['equal']);
-    const replaced = sightOf([seen(9n, { name: 'm1' }), ...members.slice(1)]);
+    const replaced = clusterViewOf([memberView(9n, { name: 'm1' }), ...members.slice(1)]);
     expect(verdict({ view: replaced, recorded })).toEqual(['equal']);
     // A record may have only the name, which the new member has too.
     expect(verdict({ view, recorded: { ...recorded, wrong: [{ name: 'm1' }] } })).toEqual(['unknown']);
@@ -53,15 +53,15 @@ describe('the member with wrong data', () => {
   test('is found by the key comparison if two members are damaged at different keys', () => {
     const parts = { wrong: [1n, 2n], evidence: ['m1 has different data than the majority, first at key "/a"'] };
     expect(verdict({ view, hashes: { ...hashes('differ', 8, 9, 7), parts } })).toEqual(['named', 'm1', 'm2']);
-    expect(judgeData({ view, hashes: { ...hashes('differ', 8, 9, 7), parts } }).evidence[0]).toBe(parts.evidence[0]);
+    expect(evaluateMemberData({ view, hashes: { ...hashes('differ', 8, 9, 7), parts } }).evidence[0]).toBe(parts.evidence[0]);
   });
 
   test('is not named from the hashes of releases with a hashing bug, unless an alarm confirms them', () => {
     expect(verdict({ view, hashes: hashes('unclear', 8, 7, 7) })).toEqual(['equal']);
-    expect(verdict({ view: armed(0n), hashes: hashes('unclear', 8, 7, 7) })).toEqual(['named', 'm1']);
+    expect(verdict({ view: withAlarm(0n), hashes: hashes('unclear', 8, 7, 7) })).toEqual(['named', 'm1']);
   });
 
   test('does not exist without any evidence', () => {
-    expect(judgeData({ view })).toEqual({ kind: 'equal', wrong: [], evidence: [] });
+    expect(evaluateMemberData({ view })).toEqual({ kind: 'equal', wrong: [], evidence: [] });
   });
 });

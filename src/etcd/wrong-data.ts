@@ -8,7 +8,7 @@ import { type RecordedDifference, unrepaired } from './recorded-difference.ts';
 import type { ClusterView, Member } from './types.ts';
 import { labelOf } from './view.ts';
 
-export interface KnownData {
+export interface DataEvidence {
   readonly view: Pick<ClusterView, 'members' | 'alarms' | 'listed'>;
   /** Undefined if the members were not compared in this run. */
   readonly hashes?: HashComparison | undefined;
@@ -27,33 +27,33 @@ export interface DataVerdict {
   readonly evidence: readonly string[];
 }
 
-export function judgeData({ view, hashes, ...known }: KnownData): DataVerdict {
+export function evaluateMemberData({ view, hashes, ...known }: DataEvidence): DataVerdict {
   const recorded = unrepaired(known.recorded, view);
   const alarm = alarmText(view);
   const evidence = [...(hashes?.parts?.evidence ?? []), hashes?.message, recorded?.reason, alarm].filter((one) => one !== undefined);
-  const is = (kind: DataVerdict['kind'], wrong: readonly Member[] = []): DataVerdict => ({ kind, wrong, evidence });
-  if (hashes?.verdict === 'agree') return is('equal');
+  const verdict = (kind: DataVerdict['kind'], wrong: readonly Member[] = []): DataVerdict => ({ kind, wrong, evidence });
+  if (hashes?.verdict === 'agree') return verdict('equal');
   const differ = hashes?.verdict === 'differ';
   // Some releases have a hashing bug. A mismatch then counts only together with the alarm.
   const compared = differ || alarm !== undefined ? (outvoted(hashes?.members ?? []) ?? hashes?.parts?.wrong ?? []) : [];
   if (compared.length > 0)
-    return is(
+    return verdict(
       'named',
       view.members.filter(({ id }) => compared.includes(id)),
     );
-  if (differ) return is('unknown');
+  if (differ) return verdict('unknown');
   const ids = recorded?.wrong?.map(({ id }) => id);
   // A record may have only names, and a replacement member has the same name.
-  if (ids === undefined || ids.includes(undefined)) return is(recorded === undefined && alarm === undefined ? 'equal' : 'unknown');
-  return is(
+  if (ids === undefined || ids.includes(undefined)) return verdict(recorded === undefined && alarm === undefined ? 'equal' : 'unknown');
+  return verdict(
     'named',
     view.members.filter(({ id }) => ids.includes(hex(id))),
   );
 }
 
-function alarmText({ alarms, members }: KnownData['view']): string | undefined {
-  const accused = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
-  if (accused.length === 0) return undefined;
-  const names = accused.flatMap((id) => (id === 0n ? [] : [labelOf(members.find((one) => one.id === id) ?? { id, name: '' })]));
+function alarmText({ alarms, members }: DataEvidence['view']): string | undefined {
+  const alarmedIds = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
+  if (alarmedIds.length === 0) return undefined;
+  const names = alarmedIds.flatMap((id) => (id === 0n ? [] : [labelOf(members.find((one) => one.id === id) ?? { id, name: '' })]));
   return names.length === 0 ? 'CORRUPT is active without a member ID' : `CORRUPT is active for ${names.join(', ')}`;
 }

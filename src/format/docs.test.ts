@@ -4,7 +4,7 @@ import { sampleAcceptance, sampleCheck, sampleManifest, sampleRestore } from '..
 import { ACCEPTANCE_FIELDS, CHECK_FIELDS } from './facts.ts';
 import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES } from './manifest.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_FIELDS, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
-import { TEXT_LENGTH } from './shape.ts';
+import { MAX_TEXT_LENGTH } from './shape.ts';
 import type { Acceptance, Check, Manifest } from './types.ts';
 
 const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');
@@ -99,7 +99,7 @@ describe('docs/formats.md', () => {
   test('states the size limit of a manifest', () => {
     expect(MANIFEST_MAX_BYTES).toBe(8 * 1024);
     expect(page).toContain('at most 8 KiB');
-    expect(TEXT_LENGTH).toBeLessThan(MANIFEST_MAX_BYTES);
+    expect(MAX_TEXT_LENGTH).toBeLessThan(MANIFEST_MAX_BYTES);
   });
 });
 

@@ -1,7 +1,7 @@
 /** Encodes and decodes checks of backups and facts about generations. They are immutable, and the newest of a kind wins. */
 import { WardenError } from '../errors.ts';
 import { parseKey } from './keys.ts';
-import { parseJson, readProof, serialized, tidyText } from './manifest.ts';
+import { parseJson, readProof, serialize, sanitizeText } from './manifest.ts';
 import { readEmbeddedRecord } from './restore-record.ts';
 import { signJson } from './signed.ts';
 import type { Signer } from './sshsig.ts';
@@ -25,7 +25,7 @@ import {
   type Fields,
   type Reader,
 } from './shape.ts';
-import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type Check, type DrillFigures } from './types.ts';
+import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type Check, type DrillStats } from './types.ts';
 
 export const FACT_SCHEMA = 1;
 
@@ -37,7 +37,7 @@ export const ACCEPTANCE_MAX_BYTES = 12_288;
 /** This many digests fit into one fact. */
 export const MAX_OBJECTS = 40;
 
-export const DRILL_FIELDS: Fields<DrillFigures> = {
+export const DRILL_FIELDS: Fields<DrillStats> = {
   level: oneOf('started', 'offline'),
   recoveryMs: optional(integer),
   revision: optional(decimal),
@@ -56,7 +56,7 @@ export const CHECK_FIELDS: Fields<Check> = {
   level: optional(oneOf('stored', 'content', 'proved')),
   outcome: optional(oneOf('ok', 'failed', 'inconclusive')),
   proof: optional(readProof),
-  drill: optional(record<DrillFigures>(DRILL_FIELDS)),
+  drill: optional(record<DrillStats>(DRILL_FIELDS)),
   reason: optional(text),
   code: optional(text),
   manifest: optional(packed),
@@ -85,13 +85,13 @@ const readAcceptanceFields = record<Acceptance>(ACCEPTANCE_FIELDS);
 /** @throws WardenError `manifest-invalid` if readers would reject the check */
 export function encodeCheck(check: Check, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeCheck({ ...check, signature }), signer);
-  return serialized(readCheck(tidied(check)));
+  return serialize(readCheck(withSanitizedReason(check)));
 }
 
 /** @throws WardenError `manifest-invalid` if readers would reject the acceptance */
 export function encodeAcceptance(acceptance: Acceptance, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeAcceptance({ ...acceptance, signature }), signer);
-  return serialized(readAcceptance(tidied(acceptance)));
+  return serialize(readAcceptance(withSanitizedReason(acceptance)));
 }
 
 /**
@@ -102,7 +102,7 @@ export function decodeCheck(bytes: Uint8Array, key: string): Check {
   const check = readCheck(parseFact(bytes, FACT_MAX_BYTES));
   const parsed = parseKey(key);
   if (parsed?.type !== 'check' || parsed.id !== check.id || parsed.kind !== check.kind || parsed.timeMs !== Date.parse(check.time)) {
-    throw misplaced(key, `a ${check.kind} of ${check.id} at ${check.time}`);
+    throw keyMismatchError(key, `a ${check.kind} of ${check.id} at ${check.time}`);
   }
   return check;
 }
@@ -115,7 +115,7 @@ export function decodeAcceptance(bytes: Uint8Array, key: string): Acceptance {
   const acceptance = readAcceptance(parseFact(bytes, ACCEPTANCE_MAX_BYTES));
   const parsed = parseKey(key);
   if (parsed?.type !== 'acceptance' || parsed.kind !== acceptance.kind || parsed.timeMs !== Date.parse(acceptance.time)) {
-    throw misplaced(key, `${acceptance.kind} at ${acceptance.time}`);
+    throw keyMismatchError(key, `${acceptance.kind} at ${acceptance.time}`);
   }
   return acceptance;
 }
@@ -152,10 +152,10 @@ function readAcceptance(value: unknown): Acceptance {
   return acceptance;
 }
 
-function tidied<T extends { readonly reason?: string }>(fact: T): T {
-  return fact.reason === undefined ? fact : { ...fact, reason: tidyText(fact.reason) };
+function withSanitizedReason<T extends { readonly reason?: string }>(fact: T): T {
+  return fact.reason === undefined ? fact : { ...fact, reason: sanitizeText(fact.reason) };
 }
 
-function misplaced(key: string, content: string): WardenError {
+function keyMismatchError(key: string, content: string): WardenError {
   return new WardenError('manifest-invalid', `${key} contains ${content}: it was copied or renamed`);
 }

@@ -49,7 +49,7 @@ export function isLineage(text: string): boolean {
 }
 
 /** Whether the text could be an ID prefix that a user copied. A prefix must include at least the date. */
-export function beginsLikeId(text: string): boolean {
+export function isIdPrefix(text: string): boolean {
   return /^\d{8}T/.test(text);
 }
 

@@ -96,13 +96,13 @@ function parseBackupObject(cluster: string, name: string): ParsedKey | undefined
 }
 
 function parseFact(cluster: string, subject: string, name: string): ParsedKey | undefined {
-  const [, stamp = '', word, suffix] = /^([^-]+)-([a-z]+)(?:-([^-]+))?\.json$/.exec(name) ?? [];
+  const [, stamp = '', kindName, suffix] = /^([^-]+)-([a-z]+)(?:-([^-]+))?\.json$/.exec(name) ?? [];
   const timeMs = timeOfStamp(stamp);
   if (timeMs === undefined || (suffix !== undefined && !isSuffix(suffix))) return undefined;
   if (subject === 'generations') {
-    const kind = ACCEPTANCE_KINDS.find((each) => each === word);
+    const kind = ACCEPTANCE_KINDS.find((each) => each === kindName);
     return kind === undefined ? undefined : { type: 'acceptance', cluster, timeMs, kind };
   }
-  const kind = CHECK_KINDS.find((each) => each === word);
+  const kind = CHECK_KINDS.find((each) => each === kindName);
   return kind === undefined || !isId(subject) ? undefined : { type: 'check', cluster, id: subject, timeMs, kind };
 }

@@ -5,7 +5,7 @@
 import type { Manifest } from './types.ts';
 
 /** Counts how many of these fields the manifest has. */
-export function countLater({ files, follows, imported, disagreement, kubernetes }: Manifest): number {
+export function countLaterFields({ files, follows, imported, disagreement, kubernetes }: Manifest): number {
   return [files, follows, imported?.undated, disagreement?.wrong, kubernetes].filter((field) => field !== undefined).length;
 }
 

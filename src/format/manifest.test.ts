@@ -4,7 +4,7 @@ import { WardenError } from '../errors.ts';
 import { sampleManifest } from '../../test/support/manifests.ts';
 import { manifestKey } from './keys.ts';
 import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES, MAX_FILE_PATHS } from './manifest.ts';
-import { TEXT_LENGTH } from './shape.ts';
+import { MAX_TEXT_LENGTH } from './shape.ts';
 import type { Manifest } from './types.ts';
 
 const full = sampleManifest({
@@ -93,7 +93,7 @@ describe('manifest', () => {
     ['label', 'two\nlines', 'label is "two\\nlines", expected one line'],
     ['label', '\u001b[2J', 'expected one line'],
     ['label', '\u009b2J', 'label is "?2J", expected one line'],
-    ['label', 'x'.repeat(TEXT_LENGTH + 1), 'xxx..., expected one line'],
+    ['label', 'x'.repeat(MAX_TEXT_LENGTH + 1), 'xxx..., expected one line'],
     ['clusterId', 'CDF8', 'clusterId is "CDF8", expected a 64-bit ID'],
     ['clusterId', '0cdf', '64-bit ID as lower-case hex without padding'],
     ['lineage', 'short', '16 lower-case base32'],
@@ -115,7 +115,7 @@ describe('manifest', () => {
     ['proof.members', Array(17).fill('m'), 'a list of at most 16'],
     ['stores', [], 'stores is a list of 0, expected at least one store'],
     ['warnings', true, 'warnings is true'],
-  ])('an invalid %s (%j) is rejected, and the error states the expected form', (path, value, sentence) => {
+  ])('an invalid %s (%j) is rejected, and the error states the expected form', (path, value, expected) => {
     const bytes = altered(path, value);
     let message = '';
     try {
@@ -124,7 +124,7 @@ describe('manifest', () => {
       expect(error).toMatchObject({ code: 'manifest-invalid' });
       message = (error as WardenError).message;
     }
-    expect(message).toContain(sentence);
+    expect(message).toContain(expected);
   });
 
   test('fields do not come from the prototype', () => {
@@ -199,8 +199,8 @@ describe('writing a manifest', () => {
   });
 
   test('a string is never truncated in the middle of a character', () => {
-    const read = decodeManifest(encodeManifest({ ...full, label: `${'x'.repeat(TEXT_LENGTH - 4)}😀😀😀😀` }));
-    expect(read).toMatchObject({ manifest: { label: `${'x'.repeat(TEXT_LENGTH - 4)}...` } });
+    const read = decodeManifest(encodeManifest({ ...full, label: `${'x'.repeat(MAX_TEXT_LENGTH - 4)}😀😀😀😀` }));
+    expect(read).toMatchObject({ manifest: { label: `${'x'.repeat(MAX_TEXT_LENGTH - 4)}...` } });
   });
 
   test('an invalid object is not written', () => {
@@ -209,14 +209,14 @@ describe('writing a manifest', () => {
   });
 
   test('the paths of stored files are dropped rather than failing the backup', () => {
-    const long = '漢'.repeat(TEXT_LENGTH);
+    const long = '漢'.repeat(MAX_TEXT_LENGTH);
     const paths = Array.from({ length: MAX_FILE_PATHS }, (_, index) => `/${'漢'.repeat(100)}${index}`);
     const body = encodeManifest({ ...full, label: long, suspect: long, signature: long, files: { ...full.files!, paths } });
     expect(decodeManifest(body)).toMatchObject({ manifest: { label: long, files: { paths: [], count: full.files!.count } } });
   });
 
   test('a manifest that is too long is refused with a hint', () => {
-    const long = '漢'.repeat(TEXT_LENGTH);
+    const long = '漢'.repeat(MAX_TEXT_LENGTH);
     const huge = {
       ...full,
       tool: long,

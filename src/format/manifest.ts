@@ -25,7 +25,7 @@ import {
   schemaOf,
   sha256,
   text,
-  TEXT_LENGTH,
+  MAX_TEXT_LENGTH,
   time,
   type Fields,
 } from './shape.ts';
@@ -50,11 +50,11 @@ const MAX_STORES = 16;
 const MAX_WARNINGS = 16;
 const MAX_MEMBERS = 16;
 /** The maximum number of earlier lineages in `follows`. */
-export const MAX_FOLLOWED = 8;
+export const MAX_EARLIER_LINEAGES = 8;
 export const MAX_FILE_PATHS = 16;
 export const MAX_NEEDED_KEYS = 8;
 /** The maximum number of recorded positions for encryption keys that share a name. */
-export const MAX_PLACES = 8;
+export const MAX_KEY_POSITIONS = 8;
 export const MAX_COMPARED_FILES = 4;
 
 export type DecodedManifest =
@@ -70,7 +70,7 @@ export const readProof = record<Proof>({
   bytes: optional(integer),
 });
 
-type Wrong = NonNullable<NonNullable<Manifest['disagreement']>['wrong']>[number];
+type DivergingMember = NonNullable<NonNullable<Manifest['disagreement']>['wrong']>[number];
 
 export const MANIFEST_FIELDS: Fields<Manifest> = {
   schema: integer,
@@ -83,7 +83,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
   clusterIdAtEnd: hexId,
   lineage,
   parent: optional(id),
-  follows: optional(list(lineage, MAX_FOLLOWED)),
+  follows: optional(list(lineage, MAX_EARLIER_LINEAGES)),
   member: optional(
     record<NonNullable<Manifest['member']>>({ id: hexId, name: text, endpoint: text, role: oneOf('leader', 'follower', 'learner') }),
   ),
@@ -108,7 +108,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
     record<NonNullable<Manifest['disagreement']>>({
       members: list(text, MAX_MEMBERS),
       reason: text,
-      wrong: optional(list(record<Wrong>({ id: optional(hexId), name: text }), MAX_MEMBERS)),
+      wrong: optional(list(record<DivergingMember>({ id: optional(hexId), name: text }), MAX_MEMBERS)),
     }),
   ),
   history: optional(
@@ -154,7 +154,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
             unreadable: optional(integer),
             fault: optional(oneOf('missing', 'wrong')),
             old: optional(onlyTrue),
-            places: optional(list(integer, MAX_PLACES)),
+            places: optional(list(integer, MAX_KEY_POSITIONS)),
           }),
           MAX_NEEDED_KEYS,
         ),
@@ -180,17 +180,17 @@ const readFields = record<Manifest>(MANIFEST_FIELDS);
  */
 export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeManifest({ ...manifest, signature }), signer);
-  const tidy = readManifest(tidied({ ...manifest, warnings: firstOf(manifest.warnings, MAX_WARNINGS - 1) }));
-  let bytes = serialized(tidy);
-  for (let kept = tidy.warnings.length - 1; bytes.length > MANIFEST_MAX_BYTES && kept >= 0; kept -= 1) {
-    bytes = serialized({ ...tidy, warnings: firstOf(tidy.warnings, kept) });
+  const sanitized = readManifest(sanitizeStrings({ ...manifest, warnings: truncateWarnings(manifest.warnings, MAX_WARNINGS - 1) }));
+  let bytes = serialize(sanitized);
+  for (let kept = sanitized.warnings.length - 1; bytes.length > MANIFEST_MAX_BYTES && kept >= 0; kept -= 1) {
+    bytes = serialize({ ...sanitized, warnings: truncateWarnings(sanitized.warnings, kept) });
   }
   // The paths can be dropped, because the file archive also contains them.
-  if (bytes.length > MANIFEST_MAX_BYTES && tidy.files !== undefined)
-    bytes = serialized({ ...tidy, warnings: firstOf(tidy.warnings, 0), files: { ...tidy.files, paths: [] } });
-  if (bytes.length > MANIFEST_MAX_BYTES && tidy.kubernetes !== undefined) {
-    const { kubernetes: _, ...rest } = tidy;
-    bytes = serialized({ ...rest, warnings: firstOf(tidy.warnings, 0) });
+  if (bytes.length > MANIFEST_MAX_BYTES && sanitized.files !== undefined)
+    bytes = serialize({ ...sanitized, warnings: truncateWarnings(sanitized.warnings, 0), files: { ...sanitized.files, paths: [] } });
+  if (bytes.length > MANIFEST_MAX_BYTES && sanitized.kubernetes !== undefined) {
+    const { kubernetes: _, ...rest } = sanitized;
+    bytes = serialize({ ...rest, warnings: truncateWarnings(sanitized.warnings, 0) });
   }
   if (bytes.length > MANIFEST_MAX_BYTES) {
     throw new WardenError(
@@ -228,16 +228,16 @@ export function parseJson(bytes: Uint8Array): unknown {
 }
 
 /** The JSON is indented, because operators read these objects in an emergency. */
-export function serialized(value: object): Buffer {
+export function serialize(value: object): Buffer {
   return Buffer.from(`${JSON.stringify(value, undefined, 2)}\n`);
 }
 
 /** Makes any string valid for the reader {@link text}. */
-export function tidyText(value: string): string {
+export function sanitizeText(value: string): string {
   const line = value.replace(/[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]+/gu, ' ').trim();
-  if (line.length <= TEXT_LENGTH) return line;
+  if (line.length <= MAX_TEXT_LENGTH) return line;
   // Half a surrogate pair would not be valid text.
-  return `${line.slice(0, TEXT_LENGTH - 3).replace(/[\ud800-\udbff]$/, '')}...`;
+  return `${line.slice(0, MAX_TEXT_LENGTH - 3).replace(/[\ud800-\udbff]$/, '')}...`;
 }
 
 function readManifest(value: unknown): Manifest {
@@ -248,14 +248,14 @@ function readManifest(value: unknown): Manifest {
 }
 
 /** Sanitizes every string in `value`. */
-function tidied(value: unknown): unknown {
-  if (typeof value === 'string') return tidyText(value);
-  if (Array.isArray(value)) return value.map(tidied);
+function sanitizeStrings(value: unknown): unknown {
+  if (typeof value === 'string') return sanitizeText(value);
+  if (Array.isArray(value)) return value.map(sanitizeStrings);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, tidied(field)]));
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, sanitizeStrings(field)]));
 }
 
-function firstOf(warnings: Manifest['warnings'], count: number): Manifest['warnings'] {
+function truncateWarnings(warnings: Manifest['warnings'], count: number): Manifest['warnings'] {
   const left = warnings.length - count;
   if (left <= 0) return warnings;
   return [...warnings.slice(0, count), { code: 'more-warnings', message: `the log of this backup has ${left} more warnings` }];

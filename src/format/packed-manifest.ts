@@ -6,12 +6,12 @@ import { decodeManifest, MANIFEST_MAX_BYTES } from './manifest.ts';
 import type { Manifest } from './types.ts';
 
 /** Reserves space for the other fields of the hold, including a long reason in multibyte characters. */
-const REST_BYTES = 1800;
+const RESERVED_BYTES = 1800;
 
 /** @returns undefined if the result is too long, for example because of many warnings */
 export function packManifest(bytes: Uint8Array): string | undefined {
   const text = deflateSync(bytes, { level: 9 }).toString('base64');
-  return text.length > FACT_MAX_BYTES - REST_BYTES ? undefined : text;
+  return text.length > FACT_MAX_BYTES - RESERVED_BYTES ? undefined : text;
 }
 
 /** @throws WardenError `manifest-invalid` and no other error, for any input */

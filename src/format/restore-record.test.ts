@@ -4,23 +4,23 @@ import { WardenError } from '../errors.ts';
 import { sampleRestore } from '../../test/support/manifests.ts';
 import { decodeRestoreRecord, encodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
 
-const whole = sampleRestore({ filtered: true });
+const full = sampleRestore({ filtered: true });
 
 describe('the restore record', () => {
   test('a record survives a round trip, with and without optional fields', () => {
-    const least = sampleRestore({
+    const minimal = sampleRestore({
       source: { databaseSha256: 'c'.repeat(64) },
       raisedFrom: undefined,
       compactRevision: '-1',
       builder: 'etcdutl',
     });
-    for (const each of [whole, sampleRestore(), JSON.parse(JSON.stringify(least)) as RestoreRecord]) {
+    for (const each of [full, sampleRestore(), JSON.parse(JSON.stringify(minimal)) as RestoreRecord]) {
       expect(decodeRestoreRecord(encodeRestoreRecord(each))).toEqual(each);
     }
   });
 
   test('is human-readable: one field per line, and IDs that may exceed 2^53 as strings', () => {
-    expect(encodeRestoreRecord(whole).toString()).toMatch(/^\{\n {2}"schema": 1,\n {2}"tool"[^]*"id": "ffffffffffffffff"[^]*\}\n$/);
+    expect(encodeRestoreRecord(full).toString()).toMatch(/^\{\n {2}"schema": 1,\n {2}"tool"[^]*"id": "ffffffffffffffff"[^]*\}\n$/);
   });
 
   test('five members with eight long peer URLs each are below 8 KiB', () => {
@@ -51,9 +51,9 @@ describe('the restore record', () => {
     [{ schema: 0 }, 'schema is 0, expected 1'],
     [{ clusterId: '0xcd' }, 'clusterId is "0xcd"'],
     [{ members: [] }, 'members is a list of 0'],
-    [{ members: [whole.members[0], { ...whole.members[1], id: '1f' }] }, 'each id once'],
-    [{ members: [whole.members[0], { ...whole.members[1], name: 'm2' }] }, 'each name once'],
-    [{ members: [{ ...whole.members[0], peerUrls: [] }] }, 'members[0].peerUrls is a list of 0'],
+    [{ members: [full.members[0], { ...full.members[1], id: '1f' }] }, 'each id once'],
+    [{ members: [full.members[0], { ...full.members[1], name: 'm2' }] }, 'each name once'],
+    [{ members: [{ ...full.members[0], peerUrls: [] }] }, 'members[0].peerUrls is a list of 0'],
     [{ revision: '1.5' }, 'revision is "1.5"'],
     [{ compactRevision: '1000000042' }, 'expected at most the revision 1000000041'],
     [{ hash: 2 ** 32 }, 'expected a 32-bit HashKV'],
@@ -64,16 +64,16 @@ describe('the restore record', () => {
       'expected backup, cluster and lineage, or none of them',
     ],
     [{ token: 'two\nlines' }, 'token is "two\\nlines"'],
-  ])('%j is rejected', (fields, sentence) => {
-    expect(() => decodeRestoreRecord(json({ ...whole, ...fields }))).toThrow(sentence);
+  ])('%j is rejected', (fields, expected) => {
+    expect(() => decodeRestoreRecord(json({ ...full, ...fields }))).toThrow(expected);
   });
 
   test('unknown fields are ignored, and a newer schema is reported', () => {
-    expect(decodeRestoreRecord(json({ ...whole, mood: 'good' }))).toEqual(whole);
+    expect(decodeRestoreRecord(json({ ...full, mood: 'good' }))).toEqual(full);
     expect(() => decodeRestoreRecord(json({ schema: 2, shape: 'another' }))).toThrow(
       expect.objectContaining({ code: 'newer-schema', hint: expect.stringContaining('the version of etcd-warden') }),
     );
-    expect(() => decodeRestoreRecord(Buffer.from(`${JSON.stringify(whole)}${' '.repeat(RESTORE_RECORD_MAX_BYTES)}`))).toThrow(
+    expect(() => decodeRestoreRecord(Buffer.from(`${JSON.stringify(full)}${' '.repeat(RESTORE_RECORD_MAX_BYTES)}`))).toThrow(
       /at most 8192/,
     );
     expect(() => decodeRestoreRecord(Buffer.alloc(2 ** 20, 0x20))).toThrow(/at most 8192/);
@@ -81,7 +81,7 @@ describe('the restore record', () => {
 
   test('arbitrary bytes cause only the documented errors', () => {
     const hostile = fc.oneof(
-      fc.tuple(fc.constantFrom(...Object.keys(whole)), fc.jsonValue()).map(([name, value]) => json({ ...whole, [name]: value })),
+      fc.tuple(fc.constantFrom(...Object.keys(full)), fc.jsonValue()).map(([name, value]) => json({ ...full, [name]: value })),
       fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes)),
     );
     fc.assert(

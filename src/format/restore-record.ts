@@ -4,7 +4,7 @@
  * no key names.
  */
 import { WardenError } from '../errors.ts';
-import { parseJson, serialized } from './manifest.ts';
+import { parseJson, serialize } from './manifest.ts';
 import {
   compactDecimal,
   decimal,
@@ -71,7 +71,7 @@ export const readEmbeddedRecord: Reader<RestoreRecord | undefined> = (value, pat
 
 /** @throws WardenError `manifest-invalid`, `manifest-too-long` */
 export function encodeRestoreRecord(restore: RestoreRecord): Buffer {
-  const bytes = serialized(readRecord(restore, ''));
+  const bytes = serialize(readRecord(restore, ''));
   if (bytes.length > RESTORE_RECORD_MAX_BYTES)
     throw new WardenError(
       'manifest-too-long',

@@ -20,7 +20,7 @@ export type Fields<T> = {
 };
 
 /** The limit is long enough for a sentence, and short enough that a manifest can hold many strings. */
-export const TEXT_LENGTH = 400;
+export const MAX_TEXT_LENGTH = 400;
 
 export function optional<T>(reader: Reader<T>): OptionalField<T> {
   return { optional: reader };
@@ -75,7 +75,7 @@ export function integer(value: unknown, path: string): number {
 }
 
 /** Accepts one line without control characters, because these strings are printed to terminals. */
-export const text = matching(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u, `one line of at most ${TEXT_LENGTH} printable characters`);
+export const text = matching(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u, `one line of at most ${MAX_TEXT_LENGTH} printable characters`);
 
 /** Reads bytes as base64. Their length is bounded by the size limit of the enclosing object. */
 export function packed(value: unknown, path: string): string {
@@ -102,7 +102,7 @@ export const time = satisfying(
 
 /** Shows at most 60 characters of the value, because the value may be hostile. */
 export function invalid(path: string, expected: string, value: unknown): WardenError {
-  return new WardenError('manifest-invalid', `${path === '' ? 'the object' : path} is ${shown(value)}, expected ${expected}`);
+  return new WardenError('manifest-invalid', `${path === '' ? 'the object' : path} is ${describeValue(value)}, expected ${expected}`);
 }
 
 function matching(pattern: RegExp, expected: string): Reader<string> {
@@ -111,12 +111,12 @@ function matching(pattern: RegExp, expected: string): Reader<string> {
 
 function satisfying(test: (value: string) => boolean, expected: string): Reader<string> {
   return (value, path) => {
-    if (typeof value !== 'string' || value.length > TEXT_LENGTH || !test(value)) throw invalid(path, expected, value);
+    if (typeof value !== 'string' || value.length > MAX_TEXT_LENGTH || !test(value)) throw invalid(path, expected, value);
     return value;
   };
 }
 
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   if (value === undefined) return 'missing';
   if (Array.isArray(value)) return `a list of ${value.length}`;
   if (typeof value === 'object' && value !== null) return 'an object';

@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../test/support/manifests.ts';
-import { ours } from '../../test/support/signing-keys.ts';
+import { trustedSigner } from '../../test/support/signing-keys.ts';
 import { decodeManifest, encodeManifest, MANIFEST_MAX_BYTES } from './manifest.ts';
 import { signerOfJson } from './signed.ts';
 
 const manifest = sampleManifest({ label: 'before the upgrade – größer', suspect: 'x' });
-const signed = encodeManifest(manifest, ours);
+const signed = encodeManifest(manifest, trustedSigner);
 
 describe('a signed manifest', () => {
   test('is the manifest with one more line', () => {
-    expect(signerOfJson(signed)).toBe(ours.publicKey);
+    expect(signerOfJson(signed)).toBe(trustedSigner.publicKey);
     expect(decodeManifest(signed)).toMatchObject({ kind: 'manifest', manifest });
     const lines = signed.toString().split('\n');
     expect(lines.filter((line) => line.startsWith('  "signature": "'))).toHaveLength(1);
@@ -24,9 +24,9 @@ describe('a signed manifest', () => {
 
   test('has space for its signature, however long its warnings are', () => {
     const warnings = Array.from({ length: 16 }, (_, index) => ({ code: `code-${index}`, message: 'ü'.repeat(390) }));
-    const long = encodeManifest({ ...manifest, warnings }, ours);
+    const long = encodeManifest({ ...manifest, warnings }, trustedSigner);
     expect(long.length).toBeLessThanOrEqual(MANIFEST_MAX_BYTES);
-    expect(signerOfJson(long)).toBe(ours.publicKey);
+    expect(signerOfJson(long)).toBe(trustedSigner.publicKey);
   });
 
   test('is invalidated by any change, including a change to the signature line', () => {

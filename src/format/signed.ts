@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { signedBy, type Signer } from './sshsig.ts';
 
 /** Only this exact line may be excluded. Anything else on the line would be unsigned content. */
-const LINE = /^ {2}"signature": "([A-Za-z0-9+/=]+)",?\n/m;
+const SIGNATURE_LINE = /^ {2}"signature": "([A-Za-z0-9+/=]+)",?\n/m;
 
 /** The placeholder has the length of a signature, so signing does not change the size of the object. */
 const PLACEHOLDER = 'A'.repeat(244);
@@ -21,10 +21,10 @@ export function signJson(encode: (signature: string) => Buffer, signer: Signer):
 /** @returns the public key that signed the object; undefined if it has no valid signature */
 export function signerOfJson(bytes: Buffer): string | undefined {
   const text = bytes.toString('latin1');
-  const signature = LINE.exec(text)?.[1];
+  const signature = SIGNATURE_LINE.exec(text)?.[1];
   return signature === undefined ? undefined : signedBy(signature, digestOf(text));
 }
 
 function digestOf(text: string): Buffer {
-  return createHash('sha512').update(text.replace(LINE, ''), 'latin1').digest();
+  return createHash('sha512').update(text.replace(SIGNATURE_LINE, ''), 'latin1').digest();
 }

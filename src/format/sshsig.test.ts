@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { FILE_SIGNATURE, OPENSSH_PUBLIC, ours, SIGNATURE } from '../../test/support/signing-keys.ts';
+import { FILE_SIGNATURE, OPENSSH_PUBLIC, trustedSigner, SIGNATURE } from '../../test/support/signing-keys.ts';
 import { signedBy } from './sshsig.ts';
 
 const digest = createHash('sha512').update('hello\n').digest();
 
 test('a signature is byte-identical to that of ssh-keygen', () => {
-  expect(ours.sign(digest)).toBe(SIGNATURE);
+  expect(trustedSigner.sign(digest)).toBe(SIGNATURE);
   expect(signedBy(SIGNATURE, digest)).toBe(OPENSSH_PUBLIC);
 });
 

@@ -13,7 +13,7 @@ const MAGIC = Buffer.from('SSHSIG');
 const VERSION = 1;
 const VALUE_LENGTH = 64;
 /** The offset of the raw public key, after the magic, the version, and the lengths of the key and its type. */
-const RAW_KEY_AT = MAGIC.length + 3 * 4 + ED25519.length + 4;
+const RAW_KEY_OFFSET = MAGIC.length + 3 * 4 + ED25519.length + 4;
 
 export interface Signer {
   /** The public key in the form `ssh-ed25519 AAAA…`. */
@@ -39,7 +39,7 @@ let last: { readonly line: string; readonly key: KeyObject } | undefined;
  */
 export function signedBy(signature: string, digest: Buffer): string | undefined {
   const bytes = Buffer.from(signature, 'base64');
-  const raw = bytes.subarray(RAW_KEY_AT, RAW_KEY_AT + RAW_KEY_LENGTH);
+  const raw = bytes.subarray(RAW_KEY_OFFSET, RAW_KEY_OFFSET + RAW_KEY_LENGTH);
   const value = bytes.subarray(-VALUE_LENGTH);
   // All other bytes are the same in every signature of this kind.
   if (raw.length !== RAW_KEY_LENGTH || !encode(raw, value).equals(bytes)) return undefined;

@@ -201,7 +201,7 @@ export interface Check {
   readonly outcome?: 'ok' | 'failed' | 'inconclusive';
   /** A proof from members that were queried after the backup was published. */
   readonly proof?: Proof;
-  readonly drill?: DrillFigures;
+  readonly drill?: DrillStats;
   /** For example, the location of the first fault, or the reason for a hold. */
   readonly reason?: string;
   /** The error code behind the reason. */
@@ -219,7 +219,7 @@ export interface Check {
 }
 
 /** The result of a drill. */
-export interface DrillFigures {
+export interface DrillStats {
   /** `started`: an etcd served the data; `offline`: only the data directory was checked. */
   readonly level: 'started' | 'offline';
   /** The time from reading the first byte until etcd was ready for clients. */

@@ -9,10 +9,10 @@ export interface Address {
 }
 
 /** Resolving a host name can take a long time. */
-const BIND_MS = 10_000;
+const BIND_TIMEOUT_MS = 10_000;
 
 /** For Node this means IPv4 only. For etcd, Prometheus and other Go software, and therefore for their users, it includes IPv6. */
-const EVERY_ADDRESS = '0.0.0.0';
+const WILDCARD_ADDRESS = '0.0.0.0';
 
 /** @throws WardenError `config-invalid` */
 export function parseAddress(text: string, option: string): Address {
@@ -32,12 +32,12 @@ export function formatAddress({ host, port }: Address): string {
 
 /** @returns the bound address, with the real port if `address` has port 0. @throws WardenError `address-unusable` */
 export async function bind(server: Server, address: Address, option: string): Promise<Address> {
-  const isEvery = address.host === '' || address.host === EVERY_ADDRESS;
-  const late = new AbortController();
-  const timer = setTimeout(() => late.abort(), BIND_MS);
+  const isWildcard = address.host === '' || address.host === WILDCARD_ADDRESS;
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), BIND_TIMEOUT_MS);
   try {
     await new Promise<void>((resolve, reject) => {
-      const refuse = (error: NodeJS.ErrnoException): void => {
+      const fail = (error: NodeJS.ErrnoException): void => {
         const reasons: Record<string, readonly [string, string]> = {
           EADDRINUSE: ['the address is already in use', 'find the process with `ss -ltnp`; it may be another etcd-warden'],
           EADDRNOTAVAIL: ['this host has no such address', `set ${option} to an address of this host`],
@@ -49,15 +49,15 @@ export async function bind(server: Server, address: Address, option: string): Pr
           new WardenError('address-unusable', `${option}: cannot listen on ${formatAddress(address)}: ${reason}`, { hint, cause: error }),
         );
       };
-      late.signal.addEventListener('abort', () => {
+      timeout.signal.addEventListener('abort', () => {
         server.close();
-        refuse(new Error(`the name did not resolve within ${BIND_MS / 1000} s`));
+        fail(new Error(`the name did not resolve within ${BIND_TIMEOUT_MS / 1000} s`));
       });
-      server.once('error', refuse);
+      server.once('error', fail);
       // Without a host, Node listens on all interfaces, even on a system without IPv6.
-      const host = isEvery ? {} : { host: address.host };
+      const host = isWildcard ? {} : { host: address.host };
       server.listen({ ...host, port: address.port, backlog: 512 }, () => {
-        server.off('error', refuse);
+        server.off('error', fail);
         resolve();
       });
     });
@@ -65,5 +65,5 @@ export async function bind(server: Server, address: Address, option: string): Pr
     clearTimeout(timer);
   }
   const bound = server.address() as AddressInfo;
-  return { host: isEvery ? EVERY_ADDRESS : bound.address, port: bound.port };
+  return { host: isWildcard ? WILDCARD_ADDRESS : bound.address, port: bound.port };
 }

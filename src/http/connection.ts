@@ -16,9 +16,9 @@ const LINGER_MS = 1_000;
 
 export interface ConnectionLimits {
   /** The timeout for the client to send the headers of its next request. */
-  readonly requestMs: number;
+  readonly requestTimeoutMs: number;
   /** The timeout from receiving a request until its response is sent. */
-  readonly answerMs: number;
+  readonly responseTimeoutMs: number;
 }
 
 /** Identifies a connection of a listener. A TLS socket is a different object than the accepted socket, but has the same peer. */
@@ -30,80 +30,80 @@ export class Connection extends Duplex {
   readonly peer: string;
   readonly #socket: Socket;
   readonly #limits: ConnectionLimits;
-  readonly #onLate: (connection: Connection) => void;
+  readonly #onRequestTimeout: (connection: Connection) => void;
   #deadline: NodeJS.Timeout;
   /** Data that has been received but not yet forwarded. */
-  #rest: Buffer = Buffer.alloc(0);
+  #buffered: Buffer = Buffer.alloc(0);
   #ended = false;
-  #unanswered = 0;
-  #begun = false;
-  #last = false;
+  #pendingRequests = 0;
+  #hasPartialRequest = false;
+  #isClosing = false;
 
-  /** @param onLate called if the client started a request and did not finish its headers in time */
-  constructor(socket: Socket, limits: ConnectionLimits, onLate: (connection: Connection) => void) {
+  /** @param onRequestTimeout called if the client started a request and did not finish its headers in time */
+  constructor(socket: Socket, limits: ConnectionLimits, onRequestTimeout: (connection: Connection) => void) {
     super();
     this.peer = peerOf(socket);
     this.#socket = socket;
     this.#limits = limits;
-    this.#onLate = onLate;
-    this.#deadline = this.#within(limits.requestMs);
-    socket.on('data', (chunk: Buffer) => this.#take(chunk));
+    this.#onRequestTimeout = onRequestTimeout;
+    this.#deadline = this.#startTimer(limits.requestTimeoutMs);
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('end', () => {
       this.#ended = true;
-      this.#pass();
+      this.#forward();
     });
     socket.on('error', () => this.destroy());
     socket.on('close', () => this.destroy());
   }
 
   get busy(): boolean {
-    return this.#unanswered > 0;
+    return this.#pendingRequests > 0;
   }
 
   /** Call this when a request starts, and {@link answered} when it finishes, even if the client has disconnected. */
-  requested(): void {
-    this.#unanswered += 1;
-    this.#restart(this.#limits.answerMs);
+  requestStarted(): void {
+    this.#pendingRequests += 1;
+    this.#restartTimer(this.#limits.responseTimeoutMs);
   }
 
-  answered(): void {
-    this.#unanswered -= 1;
-    if (this.busy || this.#last || this.destroyed) return;
-    this.#begun = this.#rest.length > 0;
-    this.#restart(this.#limits.requestMs);
+  requestFinished(): void {
+    this.#pendingRequests -= 1;
+    if (this.busy || this.#isClosing || this.destroyed) return;
+    this.#hasPartialRequest = this.#buffered.length > 0;
+    this.#restartTimer(this.#limits.requestTimeoutMs);
     // Other connections get their turn first.
-    setImmediate(() => this.#pass());
+    setImmediate(() => this.#forward());
   }
 
-  #take(chunk: Buffer): void {
-    if (this.#last) return;
-    this.#begun = true;
-    this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    this.#pass();
+  #receive(chunk: Buffer): void {
+    if (this.#isClosing) return;
+    this.#hasPartialRequest = true;
+    this.#buffered = this.#buffered.length === 0 ? chunk : Buffer.concat([this.#buffered, chunk]);
+    this.#forward();
   }
 
-  #pass(): void {
-    while (this.#rest.length > 0 && !this.busy && !this.#last && !this.destroyed) {
-      const piece = this.#rest.subarray(0, PIECE_BYTES);
-      this.#rest = this.#rest.subarray(piece.length);
+  #forward(): void {
+    while (this.#buffered.length > 0 && !this.busy && !this.#isClosing && !this.destroyed) {
+      const piece = this.#buffered.subarray(0, PIECE_BYTES);
+      this.#buffered = this.#buffered.subarray(piece.length);
       this.push(piece);
     }
-    if (this.#rest.length > 0) this.#socket.pause();
+    if (this.#buffered.length > 0) this.#socket.pause();
     else this.#socket.resume();
-    if (this.#ended && this.#rest.length === 0 && !this.busy && !this.readableEnded) this.push(null);
+    if (this.#ended && this.#buffered.length === 0 && !this.busy && !this.readableEnded) this.push(null);
   }
 
-  #within(ms: number): NodeJS.Timeout {
+  #startTimer(ms: number): NodeJS.Timeout {
     return setTimeout(() => this.#expire(), ms).unref();
   }
 
-  #restart(ms: number): void {
+  #restartTimer(ms: number): void {
     clearTimeout(this.#deadline);
-    this.#deadline = this.#within(ms);
+    this.#deadline = this.#startTimer(ms);
   }
 
   #expire(): void {
-    if (this.#begun && !this.busy && !this.#last) this.#onLate(this);
+    if (this.#hasPartialRequest && !this.busy && !this.#isClosing) this.#onRequestTimeout(this);
     else this.destroy();
   }
 
@@ -117,9 +117,9 @@ export class Connection extends Duplex {
 
   /** Runs after the last response. Ignores further data until the client closes the connection or LINGER_MS have passed. */
   override _final(done: () => void): void {
-    this.#last = true;
-    this.#rest = Buffer.alloc(0);
-    this.#restart(LINGER_MS);
+    this.#isClosing = true;
+    this.#buffered = Buffer.alloc(0);
+    this.#restartTimer(LINGER_MS);
     this.#socket.end();
     this.#socket.resume();
     done();

@@ -9,7 +9,7 @@ import type { Server as TlsServer } from 'node:tls';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { bind, type Address } from './address.ts';
-import { problem, rawAnswer, send, type Answer } from './answer.ts';
+import { problem, rawResponse, send, type HttpResponse } from './answer.ts';
 import { Connection } from './connection.ts';
 import { OpenConnections } from './open-connections.ts';
 
@@ -20,7 +20,7 @@ export interface Request {
   readonly headers: IncomingMessage['headers'];
 }
 
-export type Handler = (request: Request) => Answer | Promise<Answer>;
+export type Handler = (request: Request) => HttpResponse | Promise<HttpResponse>;
 
 export interface Tls {
   readonly cert: string;
@@ -58,21 +58,21 @@ const MAX_CONNECTIONS = 256;
 const MAX_HEADER_BYTES = 16 * 1024;
 const MAX_BODY_BYTES = 64 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
-type Unreadable = readonly [answer: Answer, statusText: string];
-const BAD_REQUEST: Unreadable = [problem(400, 'bad-request', 'the request is not valid HTTP'), 'Bad Request'];
-const TOO_LATE: Unreadable = [problem(408, 'request-timeout', 'timed out waiting for the request headers'), 'Request Timeout'];
-const TOO_LONG = problem(413, 'body-too-long', 'the request body is longer than 64 KiB; send no body');
-const UNREADABLE: Readonly<Record<string, Unreadable>> = {
+type Rejection = readonly [answer: HttpResponse, statusText: string];
+const BAD_REQUEST: Rejection = [problem(400, 'bad-request', 'the request is not valid HTTP'), 'Bad Request'];
+const REQUEST_TIMEOUT: Rejection = [problem(408, 'request-timeout', 'timed out waiting for the request headers'), 'Request Timeout'];
+const BODY_TOO_LONG = problem(413, 'body-too-long', 'the request body is longer than 64 KiB; send no body');
+const PARSE_ERROR_REJECTIONS: Readonly<Record<string, Rejection>> = {
   HPE_HEADER_OVERFLOW: [problem(431, 'headers-too-long', 'the request headers are longer than 16 KiB'), 'Request Header Fields Too Large'],
-  HPE_CHUNK_EXTENSIONS_OVERFLOW: [TOO_LONG, 'Payload Too Large'],
+  HPE_CHUNK_EXTENSIONS_OVERFLOW: [BODY_TOO_LONG, 'Payload Too Large'],
 };
 
 /** @throws WardenError `address-unusable`, or `config-invalid` if the certificate and key cannot be used */
 export async function listen(options: ListenerOptions): Promise<Listener> {
   const { option, logger } = options;
-  const requestMs = options.headersTimeoutMs ?? HEADERS_TIMEOUT_MS;
+  const requestTimeoutMs = options.headersTimeoutMs ?? HEADERS_TIMEOUT_MS;
   let { handler } = options;
   // An import would read every export of node:http. Some of them load undici (fetch), which would stay in the daemon's memory.
   const http = process.getBuiltinModule('node:http');
@@ -82,16 +82,18 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
   const connections = new OpenConnections(server, options.maxConnections ?? MAX_CONNECTIONS);
 
   const admit = (socket: Socket): void => {
-    const connection = new Connection(socket, { requestMs, answerMs: ANSWER_MS }, (late) => refuse(late, TOO_LATE));
+    const connection = new Connection(socket, { requestTimeoutMs, responseTimeoutMs: RESPONSE_TIMEOUT_MS }, (timedOut) =>
+      rejectRequest(timedOut, REQUEST_TIMEOUT),
+    );
     connections.used(connection);
     parser.emit('connection', connection);
   };
-  const secured = (tls: Tls | undefined): TlsServer | undefined => {
+  const createTlsServer = (tls: Tls | undefined): TlsServer | undefined => {
     if (tls === undefined) return undefined;
     try {
       return process
         .getBuiltinModule('node:tls')
-        .createServer({ ...tls, handshakeTimeout: requestMs, ALPNProtocols: ['http/1.1'] }, admit)
+        .createServer({ ...tls, handshakeTimeout: requestTimeoutMs, ALPNProtocols: ['http/1.1'] }, admit)
         .on('tlsClientError', (_error, socket) => socket.destroy());
     } catch (error) {
       throw new WardenError('config-invalid', `${option}: the certificate and key cannot be used: ${asError(error).message}`, {
@@ -99,14 +101,14 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
       });
     }
   };
-  let tlsServer = secured(options.tls);
+  let tlsServer = createTlsServer(options.tls);
 
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
     const connection = request.socket as unknown as Connection;
     if (connection.destroyed) return;
-    connection.requested();
+    connection.requestStarted();
     response.once('close', () => {
-      connection.answered();
+      connection.requestFinished();
       connections.used(connection);
     });
     void respond(request, response, handler, options);
@@ -114,7 +116,9 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
   parser.on('request', serve);
   parser.on('checkContinue', serve);
   parser.on('checkExpectation', serve);
-  parser.on('clientError', (error: NodeJS.ErrnoException, socket) => refuse(socket, UNREADABLE[error.code ?? ''] ?? BAD_REQUEST));
+  parser.on('clientError', (error: NodeJS.ErrnoException, socket) =>
+    rejectRequest(socket, PARSE_ERROR_REJECTIONS[error.code ?? ''] ?? BAD_REQUEST),
+  );
   parser.on('upgrade', (_request, socket) => socket.destroy());
   parser.on('connect', (_request, socket) => socket.destroy());
   server.on('connection', (socket: Socket) => {
@@ -127,34 +131,34 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
   return {
     address,
     serve(service) {
-      tlsServer = secured(service.tls);
+      tlsServer = createTlsServer(service.tls);
       handler = service.handler;
     },
     close: () => connections.close(),
   };
 }
 
-function refuse(socket: Duplex, [answer, statusText]: Unreadable): void {
+function rejectRequest(socket: Duplex, [reply, statusText]: Rejection): void {
   // While another response is being sent, an error response would be interleaved with it.
-  if (socket.writable && !(socket instanceof Connection && socket.busy)) socket.end(rawAnswer(answer, statusText));
+  if (socket.writable && !(socket instanceof Connection && socket.busy)) socket.end(rawResponse(reply, statusText));
   else socket.destroy();
 }
 
 async function respond(request: IncomingMessage, response: ServerResponse, handler: Handler, options: ListenerOptions): Promise<void> {
   try {
-    send(response, await answerTo(request, handler));
+    send(response, await handleRequest(request, handler));
   } catch (thrown) {
     options.logger.error({ error: asError(thrown), listener: options.option }, 'failed to handle a request');
     send(response, problem(500, 'failed', 'unexpected error; see the daemon log for the cause'));
   }
 }
 
-function answerTo(request: IncomingMessage, handler: Handler): Answer | Promise<Answer> {
+function handleRequest(request: IncomingMessage, handler: Handler): HttpResponse | Promise<HttpResponse> {
   const { headers, httpVersion, method = 'GET', url = '/' } = request;
   if (headers.host === undefined && httpVersion === '1.1') return problem(400, 'bad-request', 'the Host header is missing');
   if (headers.expect !== undefined && !/^100-continue$/i.test(headers.expect))
     return problem(417, 'expectation-failed', 'the Expect header must be 100-continue');
-  if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return TOO_LONG;
+  if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return BODY_TOO_LONG;
   drain(request);
   return handler({ method, path: url.split('?', 1)[0] ?? '/', headers });
 }

@@ -15,24 +15,24 @@ type Name = 'probes' | 'api';
 type Settings = Pick<Config, 'http' | 'api'>;
 
 /** A listener as the configuration describes it. */
-interface Wanted extends Service {
+interface ListenerSpec extends Service {
   readonly option: string;
   readonly address: Address;
 }
 
-interface Open {
-  readonly wanted: Wanted;
+interface OpenListener {
+  readonly wanted: ListenerSpec;
   readonly listener: Listener;
 }
 
 export class Listeners {
   readonly #sources: { readonly probes: ProbeSource; readonly api: ApiSource };
   readonly #logger: Logger;
-  readonly #open = new Map<Name, Open>();
+  readonly #open = new Map<Name, OpenListener>();
   #settings: Settings | undefined;
   #token: () => string | undefined = () => undefined;
   /** The last `refresh` failure, so that it is logged once instead of every minute. */
-  #logged: string | undefined;
+  #lastLoggedError: string | undefined;
   /** Serializes changes. */
   #changing: Promise<void> = Promise.resolve();
 
@@ -52,7 +52,7 @@ export class Listeners {
    * @throws WardenError `config-invalid`, `address-unusable`
    */
   apply(settings: Settings): Promise<void> {
-    return this.#inTurn(() => this.#apply(settings));
+    return this.#enqueue(() => this.#apply(settings));
   }
 
   /**
@@ -60,17 +60,17 @@ export class Listeners {
    * was in use during a reload. After a failure the old certificate and token stay in use.
    */
   refresh(): Promise<void> {
-    return this.#inTurn(() => this.#refresh());
+    return this.#enqueue(() => this.#refresh());
   }
 
   close(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       this.#settings = undefined;
       await closeAll(this.#open);
     });
   }
 
-  #inTurn(change: () => Promise<void>): Promise<void> {
+  #enqueue(change: () => Promise<void>): Promise<void> {
     const done = this.#changing.then(change);
     this.#changing = done.catch(() => {});
     return done;
@@ -81,42 +81,42 @@ export class Listeners {
     const token = tokenReader(settings.api.token, this.#logger);
     // If the file becomes invalid before the first request, this token stays in use.
     if (settings.api.listen !== undefined) token();
-    const wanted = this.#wanted(settings, token);
-    const stays = (name: Name): boolean => sameAddress(this.#open.get(name)?.wanted.address, wanted.get(name)?.address);
-    const coming = new Map([...wanted].filter(([name]) => !stays(name)));
-    const leaving = new Map([...this.#open].filter(([name]) => !stays(name)));
-    const opened = await this.#replace(leaving, coming);
+    const wanted = this.#buildSpecs(settings, token);
+    const isUnchanged = (name: Name): boolean => sameAddress(this.#open.get(name)?.wanted.address, wanted.get(name)?.address);
+    const added = new Map([...wanted].filter(([name]) => !isUnchanged(name)));
+    const removed = new Map([...this.#open].filter(([name]) => !isUnchanged(name)));
+    const opened = await this.#replace(removed, added);
     for (const [name, next] of wanted) {
       const listener = opened.get(name)?.listener ?? this.#open.get(name)!.listener;
       if (!opened.has(name)) listener.serve(next);
       this.#open.set(name, { wanted: next, listener });
     }
-    for (const name of leaving.keys()) if (!wanted.has(name)) this.#open.delete(name);
+    for (const name of removed.keys()) if (!wanted.has(name)) this.#open.delete(name);
     this.#settings = settings;
     this.#token = token;
-    this.#logged = undefined;
+    this.#lastLoggedError = undefined;
   }
 
   async #refresh(): Promise<void> {
     if (this.#settings === undefined) return;
     if (this.#settings.api.listen !== undefined) this.#token();
     try {
-      for (const [name, wanted] of this.#wanted(this.#settings, this.#token)) {
+      for (const [name, wanted] of this.#buildSpecs(this.#settings, this.#token)) {
         const open = this.#open.get(name);
         if (open === undefined) this.#open.set(name, { wanted, listener: await listen({ ...wanted, logger: this.#logger }) });
         else open.listener.serve(wanted);
       }
-      this.#logged = undefined;
+      this.#lastLoggedError = undefined;
     } catch (thrown) {
       const error = asError(thrown);
-      if (error.message !== this.#logged)
+      if (error.message !== this.#lastLoggedError)
         this.#logger.error({ error }, 'failed to refresh the listeners; open listeners keep their settings');
-      this.#logged = error.message;
+      this.#lastLoggedError = error.message;
     }
   }
 
-  #wanted({ http, api }: Settings, token: () => string | undefined): Map<Name, Wanted> {
-    const wanted = new Map<Name, Wanted>();
+  #buildSpecs({ http, api }: Settings, token: () => string | undefined): Map<Name, ListenerSpec> {
+    const wanted = new Map<Name, ListenerSpec>();
     if (http.listen !== undefined) {
       const address = parseAddress(http.listen, 'http.listen');
       const details = http.details === 'always' || isLoopback(http.listen);
@@ -126,36 +126,36 @@ export class Listeners {
     if (api.listen !== undefined) {
       const address = parseAddress(api.listen, 'api.listen');
       const handler = apiRoutes({ source: this.#sources.api, token, hosts: acceptedHosts(address.host, api.hosts) });
-      wanted.set('api', { option: 'api.listen', address, handler, tls: tlsOf(api) });
+      wanted.set('api', { option: 'api.listen', address, handler, tls: readTls(api) });
     }
     return wanted;
   }
 
-  async #replace(leaving: ReadonlyMap<Name, Open>, coming: ReadonlyMap<Name, Wanted>): Promise<Map<Name, Open>> {
-    const ports = new Set([...leaving.values()].map(({ listener }) => listener.address.port));
-    let opened: Map<Name, Open>;
+  async #replace(removed: ReadonlyMap<Name, OpenListener>, added: ReadonlyMap<Name, ListenerSpec>): Promise<Map<Name, OpenListener>> {
+    const ports = new Set([...removed.values()].map(({ listener }) => listener.address.port));
+    let opened: Map<Name, OpenListener>;
     try {
-      opened = await this.#openAll(coming);
+      opened = await this.#openAll(added);
     } catch (error) {
       // The new listener may need the port of an old listener: the two swap ports, or one changes to all interfaces.
-      if (![...coming.values()].some(({ address }) => ports.has(address.port))) throw error;
-      await closeAll(leaving);
-      for (const name of leaving.keys()) this.#open.delete(name);
-      return this.#openAll(coming).catch(async (again: unknown) => {
-        const old = new Map([...leaving].map(([name, { wanted }]) => [name, wanted]));
+      if (![...added.values()].some(({ address }) => ports.has(address.port))) throw error;
+      await closeAll(removed);
+      for (const name of removed.keys()) this.#open.delete(name);
+      return this.#openAll(added).catch(async (retryError: unknown) => {
+        const old = new Map([...removed].map(([name, { wanted }]) => [name, wanted]));
         for (const [name, open] of await this.#openAll(old)) this.#open.set(name, open);
-        throw again;
+        throw retryError;
       });
     }
-    await closeAll(leaving);
+    await closeAll(removed);
     return opened;
   }
 
   /** Opens all of the listeners, or none. */
-  async #openAll(wanted: ReadonlyMap<Name, Wanted>): Promise<Map<Name, Open>> {
-    const opened = new Map<Name, Open>();
+  async #openAll(wanted: ReadonlyMap<Name, ListenerSpec>): Promise<Map<Name, OpenListener>> {
+    const opened = new Map<Name, OpenListener>();
     try {
-      for (const [name, one] of wanted) opened.set(name, { wanted: one, listener: await listen({ ...one, logger: this.#logger }) });
+      for (const [name, spec] of wanted) opened.set(name, { wanted: spec, listener: await listen({ ...spec, logger: this.#logger }) });
       return opened;
     } catch (error) {
       await closeAll(opened);
@@ -164,7 +164,7 @@ export class Listeners {
   }
 }
 
-async function closeAll(open: ReadonlyMap<Name, Open>): Promise<void> {
+async function closeAll(open: ReadonlyMap<Name, OpenListener>): Promise<void> {
   await Promise.all([...open.values()].map(({ listener }) => listener.close()));
 }
 
@@ -195,7 +195,7 @@ export function checkApi(api: Config['api']): void {
 }
 
 /** @throws WardenError `config-invalid` if the files cannot be read or do not match */
-function tlsOf({ certFile, keyFile }: Config['api']): Tls | undefined {
+function readTls({ certFile, keyFile }: Config['api']): Tls | undefined {
   if (certFile === undefined || keyFile === undefined) return undefined;
   try {
     const tls = { cert: toUtf8(readFileSync(certFile)).toString(), key: toUtf8(readFileSync(keyFile)).toString() };

@@ -3,7 +3,7 @@ import type { Server, Socket } from 'node:net';
 import { peerOf, type Connection } from './connection.ts';
 
 /** The grace period for in-flight requests when the listener closes. */
-const CLOSE_MS = 1_000;
+const CLOSE_GRACE_PERIOD_MS = 1_000;
 
 interface OpenConnection {
   readonly socket: Socket;
@@ -50,13 +50,13 @@ export class OpenConnections {
     entry.socket.destroy();
   }
 
-  /** Closes idle connections immediately, and busy connections after {@link CLOSE_MS}. */
+  /** Closes idle connections immediately, and busy connections after {@link CLOSE_GRACE_PERIOD_MS}. */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     for (const { socket, connection } of this.#open.values()) if (connection?.busy !== true) socket.destroy();
     const timer = setTimeout(() => {
       for (const { socket } of this.#open.values()) socket.destroy();
-    }, CLOSE_MS);
+    }, CLOSE_GRACE_PERIOD_MS);
     await closed;
     clearTimeout(timer);
   }

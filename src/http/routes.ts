@@ -1,14 +1,14 @@
 /** The routes of the probes and the API (docs/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
-import { json, problem, type Answer } from './answer.ts';
+import { json, problem, type HttpResponse } from './answer.ts';
 import type { Handler, Request } from './listener.ts';
-import { pageAnswer, render } from './page/answer.ts';
+import { pageResponse, render } from './page/answer.ts';
 import { reportWithoutDetails, withoutDetails } from './page/without-details.ts';
 import type { ApiSource, ProbeSource, ReadyReport } from './types.ts';
 
 /** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
-const SHARED_MS = 1_000;
+const CACHE_TTL_MS = 1_000;
 
 export interface PageOptions {
   /** The result of {@link acceptedHosts}. */
@@ -22,28 +22,28 @@ export interface PageOptions {
  * `/readyz` reports the state of the backups.
  */
 export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions): Handler {
-  const metrics = shared(async () => {
+  const metrics = cached(async () => {
     const { contentType, body } = await source.metrics();
     return { status: 200, contentType, body: Buffer.from(body) };
-  }, SHARED_MS);
-  const page = shared(async () => render(details ? source.page() : withoutDetails(source.page())), SHARED_MS);
+  }, CACHE_TTL_MS);
+  const page = cached(async () => render(details ? source.page() : withoutDetails(source.page())), CACHE_TTL_MS);
   // Probes get the same status code for any Host header: the kubelet sends the pod IP, and other clients send a name.
-  const ready = (request: Request): Answer => {
+  const ready = (request: Request): HttpResponse => {
     const report = source.ready();
     const status = report.ready ? 200 : 503;
     if (!isOwnHost(request, hosts)) return json(status, { ready: report.ready, reasons: [], clusters: {} } satisfies ReadyReport);
     return json(status, details ? report : reportWithoutDetails(report));
   };
-  const answers = new Map<string, (request: Request) => Answer | Promise<Answer>>([
-    ['/', async (request) => wrongHost(request, hosts) ?? pageAnswer(await page(), request)],
+  const routes = new Map<string, (request: Request) => HttpResponse | Promise<HttpResponse>>([
+    ['/', async (request) => wrongHost(request, hosts) ?? pageResponse(await page(), request)],
     ['/healthz', () => json(200, { alive: true })],
     ['/readyz', ready],
     ['/metrics', metrics],
   ]);
   return (request) => {
-    const answer = answers.get(request.path);
-    if (answer === undefined) return problem(404, 'not-found', 'no such path; the paths are /, /healthz, /readyz and /metrics');
-    return onlyGet(request) ?? answer(request);
+    const route = routes.get(request.path);
+    if (route === undefined) return problem(404, 'not-found', 'no such path; the paths are /, /healthz, /readyz and /metrics');
+    return onlyGet(request) ?? route(request);
   };
 }
 
@@ -73,20 +73,20 @@ export function apiRoutes(options: ApiOptions): Handler {
     const job = JOB.exec(request.path)?.[1];
     if (job === undefined && request.path !== '/api/v1/status')
       return problem(404, 'not-found', 'no such path; docs/api.md lists the paths');
-    const refused = onlyGet(request);
-    if (refused !== undefined) return refused;
+    const rejection = onlyGet(request);
+    if (rejection !== undefined) return rejection;
     const view = job === undefined ? source.status() : source.job(job);
     if (view !== undefined) return json(200, view);
     return problem(404, 'unknown-job', 'no such job; the daemon keeps the last 100 jobs until it stops');
   };
 }
 
-function startBackup(source: ApiSource, cluster: string): Answer {
-  const answer = source.startBackup(cluster);
-  switch (answer.outcome) {
+function startBackup(source: ApiSource, cluster: string): HttpResponse {
+  const result = source.startBackup(cluster);
+  switch (result.outcome) {
     case 'started':
     case 'joined':
-      return json(202, { job: answer.job, joined: answer.outcome === 'joined' }, { Location: `/api/v1/jobs/${answer.job}` });
+      return json(202, { job: result.job, joined: result.outcome === 'joined' }, { Location: `/api/v1/jobs/${result.job}` });
     case 'unknown-cluster':
       return problem(404, 'unknown-cluster', `no cluster named ${cluster} is configured`);
     case 'starting':
@@ -97,7 +97,7 @@ function startBackup(source: ApiSource, cluster: string): Answer {
 }
 
 /** With DNS rebinding, a foreign web page can reach a loopback address, but it cannot choose the Host header. */
-function wrongHost(request: Request, hosts: ReadonlySet<string>): Answer | undefined {
+function wrongHost(request: Request, hosts: ReadonlySet<string>): HttpResponse | undefined {
   if (isOwnHost(request, hosts)) return undefined;
   return problem(421, 'wrong-host', 'the Host header has an unknown name; add the name to api.hosts');
 }
@@ -125,11 +125,11 @@ function digest(text: string): Buffer {
   return createHash('sha256').update(text).digest();
 }
 
-function onlyGet(request: Request): Answer | undefined {
+function onlyGet(request: Request): HttpResponse | undefined {
   return request.method === 'GET' || request.method === 'HEAD' ? undefined : notAllowed('GET, HEAD');
 }
 
-function notAllowed(allow: string): Answer {
+function notAllowed(allow: string): HttpResponse {
   return problem(405, 'method-not-allowed', `allowed methods: ${allow}`, { Allow: allow });
 }
 
@@ -141,11 +141,11 @@ export function acceptedHosts(listenHost: string, configured: readonly string[])
 }
 
 /** Calls within `forMs` share one result of `make`. After a failure the next call retries. */
-function shared<T>(make: () => Promise<T>, forMs: number): () => Promise<T> {
+function cached<T>(make: () => Promise<T>, ttlMs: number): () => Promise<T> {
   let current: { readonly result: Promise<T>; readonly sinceMs: number } | undefined;
   return () => {
     const nowMs = performance.now();
-    if (current !== undefined && nowMs - current.sinceMs < forMs) return current.result;
+    if (current !== undefined && nowMs - current.sinceMs < ttlMs) return current.result;
     const latest = { result: make(), sinceMs: nowMs };
     current = latest;
     latest.result.catch(() => {

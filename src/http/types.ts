@@ -35,12 +35,12 @@ export interface ProbeSource {
   page(): PageModel;
 }
 
-export type StartAnswer =
+export type StartResult =
   | { readonly outcome: 'started' | 'joined'; readonly job: string }
   | { readonly outcome: 'unknown-cluster' | 'starting' | 'stopping' };
 
 export interface ApiSource {
-  startBackup(cluster: string): StartAnswer;
+  startBackup(cluster: string): StartResult;
   /** Returns the job as JSON, or undefined for an unknown ID. */
   job(id: string): unknown;
   status(): unknown;

@@ -17,8 +17,8 @@ interface OpenedCopy {
 /** @throws WardenError `nothing-found` if no store has a complete copy, and the error of the last copy if all fail */
 export async function openCopies(backup: Backup, options: CopyOptions): Promise<OpenedSnapshot> {
   const { note } = options;
-  const waiting = storesInOrder(backup, options);
-  if (waiting.length === 0)
+  const remaining = storesInOrder(backup, options);
+  if (remaining.length === 0)
     throw new WardenError('nothing-found', `the chosen stores have no complete copy of ${backup.id}`, {
       hint: `\`${command('etcd-warden', 'show', backup.id)}\` lists all copies`,
     });
@@ -30,7 +30,7 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
   /** @throws the last error if no copy is left */
   async function openNext(before: { readonly failed: Store; readonly error: Error } | undefined): Promise<OpenedCopy> {
     let failure = before;
-    for (let store = waiting.shift(); store !== undefined; store = waiting.shift()) {
+    for (let store = remaining.shift(); store !== undefined; store = remaining.shift()) {
       if (failure !== undefined)
         note?.(`${failure.failed.name}: ${failure.error.message}; reading ${backup.id} from ${store.name} instead`);
       try {
@@ -43,7 +43,7 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
         failure = { failed: store, error };
       }
     }
-    throw ofBackup(backup, failure!);
+    throw withBackupContext(backup, failure!);
   }
 
   let replacing: Promise<OpenedCopy> | undefined;
@@ -86,7 +86,7 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
 }
 
 /** Adds the backup ID and the store, because an archive error names only an offset. */
-function ofBackup({ id }: Backup, { failed, error }: { readonly failed: Store; readonly error: Error }): Error {
+function withBackupContext({ id }: Backup, { failed, error }: { readonly failed: Store; readonly error: Error }): Error {
   if (!(error instanceof WardenError) || error.message.includes(id)) return error;
   const hint = error.hint ?? 'to use a different backup, pass its ID: `etcd-warden list` shows all backups';
   return new WardenError(error.code, `${id} on ${failed.name}: ${error.message}`, { hint, cause: error });
@@ -108,12 +108,12 @@ async function openCopy({ id, cluster, manifest }: Backup, store: Store, options
 
 /** Verified copies come first, and local ones before remote ones. Copies with a failed check are the last resort. */
 export function storesInOrder(backup: Backup, { stores, store: only }: Pick<CopyOptions, 'stores' | 'store'>): Store[] {
-  const whole = backup.copies.flatMap((copy) => {
+  const complete = backup.copies.flatMap((copy) => {
     const store = stores.find(({ name }) => name === copy.store);
     const usable = copy.manifest === 'present' && copy.data === 'present' && (only === undefined || copy.store === only);
     return usable && store !== undefined ? [{ copy, store }] : [];
   });
-  return whole.sort((a, b) => rank(a) - rank(b)).map(({ store }) => store);
+  return complete.sort((a, b) => rank(a) - rank(b)).map(({ store }) => store);
 }
 
 function rank({ copy, store }: { readonly copy: Copy; readonly store: Store }): number {

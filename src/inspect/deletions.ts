@@ -6,7 +6,7 @@ export interface CountedChange {
   readonly version: bigint;
 }
 
-export interface Undone {
+export interface RevisionBeforeDeletions {
   /** The last revision at which the key count was highest. */
   readonly revision: bigint;
   /** The number of deletions after that revision. */
@@ -14,17 +14,17 @@ export interface Undone {
 }
 
 /** Bounds memory: the keys of a large cluster can have millions of changes. */
-const MOST_REVISIONS = 100_000;
+const MAX_REVISIONS = 100_000;
 
 export class DeletionSearch {
-  readonly #most: number;
+  readonly #maxRevisions: number;
   readonly #steps = new Map<bigint, { grown: number; deletions: number }>();
   #deletions = 0;
-  #isLost = false;
+  #hasOverflowed = false;
 
   /** @param most the maximum number of revisions to track */
-  constructor(most = MOST_REVISIONS) {
-    this.#most = most;
+  constructor(most = MAX_REVISIONS) {
+    this.#maxRevisions = most;
   }
 
   get isEmpty(): boolean {
@@ -33,28 +33,28 @@ export class DeletionSearch {
 
   /** Whether keys were deleted, but across too many revisions to name one. Further changes cannot reset this. */
   get isUnclear(): boolean {
-    return this.#isLost && this.#deletions > 0;
+    return this.#hasOverflowed && this.#deletions > 0;
   }
 
   /** Accepts changes in any order. */
   add({ main, tombstone, version }: CountedChange): void {
     if (!tombstone && version !== 1n) return;
     this.#deletions += Number(tombstone);
-    if (this.#isLost) return;
+    if (this.#hasOverflowed) return;
     const step = this.#steps.get(main) ?? { grown: 0, deletions: 0 };
     this.#steps.set(main, step);
     step.grown += tombstone ? -1 : 1;
     step.deletions += Number(tombstone);
-    this.#isLost = this.#steps.size > this.#most;
+    this.#hasOverflowed = this.#steps.size > this.#maxRevisions;
   }
 
-  result(): Undone | undefined {
-    if (this.#isLost) return undefined;
-    let [keys, most] = [0, 0];
-    let after: Undone | undefined;
+  result(): RevisionBeforeDeletions | undefined {
+    if (this.#hasOverflowed) return undefined;
+    let [keys, maxKeys] = [0, 0];
+    let after: RevisionBeforeDeletions | undefined;
     for (const [main, { grown, deletions }] of [...this.#steps].toSorted(([a], [b]) => Number(a - b))) {
       keys += grown;
-      if (keys >= most) [most, after] = [keys, undefined];
+      if (keys >= maxKeys) [maxKeys, after] = [keys, undefined];
       else after = { revision: after?.revision ?? main - 1n, deletions: (after?.deletions ?? 0) + deletions };
     }
     return after;

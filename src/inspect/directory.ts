@@ -12,7 +12,7 @@ import type { KeyDirectory, OpenedSnapshot, OpenSnapshotOptions } from './types.
  * The caller closes the key directory before the snapshot.
  * @returns `indexed` if a lookup reads only a few blocks instead of the whole file
  */
-export async function directoryOf(
+export async function openKeyDirectory(
   snapshot: OpenedSnapshot,
   options: Omit<OpenSnapshotOptions, 'catalog' | 'stores' | 'store'>,
 ): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean }> {
@@ -34,7 +34,7 @@ export async function directoryOf(
     note?.(`${error.message}; reading the whole file instead${hint}`);
   }
   await checkRevision(snapshot, signal);
-  const scratch = inspectScratch(options.scratchFolder, { encrypted: snapshot.file.encrypted });
+  const scratch = inspectScratch(options.scratchDirectory, { encrypted: snapshot.file.encrypted });
   return { directory: scanDirectory(snapshot, { scratch, identities, progress: options.progress }), indexed: false };
 }
 

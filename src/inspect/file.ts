@@ -16,7 +16,7 @@ import { foreignKind } from './foreign.ts';
 import { inspectScratch } from './scratch.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
-type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchFolder' | 'note' | 'progress'> & {
+type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchDirectory' | 'note' | 'progress'> & {
   /** Holds the contents of a zip archive. Default: an unencrypted file in the scratch directory. */
   readonly scratch?: Scratch;
 };
@@ -60,13 +60,13 @@ async function requireFile(path: string): Promise<void> {
 
 async function openAnyFile(path: string, options: FileOptions): Promise<OpenArchive> {
   const { signal, progress } = options;
-  const start = await startOf(path);
+  const start = await readFileStart(path);
   if (isZip(start)) {
     const entry = await readZip(path);
     const plain = counted(unzip(path, entry, signal), (bytes) =>
       progress?.({ step: 'read', message: `unpacking ${path}`, bytes, totalBytes: entry.plainBytes }),
     );
-    const scratch = options.scratch ?? inspectScratch(options.scratchFolder, { encrypted: false });
+    const scratch = options.scratch ?? inspectScratch(options.scratchDirectory, { encrypted: false });
     return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
   }
   const kind = foreignKind(path, start);
@@ -81,11 +81,11 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
     progress?.({ step: 'read', message: `decompressing ${path}, which has no seek table`, bytes, totalBytes }),
   );
   const encrypted = isAge(start);
-  const scratch = inspectScratch(options.scratchFolder, { encrypted });
+  const scratch = inspectScratch(options.scratchDirectory, { encrypted });
   return { ...(await unpack(path, decodeBytes(stored, path, options), scratch, signal)), encrypted, compressed: true };
 }
 
-async function startOf(path: string): Promise<Buffer> {
+async function readFileStart(path: string): Promise<Buffer> {
   const file = await openFile(path);
   try {
     return await file.read(0, Math.min(START_LENGTH, file.size));

@@ -24,9 +24,9 @@ export function foreignKind(name: string, start: Buffer): ForeignKind | undefine
   if (known !== undefined) return { what: known[1], hint: known[2] };
   const packed = packedFormat(start);
   if (packed !== undefined) return { what: packed.name, hint: `unpack it first: ${packed.unpack} > SNAPSHOT` };
-  if (isWriteAheadLog(name, start)) return { what: 'an etcd write-ahead log', hint: DATABASE };
-  if (isRaftSnapshot(name, start)) return { what: 'a raft snapshot, in which etcd 2 stored its keys', hint: ETCD2 };
-  return savedAnswer(start);
+  if (isWriteAheadLog(name, start)) return { what: 'an etcd write-ahead log', hint: DATABASE_HINT };
+  if (isRaftSnapshot(name, start)) return { what: 'a raft snapshot, in which etcd 2 stored its keys', hint: ETCD2_HINT };
+  return savedResponse(start);
 }
 
 /** Checks the magic number of the first meta page, in either byte order. */
@@ -34,8 +34,8 @@ function isBolt(start: Buffer): boolean {
   return start.length >= 20 && (start.readUInt32LE(16) === 0xed0cdaed || start.readUInt32BE(16) === 0xed0cdaed);
 }
 
-const DATABASE = 'use the file member/snap/db in the data directory, or a file from `etcdctl snapshot save`';
-const ETCD2 = 'etcd-warden cannot read etcd 2 backups (`etcdctl backup`, v2 API)';
+const DATABASE_HINT = 'use the file member/snap/db in the data directory, or a file from `etcdctl snapshot save`';
+const ETCD2_HINT = 'etcd-warden cannot read etcd 2 backups (`etcdctl backup`, v2 API)';
 
 /** The first record of a WAL file is `crcType`: 8 bytes of length, then walpb.Record { 1 type = 4, 2 crc } (server/storage/wal). */
 function isWriteAheadLog(name: string, start: Buffer): boolean {
@@ -51,29 +51,33 @@ function isRaftSnapshot(name: string, start: Buffer): boolean {
 }
 
 /** The maximum number of characters of an error page that a one-line message quotes. */
-const SHOWN = 160;
+const MAX_QUOTED_LENGTH = 160;
 
-const AGAIN = 'the tool that saved the file received this response instead of the snapshot: fix the cause, then save the snapshot again';
+const SAVE_AGAIN_HINT =
+  'the tool that saved the file received this response instead of the snapshot: fix the cause, then save the snapshot again';
 
 /** Recognizes a response from a store, a proxy or a login page that a tool saved as if it were the snapshot. */
-function savedAnswer(start: Buffer): ForeignKind | undefined {
+function savedResponse(start: Buffer): ForeignKind | undefined {
   const text = printableText(start);
   if (text === undefined) return undefined;
   const inside = (pattern: RegExp): string | undefined => pattern.exec(text)?.[1]?.trim();
-  const quoted = (said: string): string => `: ${said.replaceAll(/\s+/g, ' ').slice(0, SHOWN)}`;
+  const quoted = (content: string): string => `: ${content.replaceAll(/\s+/g, ' ').slice(0, MAX_QUOTED_LENGTH)}`;
   const code = inside(/<Code>([^<]+)/i);
   if (code !== undefined)
-    return { what: `an error response from an object store${quoted(`${code}. ${inside(/<Message>([^<]+)/i) ?? ''}`)}`, hint: AGAIN };
+    return {
+      what: `an error response from an object store${quoted(`${code}. ${inside(/<Message>([^<]+)/i) ?? ''}`)}`,
+      hint: SAVE_AGAIN_HINT,
+    };
   if (/^<(?:!doctype html|html|head)\b/i.test(text)) {
     const title = inside(/<title[^>]*>([^<]+)/i) ?? inside(/<h1[^>]*>([^<]+)/i);
-    return { what: `an HTML page${title === undefined ? '' : quoted(title)}`, hint: AGAIN };
+    return { what: `an HTML page${title === undefined ? '' : quoted(title)}`, hint: SAVE_AGAIN_HINT };
   }
-  if (text.startsWith('<')) return { what: `an XML document${quoted(text)}`, hint: AGAIN };
+  if (text.startsWith('<')) return { what: `an XML document${quoted(text)}`, hint: SAVE_AGAIN_HINT };
   if (/^[{[]/.test(text))
     return /"(?:errors?|message|detail|status)"\s*:/i.test(text)
-      ? { what: `a JSON error response${quoted(text)}`, hint: AGAIN }
-      : { what: 'a JSON document', hint: `${DATABASE}; ${ETCD2}` };
-  return { what: `plain text${quoted(text)}`, hint: AGAIN };
+      ? { what: `a JSON error response${quoted(text)}`, hint: SAVE_AGAIN_HINT }
+      : { what: 'a JSON document', hint: `${DATABASE_HINT}; ${ETCD2_HINT}` };
+  return { what: `plain text${quoted(text)}`, hint: SAVE_AGAIN_HINT };
 }
 
 /** Returns undefined for binary data, and for text that is too short to be meaningful. */

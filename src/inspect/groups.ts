@@ -15,12 +15,12 @@ export interface Grouped<Counts> {
 /** Each group needs 200 bytes of memory. Keys without separators can produce one group per key. */
 const MAX_GROUPS = 50_000;
 /** Limits the total length of group names: a key can be a megabyte long, and so can its prefix. */
-const MAX_NAMES = 32 * 2 ** 20;
+const MAX_TOTAL_NAME_LENGTH = 32 * 2 ** 20;
 
 export class Groups<Counts extends { [Name in keyof Counts]: number }> {
-  readonly #none: Counts;
+  readonly #zero: Counts;
   readonly #sizeOf: (counts: Counts) => number;
-  readonly #most: number;
+  readonly #maxGroups: number;
   readonly #total: Counts;
   #groups = new Map<string, Counts>();
   #nameLength = 0;
@@ -30,22 +30,22 @@ export class Groups<Counts extends { [Name in keyof Counts]: number }> {
    * @param none all counts set to 0
    * @param sizeOf ranks the groups by size
    */
-  constructor(none: Counts, sizeOf: (counts: Counts) => number, most = MAX_GROUPS) {
-    this.#none = none;
+  constructor(none: Counts, sizeOf: (counts: Counts) => number, maxGroups = MAX_GROUPS) {
+    this.#zero = none;
     this.#sizeOf = sizeOf;
-    this.#most = most;
+    this.#maxGroups = maxGroups;
     this.#total = { ...none };
   }
 
   /** @param name undefined for the merged small groups of another result */
   add(name: string | undefined, counts: Counts): void {
     this.#sum(this.#total, counts);
-    if (name === undefined) return this.#sum((this.#others ??= { ...this.#none }), counts);
+    if (name === undefined) return this.#sum((this.#others ??= { ...this.#zero }), counts);
     const group = this.#groups.get(name);
     if (group !== undefined) return this.#sum(group, counts);
     this.#groups.set(name, { ...counts });
     this.#nameLength += name.length;
-    if (this.#groups.size > this.#most || this.#nameLength > MAX_NAMES) this.#foldSmallest();
+    if (this.#groups.size > this.#maxGroups || this.#nameLength > MAX_TOTAL_NAME_LENGTH) this.#foldSmallest();
   }
 
   result(): Grouped<Counts> {
@@ -58,13 +58,13 @@ export class Groups<Counts extends { [Name in keyof Counts]: number }> {
   #foldSmallest(): void {
     const bySize = [...this.#groups].sort(([, a], [, b]) => this.#sizeOf(b) - this.#sizeOf(a));
     const kept = bySize.splice(0, Math.floor(bySize.length / 2));
-    this.#others ??= { ...this.#none };
+    this.#others ??= { ...this.#zero };
     for (const [, counts] of bySize) this.#sum(this.#others, counts);
     this.#groups = new Map(kept);
     this.#nameLength = kept.reduce((sum, [name]) => sum + name.length, 0);
   }
 
   #sum(into: Counts, more: Counts): void {
-    for (const name in this.#none) (into as Record<string, number>)[name]! += more[name];
+    for (const name in this.#zero) (into as Record<string, number>)[name]! += more[name];
   }
 }

@@ -9,7 +9,7 @@ import { mergeHistory } from './history.ts';
 import { afterPrefix, prefixRange } from './range.ts';
 import { scanDirectory } from './scan.ts';
 import { similarKeys } from './similar.ts';
-import { changeAt, chooseRevision, heldRevisions, liveAt } from './state.ts';
+import { changeAt, chooseRevision, readRevisionRange, liveAt } from './state.ts';
 import { prefixOf, summarize } from './summary.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, OpenedSnapshot } from './types.ts';
 
@@ -117,15 +117,15 @@ describe('revisions', () => {
   const history = randomHistory({ random: seeded(5), steps: 20, compaction: 'finished' });
 
   test('are available from the compact revision to the latest revision', async () => {
-    expect(await heldRevisions(snapshotOf(history), signal)).toEqual({ first: history.compactRevision, last: history.revision });
+    expect(await readRevisionRange(snapshotOf(history), signal)).toEqual({ first: history.compactRevision, last: history.revision });
     const young = randomHistory({ random: seeded(5), steps: 20 });
-    expect(await heldRevisions(snapshotOf(young), signal)).toEqual({ first: 1n, last: young.revision });
+    expect(await readRevisionRange(snapshotOf(young), signal)).toEqual({ first: 1n, last: young.revision });
   });
 
   test('bad input: a file with a newer schema is readable, with a warning', async () => {
-    const newer = await heldRevisions(snapshotOf(history, 'x', [['storageVersion', '3.8.0']]), signal);
+    const newer = await readRevisionRange(snapshotOf(history, 'x', [['storageVersion', '3.8.0']]), signal);
     expect(newer).toMatchObject({ last: history.revision, newer: expect.stringContaining('written by etcd 3.8') });
-    expect(await heldRevisions(snapshotOf(history, 'x', [['storageVersion', '3.7.0']]), signal)).not.toMatchObject({
+    expect(await readRevisionRange(snapshotOf(history, 'x', [['storageVersion', '3.7.0']]), signal)).not.toMatchObject({
       newer: expect.anything(),
     });
   });
@@ -210,10 +210,10 @@ describe('differences', () => {
     const { keys, counts } = await sides();
     expect(keys.length).toBeGreaterThan(2);
     const mine = keys[1];
-    const told = await sides((key) => key.toString('latin1') === mine);
-    expect(told.keys).toEqual(keys.filter((key) => key !== mine));
-    const { added, removed, changed, same, rewritten } = told.counts;
-    expect(told.counts.own).toBe(1);
+    const filtered = await sides((key) => key.toString('latin1') === mine);
+    expect(filtered.keys).toEqual(keys.filter((key) => key !== mine));
+    const { added, removed, changed, same, rewritten } = filtered.counts;
+    expect(filtered.counts.own).toBe(1);
     expect(added + removed + changed).toBe(counts.added + counts.removed + counts.changed - 1);
     expect([same, rewritten]).toEqual([counts.same, counts.rewritten]);
     expect((await sides(() => true)).keys).toEqual([]);
@@ -350,13 +350,14 @@ describe('ranges and similar keys', () => {
     const keys = ['/app/settings', '/registry/pods/a', '/app/other'];
     const records = keys.map((key, i) => record(BigInt(i + 2), key));
     const directory = directoryOf({ ...randomHistory({ random: seeded(1), steps: 1 }), records });
-    const meant = async (text: string): Promise<string[]> => (await similarKeys(directory, Buffer.from(text), 9n, signal)).map(String);
-    expect(await meant('app/settings')).toEqual(['/app/settings']);
-    expect(await meant('pods/a')).toEqual(['/registry/pods/a']);
-    expect(await meant('/pods/a')).toEqual(['/registry/pods/a']);
-    expect(await meant('/app/setings')).toEqual(['/app/settings']);
-    expect(await meant('/app/wholly-else')).toEqual([]);
-    expect(await meant(`/${'x'.repeat(300)}`)).toEqual([]);
+    const suggestions = async (text: string): Promise<string[]> =>
+      (await similarKeys(directory, Buffer.from(text), 9n, signal)).map(String);
+    expect(await suggestions('app/settings')).toEqual(['/app/settings']);
+    expect(await suggestions('pods/a')).toEqual(['/registry/pods/a']);
+    expect(await suggestions('/pods/a')).toEqual(['/registry/pods/a']);
+    expect(await suggestions('/app/setings')).toEqual(['/app/settings']);
+    expect(await suggestions('/app/wholly-else')).toEqual([]);
+    expect(await suggestions(`/${'x'.repeat(300)}`)).toEqual([]);
     await directory.close();
   });
 });

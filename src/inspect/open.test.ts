@@ -135,9 +135,9 @@ describe('copies of a backup', () => {
 });
 
 describe('snapshot files', () => {
-  let folder: string;
-  beforeAll(() => (folder = mkdtempSync(join(tmpdir(), 'open-'))));
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  let directory: string;
+  beforeAll(() => (directory = mkdtempSync(join(tmpdir(), 'open-'))));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
   test.each([
     ['as it is', PLAIN],
@@ -147,7 +147,7 @@ describe('snapshot files', () => {
     ['in one frame without a table', zstdCompressSync(PLAIN)],
     ['in two frames', Buffer.concat([zstdCompressSync(PLAIN.subarray(0, 1000)), zstdCompressSync(PLAIN.subarray(1000))])],
   ])('opens a snapshot: %s', async (name, bytes) => {
-    const path = join(folder, `${name}.x`);
+    const path = join(directory, `${name}.x`);
     writeFileSync(path, bytes);
     const events: number[] = [];
     const opened = await openSnapshot(path, { stores: [], signal, progress: ({ bytes: done }) => events.push(done ?? 0) });
@@ -161,12 +161,12 @@ describe('snapshot files', () => {
   });
 
   test('a directory, a device and a missing file each cause their own error', async () => {
-    await expect(openSnapshot(`${folder}/`, { stores: [], signal })).rejects.toMatchObject({
+    await expect(openSnapshot(`${directory}/`, { stores: [], signal })).rejects.toMatchObject({
       code: 'usage',
       hint: expect.stringContaining('--from'),
     });
     await expect(openSnapshot('/dev/null', { stores: [], signal })).rejects.toThrow('not a regular file');
-    await expect(openSnapshot(`${folder}/none.db`, { stores: [], signal })).rejects.toMatchObject({ code: 'nothing-found' });
+    await expect(openSnapshot(`${directory}/none.db`, { stores: [], signal })).rejects.toMatchObject({ code: 'nothing-found' });
   });
 });
 

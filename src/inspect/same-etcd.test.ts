@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { memoryDirectory, memoryKeys } from '../../test/support/memory-keys.ts';
-import { sameEtcd } from './same-etcd.ts';
+import { checkSameEtcd } from './same-etcd.ts';
 
 const identity = Buffer.from('/etcd-warden/identity');
 const { signal } = new AbortController();
@@ -9,8 +9,8 @@ const directory = memoryDirectory([
   { key: 'b', main: 3, value: 'two' },
   { key: String(identity), main: 4, value: '0f' },
 ]);
-const ask = (live: ReturnType<typeof memoryKeys>, backup = directory) =>
-  sameEtcd({ directory: backup, revision: 4n, live, identity, signal });
+const check = (live: ReturnType<typeof memoryKeys>, backup = directory) =>
+  checkSameEtcd({ directory: backup, revision: 4n, live, identity, signal });
 
 /** Creates a fake etcd and puts the keys in the given order. */
 function etcdWith(...keys: readonly (readonly [string, string])[]): ReturnType<typeof memoryKeys> {
@@ -22,24 +22,27 @@ function etcdWith(...keys: readonly (readonly [string, string])[]): ReturnType<t
 describe('the etcd that a backup belongs to', () => {
   test('has the same value for every key that has not changed since the backup', async () => {
     const etcd = etcdWith(['a', 'one'], ['b', 'two'], [String(identity), '0f'], ['b', 'changed later']);
-    expect(await ask(etcd)).toEqual({ kind: 'same' });
+    expect(await check(etcd)).toEqual({ kind: 'same' });
   });
 
   test('is distinguished by the random identity key from a cluster with the same keys', async () => {
-    expect(await ask(etcdWith(['a', 'one'], ['b', 'two'], [String(identity), 'aa']))).toEqual({
+    expect(await check(etcdWith(['a', 'one'], ['b', 'two'], [String(identity), 'aa']))).toEqual({
       kind: 'other',
       why: '/etcd-warden/identity has not been written since the backup, but differs',
     });
   });
 
   test('is distinguished from a different cluster even without the identity key', async () => {
-    expect(await ask(etcdWith(['b', 'two']))).toEqual({ kind: 'other', why: 'b has not been written since the backup, but differs' });
-    expect(await ask(etcdWith(['a', 'one'], ['b', 'two'], ['c', '']))).toEqual({ kind: 'other', why: '/etcd-warden/identity is missing' });
-    expect(await ask(etcdWith(['a', 'ONE']))).toEqual({ kind: 'other', why: 'a has not been written since the backup, but differs' });
+    expect(await check(etcdWith(['b', 'two']))).toEqual({ kind: 'other', why: 'b has not been written since the backup, but differs' });
+    expect(await check(etcdWith(['a', 'one'], ['b', 'two'], ['c', '']))).toEqual({
+      kind: 'other',
+      why: '/etcd-warden/identity is missing',
+    });
+    expect(await check(etcdWith(['a', 'ONE']))).toEqual({ kind: 'other', why: 'a has not been written since the backup, but differs' });
   });
 
   test('is unknown if all keys have changed since the backup', async () => {
-    expect(await ask(etcdWith(['x', ''], ['y', ''], ['z', ''], ['a', 'one']))).toEqual({ kind: 'unknown' });
-    expect(await ask(etcdWith())).toEqual({ kind: 'unknown' });
+    expect(await check(etcdWith(['x', ''], ['y', ''], ['z', ''], ['a', 'one']))).toEqual({ kind: 'unknown' });
+    expect(await check(etcdWith())).toEqual({ kind: 'unknown' });
   });
 });

@@ -29,7 +29,7 @@ const KEYS_READ = 48;
 /** In an object store, each value costs one request. */
 const VALUES_COMPARED = 4;
 
-export async function sameEtcd({ directory, revision, live, identity, signal }: SameEtcdRequest): Promise<SameEtcd> {
+export async function checkSameEtcd({ directory, revision, live, identity, signal }: SameEtcdRequest): Promise<SameEtcd> {
   const entries: KeyEntry[] = [];
   const own = await directory.find(identity, signal);
   if (own !== undefined) entries.push(own);
@@ -48,7 +48,7 @@ export async function sameEtcd({ directory, revision, live, identity, signal }: 
     // The key was deleted or written since the backup.
     if (now === undefined || now.modRevision > revision) continue;
     const compared =
-      values < VALUES_COMPARED ? await isAsBefore(entry, now, directory, revision, signal) : isOfRevision(entry, now, revision);
+      values < VALUES_COMPARED ? await isUnchanged(entry, now, directory, revision, signal) : matchesRevision(entry, now, revision);
     if (!compared) return { kind: 'other', why: `${displayKey(entry.key)} has not been written since the backup, but differs` };
     values += 1;
     same = true;
@@ -59,11 +59,17 @@ export async function sameEtcd({ directory, revision, live, identity, signal }: 
   return { kind: 'same' };
 }
 
-function isOfRevision(entry: KeyEntry, now: LiveKey, revision: bigint): boolean {
+function matchesRevision(entry: KeyEntry, now: LiveKey, revision: bigint): boolean {
   const before = changeAt(entry, revision);
   return before !== undefined && !before.tombstone && before.main === now.modRevision && before.valueBytes === now.value.length;
 }
 
-async function isAsBefore(entry: KeyEntry, now: LiveKey, directory: KeyDirectory, revision: bigint, signal: AbortSignal): Promise<boolean> {
-  return isOfRevision(entry, now, revision) && (await directory.value(entry, changeAt(entry, revision)!, signal)).equals(now.value);
+async function isUnchanged(
+  entry: KeyEntry,
+  now: LiveKey,
+  directory: KeyDirectory,
+  revision: bigint,
+  signal: AbortSignal,
+): Promise<boolean> {
+  return matchesRevision(entry, now, revision) && (await directory.value(entry, changeAt(entry, revision)!, signal)).equals(now.value);
 }

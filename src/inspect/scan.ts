@@ -28,10 +28,10 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
   const indexes: { readonly directory: KeyDirectory; readonly sink: ScratchFile; readonly range: KeyRange }[] = [];
   let expected: KeyRange | undefined;
 
-  async function directoryOf(asked: KeyRange, signal: AbortSignal): Promise<KeyDirectory> {
-    const known = indexes.find((index) => contains(index.range, asked));
+  async function ensureIndex(requested: KeyRange, signal: AbortSignal): Promise<KeyDirectory> {
+    const known = indexes.find((index) => contains(index.range, requested));
     if (known !== undefined) return known.directory;
-    const range = expected !== undefined && contains(expected, asked) ? expected : asked;
+    const range = expected !== undefined && contains(expected, requested) ? expected : requested;
     const sink = await scratch.create();
     try {
       await buildKeyIndex({
@@ -58,10 +58,10 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
   return {
     expect: (range) => void (expected = range),
     async *entries(range, signal) {
-      yield* (await directoryOf(range, signal)).entries(range, signal);
+      yield* (await ensureIndex(range, signal)).entries(range, signal);
     },
     async find(key, signal) {
-      const directory = await directoryOf(onlyKey(key), signal);
+      const directory = await ensureIndex(onlyKey(key), signal);
       return directory.find(key, signal);
     },
     async value(entry, revision, signal) {

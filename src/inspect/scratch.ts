@@ -4,14 +4,14 @@ import { WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 
 /** Falls back to the system's temporary directory if the configured directory is not writable. */
-export function inspectScratch(folder: string | undefined, options: { readonly encrypted: boolean }): Scratch {
-  const last = createScratch(tmpdir(), options);
-  if (folder === undefined) return last;
-  const first = createScratch(folder, options);
+export function inspectScratch(directory: string | undefined, options: { readonly encrypted: boolean }): Scratch {
+  const fallback = createScratch(tmpdir(), options);
+  if (directory === undefined) return fallback;
+  const preferred = createScratch(directory, options);
   return {
     create: () =>
-      first.create().catch((error: unknown) => {
-        if (error instanceof WardenError && error.code === 'disk-failed') return last.create();
+      preferred.create().catch((error: unknown) => {
+        if (error instanceof WardenError && error.code === 'disk-failed') return fallback.create();
         throw error;
       }),
   };

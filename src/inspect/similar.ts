@@ -21,16 +21,16 @@ export async function similarKeys(directory: KeyDirectory, key: Buffer, revision
   }
   const text = key.toString();
   if (text.length > MAX_LENGTH) return [];
-  const folder = key.subarray(0, key.lastIndexOf('/') + 1);
+  const parentPrefix = key.subarray(0, key.lastIndexOf('/') + 1);
   const near: { readonly key: Buffer; readonly distance: number }[] = [];
   let count = 0;
-  for await (const entry of directory.entries(prefixRange(folder), signal)) {
+  for await (const entry of directory.entries(prefixRange(parentPrefix), signal)) {
     count += 1;
     if (count > MAX_COMPARED) break;
     const other = entry.key.toString();
     if (other.length > MAX_LENGTH || liveAt(entry, revision) === undefined) continue;
-    const distance = editDistance(text.slice(folder.length), other.slice(folder.length));
-    if (distance <= Math.max(2, (text.length - folder.length) / 3)) near.push({ key: entry.key, distance });
+    const distance = editDistance(text.slice(parentPrefix.length), other.slice(parentPrefix.length));
+    if (distance <= Math.max(2, (text.length - parentPrefix.length) / 3)) near.push({ key: entry.key, distance });
   }
   return near
     .sort((a, b) => a.distance - b.distance)

@@ -5,7 +5,7 @@ import { readHead } from '../mvcc/head.ts';
 import { newerSchema } from '../mvcc/schema.ts';
 import type { KeyEntry, KeyRevision, OpenedSnapshot } from './types.ts';
 
-export interface HeldRevisions {
+export interface RevisionRange {
   /** The compact revision, or 1n if the history was never compacted. */
   readonly first: bigint;
   readonly last: bigint;
@@ -14,29 +14,30 @@ export interface HeldRevisions {
 }
 
 /** @throws WardenError `not-bolt`, `not-etcd`, `bolt-damaged` */
-export async function heldRevisions(snapshot: OpenedSnapshot, signal: AbortSignal): Promise<HeldRevisions> {
+export async function readRevisionRange(snapshot: OpenedSnapshot, signal: AbortSignal): Promise<RevisionRange> {
   const manifest = snapshot.backup?.manifest;
   if (manifest !== undefined)
-    return { ...heldFrom(BigInt(manifest.compactRevision), BigInt(manifest.revision)), newer: newerSchema(manifest) };
+    return { ...revisionRangeOf(BigInt(manifest.compactRevision), BigInt(manifest.revision)), newer: newerSchema(manifest) };
   const head = await readHead(await openBolt(snapshot.file, signal), signal);
-  return { ...heldFrom(head.compactRevision, head.revision), newer: newerSchema(head) };
+  return { ...revisionRangeOf(head.compactRevision, head.revision), newer: newerSchema(head) };
 }
 
 /** As in etcd, the state at the compacted revision itself is still available. */
-function heldFrom(compactRevision: bigint, revision: bigint): HeldRevisions {
+function revisionRangeOf(compactRevision: bigint, revision: bigint): RevisionRange {
   return { first: compactRevision > 1n ? compactRevision : 1n, last: revision };
 }
 
 /**
- * @param asked the value of `--revision`. Default: the latest revision
+ * @param requested the value of `--revision`. Default: the latest revision
  * @throws WardenError `revision-compacted`, `revision-future`
  */
-export function chooseRevision(asked: bigint | undefined, held: HeldRevisions, name: string): bigint {
-  if (asked === undefined) return held.last;
+export function chooseRevision(requested: bigint | undefined, held: RevisionRange, name: string): bigint {
+  if (requested === undefined) return held.last;
   const hint = `${name} holds revisions ${held.first} to ${held.last}; find another backup with etcd-warden list`;
-  if (asked < held.first) throw new WardenError('revision-compacted', `revision ${asked} is already compacted in ${name}`, { hint });
-  if (asked > held.last) throw new WardenError('revision-future', `revision ${asked} is newer than ${name}`, { hint });
-  return asked;
+  if (requested < held.first)
+    throw new WardenError('revision-compacted', `revision ${requested} is already compacted in ${name}`, { hint });
+  if (requested > held.last) throw new WardenError('revision-future', `revision ${requested} is newer than ${name}`, { hint });
+  return requested;
 }
 
 /** The last change to a key up to `revision`, which may be a deletion. */

@@ -7,7 +7,7 @@ import { dataKey } from '../format/keys.ts';
 import { release } from '../store/release.ts';
 import type { OpenedSnapshot } from './types.ts';
 
-const STEP = 2 ** 20;
+const CHUNK_BYTES = 2 ** 20;
 
 /** Yields the decoded bytes. Each buffer is valid until the next one is requested. */
 export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOptions): AsyncGenerator<Buffer, void, undefined> {
@@ -28,10 +28,10 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
       if (backup === undefined) throw error;
     }
   }
-  for (; at < file.size; at += STEP) {
-    const bytes = await file.read(at, Math.min(STEP, file.size - at), options.signal);
+  for (; at < file.size; at += CHUNK_BYTES) {
+    const bytes = await file.read(at, Math.min(CHUNK_BYTES, file.size - at), options.signal);
     yield bytes;
-    sweep(STEP);
+    sweep(CHUNK_BYTES);
     // Only an uncompressed file returns buffers that are not shared.
     if (!file.compressed) release(bytes);
   }

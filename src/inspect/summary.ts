@@ -42,14 +42,14 @@ interface Counts {
 /** This depth yields prefixes such as `/registry/pods/` for Kubernetes. */
 export const PREFIX_DEPTH = 2;
 /** Prefixes are truncated because a key can be a megabyte long. */
-const LONGEST_SHOWN = 120;
+const MAX_DISPLAY_LENGTH = 120;
 
 /** Formats a prefix for use in a message. */
 export function displayPrefix(prefix: Buffer | undefined): string {
   if (prefix === undefined) return '(many small prefixes)';
   if (prefix.length === 0) return '(no separator)';
   const shown = displayKey(prefix);
-  return shown.length > LONGEST_SHOWN ? `${shown.slice(0, LONGEST_SHOWN)}...` : shown;
+  return shown.length > MAX_DISPLAY_LENGTH ? `${shown.slice(0, MAX_DISPLAY_LENGTH)}...` : shown;
 }
 
 export async function summarize(entries: AsyncIterable<KeyEntry>, options: SummaryOptions): Promise<Summary> {

@@ -23,7 +23,7 @@ export interface OpenSnapshotOptions {
   /** Read only from this store. */
   readonly store?: string | undefined;
   /** Where unpacked files are written. Default: the system's temporary directory. */
-  readonly scratchFolder?: string | undefined;
+  readonly scratchDirectory?: string | undefined;
   /** Receives notes for the user, for example about an unreadable copy. */
   readonly note?: ((sentence: string) => void) | undefined;
   readonly progress?: InspectProgress | undefined;

@@ -1,6 +1,6 @@
 /** Compares texts like `diff -u`, with Myers' algorithm ("An O(ND) Difference Algorithm", 1986). */
 
-const CONTEXT = 3;
+const CONTEXT_LINES = 3;
 
 /** Beyond this number of edits, the result shows both texts in full. Memory grows quadratically: 8 MiB for 1000 edits. */
 const MAX_EDITS = 1000;
@@ -16,7 +16,7 @@ export function unifiedLines(before: readonly string[], after: readonly string[]
   for (const [start, end] of hunksOf(edits)) {
     const head = edits.slice(0, start);
     const body = edits.slice(start, end);
-    lines.push(`@@ -${place(head, body, '+')} +${place(head, body, '-')} @@`, ...body.map(({ mark, text }) => `${mark}${text}`));
+    lines.push(`@@ -${hunkRange(head, body, '+')} +${hunkRange(head, body, '-')} @@`, ...body.map(({ mark, text }) => `${mark}${text}`));
   }
   return lines;
 }
@@ -25,7 +25,7 @@ export function unifiedLines(before: readonly string[], after: readonly string[]
  * Formats `line,count` of a hunk for the side without the `other` lines. As in diff, an empty side gets the number of
  * the preceding line.
  */
-function place(head: readonly Edit[], body: readonly Edit[], other: '-' | '+'): string {
+function hunkRange(head: readonly Edit[], body: readonly Edit[], other: '-' | '+'): string {
   const count = body.filter(({ mark }) => mark !== other).length;
   const line = head.filter(({ mark }) => mark !== other).length + (count === 0 ? 0 : 1);
   return count === 1 ? String(line) : `${line},${count}`;
@@ -36,7 +36,7 @@ function hunksOf(edits: readonly Edit[]): (readonly [number, number])[] {
   const hunks: [number, number][] = [];
   for (const [at, { mark }] of edits.entries()) {
     if (mark === ' ') continue;
-    const [start, end] = [Math.max(0, at - CONTEXT), Math.min(edits.length, at + 1 + CONTEXT)];
+    const [start, end] = [Math.max(0, at - CONTEXT_LINES), Math.min(edits.length, at + 1 + CONTEXT_LINES)];
     const last = hunks.at(-1);
     if (last !== undefined && start <= last[1]) last[1] = end;
     else hunks.push([start, end]);

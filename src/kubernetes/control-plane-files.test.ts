@@ -1,6 +1,6 @@
 import { generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { isSignedBy, publicKeysIn, sharesAuthority } from './control-plane-files.ts';
+import { isSignedBy, publicKeysIn, sharesCa } from './control-plane-files.ts';
 
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -36,6 +36,6 @@ describe('service account tokens', () => {
 });
 
 test('files without a certificate are not compared', () => {
-  expect(sharesAuthority('', '')).toBeUndefined();
+  expect(sharesCa('', '')).toBeUndefined();
   expect(publicKeysIn('-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----')).toEqual([]);
 });

@@ -7,16 +7,16 @@ const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
  * During a CA rotation, both sides can have several CAs.
  * @returns undefined if either side has no CA
  */
-export function sharesAuthority(stored: string, published: string): boolean | undefined {
-  const [own, known] = [stored, published].map(authoritiesIn);
+export function sharesCa(stored: string, published: string): boolean | undefined {
+  const [own, known] = [stored, published].map(caKeysIn);
   if (own!.size === 0 || known!.size === 0) return undefined;
   return [...own!].some((key) => known!.has(key));
 }
 
 /** Identifies CAs by public key, because a renewed CA that keeps its key accepts the same certificates. */
-function authoritiesIn(text: string): ReadonlySet<string> {
+function caKeysIn(text: string): ReadonlySet<string> {
   const keys = blocksOf(text).flatMap((pem) => {
-    const certificate = tried(() => new X509Certificate(pem));
+    const certificate = tryParse(() => new X509Certificate(pem));
     return certificate === undefined ? [] : certificate.publicKey.export({ type: 'spki', format: 'der' }).toString('base64');
   });
   return new Set(keys);
@@ -24,20 +24,20 @@ function authoritiesIn(text: string): ReadonlySet<string> {
 
 /** The public keys in a file of public or private keys. */
 export function publicKeysIn(text: string): KeyObject[] {
-  return blocksOf(text).flatMap((pem) => tried(() => createPublicKey(pem)) ?? []);
+  return blocksOf(text).flatMap((pem) => tryParse(() => createPublicKey(pem)) ?? []);
 }
 
 /** @returns undefined if the token does not have the format of a service account token */
 export function isSignedBy(token: string, keys: readonly KeyObject[]): boolean | undefined {
   const [header = '', payload = '', signature = ''] = token.trim().split('.');
-  const { alg } = Object(tried(() => JSON.parse(Buffer.from(header, 'base64url').toString()) as unknown)) as { alg?: unknown };
+  const { alg } = Object(tryParse(() => JSON.parse(Buffer.from(header, 'base64url').toString()) as unknown)) as { alg?: unknown };
   const [, kind, bits] = /^(RS|ES)(256|384|512)$/.exec(String(alg)) ?? [];
   if (kind === undefined) return undefined;
   const [signed, bytes] = [Buffer.from(`${header}.${payload}`), Buffer.from(signature, 'base64url')];
   const type = kind === 'RS' ? 'rsa' : 'ec';
   return keys
     .filter((key) => key.asymmetricKeyType === type)
-    .some((key) => tried(() => verify(`sha${bits}`, signed, { key, dsaEncoding: 'ieee-p1363' }, bytes)) === true);
+    .some((key) => tryParse(() => verify(`sha${bits}`, signed, { key, dsaEncoding: 'ieee-p1363' }, bytes)) === true);
 }
 
 function blocksOf(text: string): string[] {
@@ -45,7 +45,7 @@ function blocksOf(text: string): string[] {
 }
 
 /** Ignores parse errors: the files and data are external input, and a damaged block proves nothing. */
-function tried<Result>(read: () => Result): Result | undefined {
+function tryParse<Result>(read: () => Result): Result | undefined {
   try {
     return read();
   } catch {

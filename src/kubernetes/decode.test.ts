@@ -249,10 +249,10 @@ test('custom resources in CBOR look like those in JSON', () => {
 });
 
 test('an encrypted value names its provider and key', () => {
-  const sealed = (prefix: string) => decodeStored(Buffer.concat([Buffer.from(prefix), Buffer.from([0xff, 0x3a, 0])]))?.sealed;
-  expect(sealed('k8s:enc:aescbc:v1:key1:')).toBe('aescbc:v1:key1');
-  expect(sealed('k8s:enc:kms:v2:vault provider:')).toBe('kms:v2:vault provider');
-  expect(sealed('k8s:enc:')).toBe('an unknown provider');
+  const encryptionOf = (prefix: string) => decodeStored(Buffer.concat([Buffer.from(prefix), Buffer.from([0xff, 0x3a, 0])]))?.sealed;
+  expect(encryptionOf('k8s:enc:aescbc:v1:key1:')).toBe('aescbc:v1:key1');
+  expect(encryptionOf('k8s:enc:kms:v2:vault provider:')).toBe('kms:v2:vault provider');
+  expect(encryptionOf('k8s:enc:')).toBe('an unknown provider');
 });
 
 test.each([

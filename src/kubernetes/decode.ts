@@ -1,5 +1,5 @@
 import { WardenError } from '../errors.ts';
-import { isSealed } from '../mvcc/kubernetes.ts';
+import { isEncryptedAtRest } from '../mvcc/kubernetes.ts';
 import { BYTES, readFields, readUnsigned, skipValue } from '../mvcc/protobuf.ts';
 import { isSelfDescribed, parseCbor } from './cbor.ts';
 import { messageOfKind } from './fields.ts';
@@ -8,7 +8,7 @@ import { MessageReader } from './message-reader.ts';
 import type { Json, JsonObject, Stored, StoredObject } from './types.ts';
 
 /** Matches the provider, version and key name. Each is followed by a colon, and then comes the ciphertext. */
-const SEALED_BY = /^k8s:enc:([\w.-]+:[\w.-]+:[^:]*):/;
+const ENCRYPTION_HEADER = /^k8s:enc:([\w.-]+:[\w.-]+:[^:]*):/;
 const PROTOBUF = Buffer.from('k8s\0');
 /** The length of the magic prefix before a protobuf message. */
 export const MAGIC_LENGTH = PROTOBUF.length;
@@ -23,7 +23,7 @@ export function isProtobuf(value: Buffer): boolean {
  * yield undefined.
  */
 export function decodeStored(value: Buffer): Stored | undefined {
-  if (isSealed(value)) return { sealed: SEALED_BY.exec(value.toString('latin1', 0, 512))?.[1] ?? 'an unknown provider' };
+  if (isEncryptedAtRest(value)) return { sealed: ENCRYPTION_HEADER.exec(value.toString('latin1', 0, 512))?.[1] ?? 'an unknown provider' };
   if (isProtobuf(value)) return protobufObject(value.subarray(MAGIC_LENGTH));
   if (isSelfDescribed(value)) return plainObject('cbor', parseCbor(value));
   return value[0] === 0x7b ? plainObject('json', parseJson(value)) : undefined;
@@ -39,7 +39,7 @@ function protobufObject(bytes: Buffer): StoredObject | undefined {
   const data = reader.read(messageOfKind(apiVersion, kind), parts.get(2) ?? Buffer.alloc(0));
   if (!isObject(data)) return undefined;
   const typed = kind === '' ? data : { apiVersion, kind, ...data };
-  return { apiVersion, kind, ...placeOf(data), encoding: 'protobuf', data: typed, unknown: [...reader.unknown] };
+  return { apiVersion, kind, ...namespaceAndNameOf(data), encoding: 'protobuf', data: typed, unknown: [...reader.unknown] };
 }
 
 /** Returns the length-delimited fields by number. A truncated value yields the bytes that are present. */
@@ -62,10 +62,10 @@ function plainObject(encoding: 'json' | 'cbor', data: Json | undefined): StoredO
   if (!isObject(data)) return undefined;
   const { apiVersion, kind } = data;
   if (typeof apiVersion !== 'string' || typeof kind !== 'string' || apiVersion === '' || kind === '') return undefined;
-  return { apiVersion, kind, ...placeOf(data), encoding, data, unknown: [] };
+  return { apiVersion, kind, ...namespaceAndNameOf(data), encoding, data, unknown: [] };
 }
 
-function placeOf({ metadata }: JsonObject): { namespace: string; name: string } {
+function namespaceAndNameOf({ metadata }: JsonObject): { namespace: string; name: string } {
   const { namespace, name } = isObject(metadata) ? metadata : {};
   return { namespace: typeof namespace === 'string' ? namespace : '', name: typeof name === 'string' ? name : '' };
 }

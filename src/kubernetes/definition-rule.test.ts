@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { definition } from './definition-rule.ts';
+import { convertCrd } from './definition-rule.ts';
 import { Draft } from './manifest-draft.ts';
 import type { JsonObject } from './types.ts';
 
@@ -8,7 +8,7 @@ const schema = { openAPIV3Schema: { type: 'object' } };
 
 function converted(spec: JsonObject): unknown {
   const draft = new Draft({ apiVersion: 'apiextensions.k8s.io/v1beta1', kind: 'CustomResourceDefinition', spec });
-  definition(draft);
+  convertCrd(draft);
   expect(draft.data['apiVersion']).toBe('apiextensions.k8s.io/v1');
   return draft.data['spec'];
 }

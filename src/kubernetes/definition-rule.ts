@@ -1,12 +1,12 @@
 import { type Draft, isObject, listOf } from './manifest-draft.ts';
 import type { Json, JsonObject } from './types.ts';
 
-const OLD = 'apiextensions.k8s.io/v1beta1';
+const V1BETA1 = 'apiextensions.k8s.io/v1beta1';
 const ANY_OBJECT: JsonObject = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
 
 /** API servers still store a CustomResourceDefinition as v1beta1, and have accepted only v1 since 1.22. */
-export function definition(draft: Draft): void {
-  if (draft.get('apiVersion') !== OLD) return;
+export function convertCrd(draft: Draft): void {
+  if (draft.get('apiVersion') !== V1BETA1) return;
   if (draft.get('spec', 'preserveUnknownFields') === true)
     draft.comment('this definition preserved unknown fields in its objects; v1 keeps only the fields that the schema allows');
   draft.change(['apiVersion'], () => 'apiextensions.k8s.io/v1');

@@ -48,37 +48,37 @@ export function messageOfKind(apiVersion: string, kind: string): Message {
   return (Object.hasOwn(FIELDS, apiVersion) ? findMessage(apiVersion, kind) : undefined) ?? UNKNOWN_KIND;
 }
 
-function findMessage(home: string, name: string): Message | undefined {
-  for (const place of [home, ...SHARED]) {
-    const line = linesOf(place).get(name);
+function findMessage(ownPackage: string, name: string): Message | undefined {
+  for (const packageName of [ownPackage, ...SHARED]) {
+    const line = linesOf(packageName).get(name);
     if (line === undefined) continue;
-    const id = `${place}.${name}`;
-    const message = messages.get(id) ?? parseMessage(place, line);
+    const id = `${packageName}.${name}`;
+    const message = messages.get(id) ?? parseMessage(packageName, line);
     messages.set(id, message);
     return message;
   }
   return undefined;
 }
 
-function linesOf(place: string): ReadonlyMap<string, string> {
-  const known = lines.get(place) ?? new Map(FIELDS[place]?.map((line) => [line.split(' ', 1)[0] ?? '', line]));
-  lines.set(place, known);
+function linesOf(packageName: string): ReadonlyMap<string, string> {
+  const known = lines.get(packageName) ?? new Map(FIELDS[packageName]?.map((line) => [line.split(' ', 1)[0] ?? '', line]));
+  lines.set(packageName, known);
   return known;
 }
 
-function parseMessage(home: string, line: string): Message {
-  const [name = '', ...words] = line.split(' ');
+function parseMessage(ownPackage: string, line: string): Message {
+  const [name = '', ...tokens] = line.split(' ');
   const fields: Field[] = [];
   const positions = new Map<number, number>();
   let number = 0;
-  for (const word of words) {
-    const [, name = '', given, type = 'string', form, nullable, always] = FIELD.exec(word) ?? [];
+  for (const token of tokens) {
+    const [, name = '', given, type = 'string', form, nullable, always] = FIELD.exec(token) ?? [];
     number = given === undefined ? number + 1 : Number(given);
     positions.set(number, fields.length);
     fields.push({
       name,
       type: form !== '{}' && SCALARS.has(type) ? (type as Field['type']) : 'message',
-      message: onFirstUse(() => (form === '{}' ? entryOf(home, type) : referredMessage(home, type))),
+      message: lazy(() => (form === '{}' ? entryOf(ownPackage, type) : referredMessage(ownPackage, type))),
       form: FORMS.get(form as '[]') ?? 'one',
       nullable: nullable !== undefined,
       always: always !== undefined,
@@ -87,17 +87,17 @@ function parseMessage(home: string, line: string): Message {
   return { name, fields, positions };
 }
 
-function entryOf(home: string, type: string): Message {
-  return { ...parseMessage(home, ` key! :${type}!`), name: MAP_ENTRY };
+function entryOf(ownPackage: string, type: string): Message {
+  return { ...parseMessage(ownPackage, ` key! :${type}!`), name: MAP_ENTRY };
 }
 
-function referredMessage(home: string, type: string): Message | undefined {
+function referredMessage(ownPackage: string, type: string): Message | undefined {
   const dot = type.lastIndexOf('.');
-  return findMessage(dot < 0 ? home : type.slice(0, dot), type.slice(dot + 1));
+  return findMessage(dot < 0 ? ownPackage : type.slice(0, dot), type.slice(dot + 1));
 }
 
 /** Evaluation is lazy because some messages are recursive, and most are never needed. */
-function onFirstUse<T>(make: () => T): () => T {
-  let made: { value: T } | undefined;
-  return () => (made ??= { value: make() }).value;
+function lazy<T>(make: () => T): () => T {
+  let cached: { value: T } | undefined;
+  return () => (cached ??= { value: make() }).value;
 }

@@ -69,8 +69,8 @@ export function isObject(value: Json | undefined): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-export function partOf(whole: Json | undefined, ...path: readonly string[]): Json | undefined {
-  let value = whole;
+export function partOf(root: Json | undefined, ...path: readonly string[]): Json | undefined {
+  let value = root;
   for (const name of path) value = isObject(value) ? value[name] : undefined;
   return value;
 }

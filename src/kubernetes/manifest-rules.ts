@@ -2,7 +2,7 @@
  * Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
  * resources that may no longer exist or may now belong to another object.
  */
-import { definition } from './definition-rule.ts';
+import { convertCrd } from './definition-rule.ts';
 import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
 import type { Json, StoredObject } from './types.ts';
 
@@ -21,7 +21,7 @@ const RULES: Readonly<Record<string, readonly Rule[]>> = {
   'batch/Job': [job],
   'apps/Deployment': [(draft) => void draft.remove('metadata', 'annotations', 'deployment.kubernetes.io/revision')],
   'apps/StatefulSet': [(draft) => draft.change(['spec', 'volumeClaimTemplates', EACH, 'status'], () => undefined)],
-  'apiextensions.k8s.io/CustomResourceDefinition': [definition],
+  'apiextensions.k8s.io/CustomResourceDefinition': [convertCrd],
   'autoscaling/HorizontalPodAutoscaler': [autoscaler],
 };
 
@@ -110,7 +110,7 @@ function persistentVolume(draft: Draft): void {
   draft.comment(`the volume is reserved for the PVC ${textOf(claim['namespace'])}/${textOf(claim['name'])}; the PVC's old UID was omitted`);
 }
 
-const SET_FOR_CLAIMS = [
+const PVC_BINDING_ANNOTATIONS = [
   'pv.kubernetes.io/bind-completed',
   'pv.kubernetes.io/bound-by-controller',
   'volume.kubernetes.io/selected-node',
@@ -120,7 +120,7 @@ const SET_FOR_CLAIMS = [
 
 /** The volume name is kept: without it, an application could start with an empty volume while its data still exists. */
 function persistentVolumeClaim(draft: Draft): void {
-  for (const name of SET_FOR_CLAIMS) draft.remove('metadata', 'annotations', name);
+  for (const name of PVC_BINDING_ANNOTATIONS) draft.remove('metadata', 'annotations', name);
   const volume = draft.get('spec', 'volumeName');
   if (typeof volume !== 'string' || volume === '') return;
   draft.comment(

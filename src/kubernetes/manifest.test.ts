@@ -13,8 +13,8 @@ function stored(apiVersion: string, kind: string, { unknown = [], metadata = {},
   return { apiVersion, kind, namespace: 'shop', name: 'web', encoding: 'protobuf', data, unknown };
 }
 
-const made = (object: StoredObject): ReturnType<typeof manifestOf> => manifestOf(object, { asStored: false });
-const comments = (object: StoredObject): string => made(object).comments.join('\n');
+const manifestFor = (object: StoredObject): ReturnType<typeof manifestOf> => manifestOf(object, { asStored: false });
+const comments = (object: StoredObject): string => manifestFor(object).comments.join('\n');
 
 describe('a manifest', () => {
   const object = stored('apps/v1', 'Deployment', {
@@ -32,7 +32,7 @@ describe('a manifest', () => {
   });
 
   test('omits the fields that the API server sets, and names the omitted owners', () => {
-    const manifest = made(object);
+    const manifest = manifestFor(object);
     expect(manifest.data).toEqual({
       apiVersion: 'apps/v1',
       kind: 'Deployment',
@@ -46,7 +46,7 @@ describe('a manifest', () => {
 
   test('shows fields from a newer Kubernetes version as comments, because kubectl rejects them', () => {
     const newer = stored('v1', 'ConfigMap', { data: { a: 'b' }, '#9': 'AAE=', unknown: ['#9'] });
-    expect(made(newer).data).not.toHaveProperty('#9');
+    expect(manifestFor(newer).data).not.toHaveProperty('#9');
     expect(comments(newer)).toContain('#9, with the base64-encoded bytes AAE=');
     expect(toYaml([manifestOf(newer, { asStored: true })])).toMatch(/^# .*#9\n'#9': AAE=\n/);
   });
@@ -58,7 +58,7 @@ describe('a manifest', () => {
 
   test('is a separate YAML document for each object', () => {
     const one = stored('v1', 'ConfigMap');
-    expect(toYaml([made(one), made(one)]).split('---\n')).toHaveLength(2);
+    expect(toYaml([manifestFor(one), manifestFor(one)]).split('---\n')).toHaveLength(2);
   });
 });
 
@@ -71,14 +71,14 @@ describe('a version that is no longer served', () => {
     ['extensions/v1beta1', 'NetworkPolicy', 'networking.k8s.io/v1'],
   ])('%s of a %s becomes %s', (from, kind, to) => {
     const object = stored(from, kind, { spec: { a: 1 } });
-    expect(made(object).data).toMatchObject({ apiVersion: to, kind, spec: { a: 1 } });
+    expect(manifestFor(object).data).toMatchObject({ apiVersion: to, kind, spec: { a: 1 } });
     expect(comments(object)).toContain(`stored as ${from}`);
     expect(manifestOf(object, { asStored: true }).data).toBe(object.data);
   });
 
   test('is also subject to the rules for the newer version', () => {
     const annotations = { 'deployment.kubernetes.io/revision': '3' };
-    expect(made(stored('extensions/v1beta1', 'Deployment', { metadata: { annotations }, spec: { rollbackTo: {} } })).data).toEqual({
+    expect(manifestFor(stored('extensions/v1beta1', 'Deployment', { metadata: { annotations }, spec: { rollbackTo: {} } })).data).toEqual({
       apiVersion: 'apps/v1',
       kind: 'Deployment',
       metadata: { name: 'web', namespace: 'shop' },
@@ -89,7 +89,7 @@ describe('a version that is no longer served', () => {
   test('an Ingress gets the fields of v1', () => {
     const backend = { serviceName: 'web', servicePort: 80 };
     const rules = [{ host: 'a', http: { paths: [{ path: '/', backend: { serviceName: 'web', servicePort: 'http' } }] } }];
-    expect(made(stored('networking.k8s.io/v1beta1', 'Ingress', { spec: { backend, rules } })).data['spec']).toEqual({
+    expect(manifestFor(stored('networking.k8s.io/v1beta1', 'Ingress', { spec: { backend, rules } })).data['spec']).toEqual({
       defaultBackend: { service: { name: 'web', port: { number: 80 } } },
       rules: [
         {
@@ -103,14 +103,14 @@ describe('a version that is no longer served', () => {
   });
 
   test('an empty PodDisruptionBudget selector still selects no pods', () => {
-    expect(made(stored('policy/v1beta1', 'PodDisruptionBudget', { spec: { selector: {}, minAvailable: 1 } })).data['spec']).toEqual({
+    expect(manifestFor(stored('policy/v1beta1', 'PodDisruptionBudget', { spec: { selector: {}, minAvailable: 1 } })).data['spec']).toEqual({
       minAvailable: 1,
     });
   });
 
   test('is kept if the fields differ, and a comment names the required version', () => {
     const old = stored('autoscaling/v2beta1', 'HorizontalPodAutoscaler');
-    expect(made(old).data['apiVersion']).toBe('autoscaling/v2beta1');
+    expect(manifestFor(old).data['apiVersion']).toBe('autoscaling/v2beta1');
     expect(comments(old)).toContain('rewrite the object as autoscaling/v2');
     expect(comments(stored('policy/v1beta1', 'PodSecurityPolicy'))).toContain('have no PodSecurityPolicy');
   });
@@ -119,12 +119,12 @@ describe('a version that is no longer served', () => {
 describe('fields that may belong to another object, or that the API server would reject', () => {
   test('a Service loses its cluster IP, unless it is headless', () => {
     const service = stored('v1', 'Service', { spec: { clusterIP: '10.0.0.7', clusterIPs: ['10.0.0.7'], type: 'ClusterIP' } });
-    expect(made(service).data['spec']).toEqual({ type: 'ClusterIP' });
+    expect(manifestFor(service).data['spec']).toEqual({ type: 'ClusterIP' });
     expect(comments(service)).toContain('10.0.0.7');
     const headless = { clusterIP: 'None', clusterIPs: ['None'] };
-    expect(made(stored('v1', 'Service', { spec: headless })).data['spec']).toEqual(headless);
+    expect(manifestFor(stored('v1', 'Service', { spec: headless })).data['spec']).toEqual(headless);
     // A custom resource with the same kind.
-    expect(made(stored('serving.knative.dev/v1', 'Service', { spec: { clusterIP: '1' } })).data['spec']).toEqual({ clusterIP: '1' });
+    expect(manifestFor(stored('serving.knative.dev/v1', 'Service', { spec: { clusterIP: '1' } })).data['spec']).toEqual({ clusterIP: '1' });
   });
 
   test('a Pod loses its node, its token and the fields that the API server computes', () => {
@@ -145,7 +145,7 @@ describe('fields that may belong to another object, or that the API server would
         ],
       },
     });
-    expect(made(pod).data['spec']).toEqual({
+    expect(manifestFor(pod).data['spec']).toEqual({
       serviceAccountName: 'default',
       containers: [{ name: 'a' }, { name: 'b', volumeMounts: [{ name: 'data', mountPath: '/data' }] }],
       volumes: [{ name: 'data', emptyDir: {} }],
@@ -157,9 +157,9 @@ describe('fields that may belong to another object, or that the API server would
     const labels = { 'controller-uid': 'u', 'batch.kubernetes.io/controller-uid': 'u', 'job-name': 'web', app: 'x' };
     const spec = { selector: { matchLabels: { 'controller-uid': 'u' } }, template: { metadata: { labels } } };
     const job = stored('batch/v1', 'Job', { spec, status: { conditions: [{ type: 'Complete', status: 'True' }] } });
-    expect(made(job).data['spec']).toEqual({ template: { metadata: { labels: { app: 'x' } } } });
+    expect(manifestFor(job).data['spec']).toEqual({ template: { metadata: { labels: { app: 'x' } } } });
     expect(comments(job)).toContain('runs again');
-    expect(made(stored('batch/v1', 'Job', { spec: { ...spec, manualSelector: true } })).data['spec']).toEqual({
+    expect(manifestFor(stored('batch/v1', 'Job', { spec: { ...spec, manualSelector: true } })).data['spec']).toEqual({
       ...spec,
       manualSelector: true,
     });
@@ -169,25 +169,25 @@ describe('fields that may belong to another object, or that the API server would
     const volume = stored('v1', 'PersistentVolume', {
       spec: { claimRef: { namespace: 'shop', name: 'data', uid: 'u', resourceVersion: '1' } },
     });
-    expect(made(volume).data['spec']).toEqual({ claimRef: { namespace: 'shop', name: 'data' } });
+    expect(manifestFor(volume).data['spec']).toEqual({ claimRef: { namespace: 'shop', name: 'data' } });
     const annotations = { 'pv.kubernetes.io/bind-completed': 'yes', 'volume.kubernetes.io/selected-node': 'n1' };
     const claim = stored('v1', 'PersistentVolumeClaim', { metadata: { annotations }, spec: { volumeName: 'pv-1' } });
-    expect(made(claim).data).toMatchObject({ metadata: { name: 'web' }, spec: { volumeName: 'pv-1' } });
-    expect(made(claim).data['metadata']).not.toHaveProperty('annotations');
+    expect(manifestFor(claim).data).toMatchObject({ metadata: { name: 'web' }, spec: { volumeName: 'pv-1' } });
+    expect(manifestFor(claim).data['metadata']).not.toHaveProperty('annotations');
     expect(comments(claim)).toContain('remove spec.volumeName to get a new, empty one');
   });
 
   test('service accounts, tokens and namespaces lose what the control plane recreates', () => {
     const account = stored('v1', 'ServiceAccount', { secrets: [{ name: 'web-token-x7k2p' }, { name: 'mine' }] });
-    expect(made(account).data['secrets']).toEqual([{ name: 'mine' }]);
+    expect(manifestFor(account).data['secrets']).toEqual([{ name: 'mine' }]);
     const token = stored('v1', 'Secret', {
       metadata: { annotations: { 'kubernetes.io/service-account.name': 'web', 'kubernetes.io/service-account.uid': 'u' } },
       type: 'kubernetes.io/service-account-token',
       data: { token: 'eA==', 'ca.crt': 'eA==', namespace: 'eA==' },
     });
-    expect(made(token).data).toMatchObject({ metadata: { annotations: { 'kubernetes.io/service-account.name': 'web' } } });
-    expect(made(token).data).not.toHaveProperty('data');
-    expect(made(stored('v1', 'Namespace', { spec: { finalizers: ['kubernetes'] } })).data).not.toHaveProperty('spec');
+    expect(manifestFor(token).data).toMatchObject({ metadata: { annotations: { 'kubernetes.io/service-account.name': 'web' } } });
+    expect(manifestFor(token).data).not.toHaveProperty('data');
+    expect(manifestFor(stored('v1', 'Namespace', { spec: { finalizers: ['kubernetes'] } })).data).not.toHaveProperty('spec');
   });
 
   test('an object that was being deleted is not deleted again', () => {
@@ -197,7 +197,7 @@ describe('fields that may belong to another object, or that the API server would
       finalizers: ['foregroundDeletion', 'x/y'],
     };
     const object = stored('v1', 'ConfigMap', { metadata });
-    expect(made(object).data['metadata']).toEqual({ name: 'web', namespace: 'shop', finalizers: ['x/y'] });
+    expect(manifestFor(object).data['metadata']).toEqual({ name: 'web', namespace: 'shop', finalizers: ['x/y'] });
     expect(comments(object)).toContain('was being deleted');
   });
 });

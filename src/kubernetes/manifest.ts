@@ -24,7 +24,7 @@ const SET_BY_SERVER = [
 ] as const;
 
 /** These finalizers control a deletion in progress. If kept, they would affect the next deletion. */
-const FINALIZERS_OF_DELETION: ReadonlySet<Json> = new Set(['foregroundDeletion', 'orphan']);
+const DELETION_FINALIZERS: ReadonlySet<Json> = new Set(['foregroundDeletion', 'orphan']);
 
 export function manifestOf(object: StoredObject, { asStored }: { readonly asStored: boolean }): Manifest {
   const draft = new Draft(object.data);
@@ -36,7 +36,7 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
   if (draft.get('metadata', 'deletionTimestamp') !== undefined) draft.comment('the object was being deleted');
   for (const name of SET_BY_SERVER) draft.remove('metadata', name);
   draft.change(['metadata', 'finalizers'], (value) =>
-    Array.isArray(value) ? (value as Json[]).filter((each) => !FINALIZERS_OF_DELETION.has(each)) : value,
+    Array.isArray(value) ? (value as Json[]).filter((each) => !DELETION_FINALIZERS.has(each)) : value,
   );
   // kubectl rewrites this copy of the manifest.
   draft.remove('metadata', 'annotations', 'kubectl.kubernetes.io/last-applied-configuration');
@@ -50,7 +50,7 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
   if (object.unknown.length > 0) {
     if (/\.openshift\.io\//.test(object.apiVersion))
       draft.comment('etcd-warden does not know the fields of this OpenShift kind; write the object back unchanged with --put --kubernetes');
-    leaveOutUnknown(draft, object.unknown);
+    omitUnknown(draft, object.unknown);
   }
   draft.removeEmpty('metadata', 'annotations');
   draft.removeEmpty('metadata', 'labels');
@@ -68,7 +68,7 @@ function ownerText(owner: Json): string {
 }
 
 /** kubectl rejects fields that its API server does not know. */
-function leaveOutUnknown(draft: Draft, unknown: readonly string[]): void {
+function omitUnknown(draft: Draft, unknown: readonly string[]): void {
   for (const [path, value] of draft.removeUnknown())
     draft.comment(`a field from a newer Kubernetes version was omitted: ${path}, with the base64-encoded bytes ${textOf(value)}`);
   const damaged = unknown.filter((path) => !/#\d+$/.test(path));

@@ -6,10 +6,10 @@ import { jsonOf, SPECIAL_FORMS, type Value } from './special.ts';
 import type { Json } from './types.ts';
 
 const FIXED64 = 1;
-const WIRES = { string: BYTES, bool: VARINT, int: VARINT, double: FIXED64, bytes: BYTES, message: BYTES } as const;
+const WIRE_TYPES = { string: BYTES, bool: VARINT, int: VARINT, double: FIXED64, bytes: BYTES, message: BYTES } as const;
 const ZEROS = { string: '', bool: false, int: 0, double: 0, bytes: '', message: null } as const;
 /** A value could consist entirely of damaged messages, and throwing errors is slow. */
-const MAX_DAMAGES = 100;
+const MAX_DAMAGED_MESSAGES = 100;
 
 type Entries = Map<string, Json>;
 
@@ -19,11 +19,11 @@ export class MessageReader {
   readonly unknown = new Set<string>();
   readonly #path: string[] = [];
   readonly #empty = new Map<Message, Json | undefined>();
-  #damages = 0;
+  #damagedMessages = 0;
 
   /** Returns undefined if JSON cannot represent the content. The caller then keeps the bytes. */
   read(message: Message, bytes: Buffer): Json | undefined {
-    if (this.#path.length > MAX_DEPTH || this.#damages > MAX_DAMAGES) return undefined;
+    if (this.#path.length > MAX_DEPTH || this.#damagedMessages > MAX_DAMAGED_MESSAGES) return undefined;
     if (bytes.length > 0) return this.#read(message, bytes);
     // An empty message takes only two bytes, so a value full of them would exhaust memory if each were a separate object.
     if (!this.#empty.has(message)) this.#empty.set(message, Object.freeze(this.#read(message, bytes)));
@@ -48,7 +48,7 @@ export class MessageReader {
       });
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
-      this.#damages += 1;
+      this.#damagedMessages += 1;
       unknown.push(['#damaged', bytes.subarray(start)]);
     }
     const special = SPECIAL_FORMS.get(message.name);
@@ -59,7 +59,7 @@ export class MessageReader {
   /** Returns undefined if the field cannot hold this value. */
   #valueOf(field: Field, cursor: Cursor, tag: number): Value {
     const start = cursor.at;
-    if ((tag & 7) !== WIRES[field.type]) return skipValue(cursor, tag) as undefined;
+    if ((tag & 7) !== WIRE_TYPES[field.type]) return skipValue(cursor, tag) as undefined;
     if (field.type === 'bool') return readUnsigned(cursor) !== 0;
     if (field.type === 'int') return readInteger(cursor);
     if (field.type === 'double') {

@@ -11,13 +11,13 @@ export const OPENSHIFT_KUBERNETES = '/kubernetes.io';
 export const OPENSHIFT = '/openshift.io';
 
 /** Kinds that are missing from the Kubernetes release that the table was generated from. */
-const OTHER_RELEASES: readonly Row[] = [
+const OTHER_RELEASE_ROWS: readonly Row[] = [
   // Served up to Kubernetes 1.24.
   ['policy', 'v1beta1', 'PodSecurityPolicy', 'podsecuritypolicies', ['psp'], false, 'podsecuritypolicy'],
 ];
 
 /** From openshift/origin, test/extended/etcd/etcd_storage_path.go. OpenShift's other kinds are custom resources. */
-const OF_OPENSHIFT: readonly Row[] = [
+const OPENSHIFT_ROWS: readonly Row[] = [
   ['route.openshift.io', 'v1', 'Route', 'routes', [], true],
   ['apps.openshift.io', 'v1', 'DeploymentConfig', 'deploymentconfigs', ['dc'], true],
   ['build.openshift.io', 'v1', 'BuildConfig', 'buildconfigs', ['bc'], true],
@@ -42,10 +42,10 @@ function resourceFrom([group, version, kind, plural, shortNames, namespaced, pat
 }
 
 /** The kinds that Kubernetes itself stores in etcd. */
-export const RESOURCES: readonly Resource[] = [...TABLE, ...OTHER_RELEASES].map(resourceFrom);
+export const RESOURCES: readonly Resource[] = [...TABLE, ...OTHER_RELEASE_ROWS].map(resourceFrom);
 
 /** The kinds of OpenShift's own API server. */
-export const OPENSHIFT_RESOURCES: readonly Resource[] = OF_OPENSHIFT.map((row) => ({ ...resourceFrom(row), registry: OPENSHIFT }));
+export const OPENSHIFT_RESOURCES: readonly Resource[] = OPENSHIFT_ROWS.map((row) => ({ ...resourceFrom(row), registry: OPENSHIFT }));
 
 /** The kinds that stored CustomResourceDefinitions define. Other objects are ignored. */
 export function customResources(definitions: Iterable<StoredObject>): Resource[] {
@@ -80,16 +80,16 @@ function definedBy(spec: JsonObject): Resource[] {
  */
 export function findResources(text: string, all: readonly Resource[]): Resource[] {
   const [, name = '', suffix = ''] = /^([^.]*)\.?(.*?)\.?$/.exec(text.trim().toLowerCase()) ?? [];
-  const inGroup = ofGroup(suffix, all);
-  const wanted = simple(name);
-  const named = inGroup.filter(({ plural, singular, kind }) => [plural, singular, kind].some((each) => simple(each) === wanted));
-  const found = named.length > 0 ? named : inGroup.filter(({ shortNames }) => shortNames.some((each) => simple(each) === wanted));
+  const inGroup = filterByGroup(suffix, all);
+  const wanted = normalizeName(name);
+  const named = inGroup.filter(({ plural, singular, kind }) => [plural, singular, kind].some((each) => normalizeName(each) === wanted));
+  const found = named.length > 0 ? named : inGroup.filter(({ shortNames }) => shortNames.some((each) => normalizeName(each) === wanted));
   // Some kinds belong to two groups, and are stored once.
   return found.filter(({ path }, index) => found.findIndex((each) => each.path === path) === index);
 }
 
 /** As in kubectl, a prefix of the group name is enough. All versions of an object are stored under one key. */
-function ofGroup(suffix: string, all: readonly Resource[]): readonly Resource[] {
+function filterByGroup(suffix: string, all: readonly Resource[]): readonly Resource[] {
   if (suffix === '') return all;
   const [, version, group = ''] = /^(v\d+(?:(?:alpha|beta)\d+)?)(?:\.(.*))?$/.exec(suffix) ?? [];
   const wanted = version === undefined ? [suffix] : [suffix, group];
@@ -149,7 +149,7 @@ export function resourceOfUsualKey(key: Buffer): ReturnType<typeof resourceOfKey
   );
 }
 
-export interface ObjectPlace {
+export interface ObjectLocation {
   /** The resource name as `kubectl api-resources -o name` prints it: `configmaps`, `deployments.apps`. */
   readonly kind: string;
   /** Empty for cluster-scoped objects. */
@@ -161,7 +161,7 @@ export interface ObjectPlace {
  * else. The key of a custom resource contains its group and plural name.
  * @param registry the API server's prefix. Default: any of the default prefixes
  */
-export function placeOfKey(key: Buffer, registry?: string): ObjectPlace | undefined {
+export function locationOfKey(key: Buffer, registry?: string): ObjectLocation | undefined {
   const found = registry === undefined ? resourceOfUsualKey(key) : resourceOfKey(key, RESOURCES, registry);
   if (found !== undefined) {
     const { plural, group } = found.resource;
@@ -195,7 +195,7 @@ function rootOf(registry: string): string {
 }
 
 /** `config-map` and `ConfigMap` are the same name. */
-function simple(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_ ]/g, '');
 }
 

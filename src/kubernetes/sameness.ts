@@ -33,7 +33,7 @@ export function contentOf({ data }: Pick<StoredObject, 'data'>): JsonObject {
 
 /** Returns a form that is equal for two values of a key if the write between them changed nothing. */
 export function comparable(value: Buffer): Buffer | string {
-  if (isProtobuf(value)) return ofMessage(value.subarray(MAGIC_LENGTH)) ?? value;
+  if (isProtobuf(value)) return comparableMessage(value.subarray(MAGIC_LENGTH)) ?? value;
   const stored = decodeStored(value);
   if (stored === undefined || stored.sealed !== undefined) return value;
   const { status, ...content } = contentOf(stored);
@@ -41,19 +41,19 @@ export function comparable(value: Buffer): Buffer | string {
 }
 
 /** Decodes only the status: most written objects have none, and decoding takes most of the time. */
-function ofMessage(bytes: Buffer): Buffer | undefined {
+function comparableMessage(bytes: Buffer): Buffer | undefined {
   try {
     const [type] = contentsOf(bytes, 1);
     const [apiVersion = '', kind = ''] = [1, 2].map((number) => contentsOf(type, number)[0]?.toString());
     const { fields, positions } = messageOfKind(apiVersion, kind);
     const parts = contentsOf(bytes, RAW)
       .flatMap(recordsIn)
-      .flatMap(({ number, whole, content }) => {
+      .flatMap(({ number, bytes, content }) => {
         const field = fields[positions.get(number) ?? -1];
         if (field?.name === 'metadata') return metadataParts(content);
         const message = field?.name === 'status' ? field.message() : undefined;
         const status = message && content && new MessageReader().read(message, content);
-        return status === undefined ? [whole] : [Buffer.from(JSON.stringify(sorted(status, true)))];
+        return status === undefined ? [bytes] : [Buffer.from(JSON.stringify(sorted(status, true)))];
       });
     return Buffer.concat([type ?? bytes, ...parts]);
   } catch (error) {
@@ -63,21 +63,21 @@ function ofMessage(bytes: Buffer): Buffer | undefined {
 }
 
 function metadataParts(metadata: Buffer | undefined): Buffer[] {
-  const left = new Set(BOOKKEEPING.values());
-  return recordsIn(metadata).flatMap(({ number, whole, content }) =>
-    left.has(number) || (number === ANNOTATIONS && contentsOf(content, 1)[0]?.toString() === LAST_APPLIED) ? [] : [whole],
+  const ignored = new Set(BOOKKEEPING.values());
+  return recordsIn(metadata).flatMap(({ number, bytes, content }) =>
+    ignored.has(number) || (number === ANNOTATIONS && contentsOf(content, 1)[0]?.toString() === LAST_APPLIED) ? [] : [bytes],
   );
 }
 
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Sorts fields, because JSON and CBOR order the fields of custom resources differently. */
-function sorted(value: Json, timeless = false): unknown {
-  if (typeof value === 'string') return timeless && TIME.test(value) ? 0 : value;
+function sorted(value: Json, ignoreTimes = false): unknown {
+  if (typeof value === 'string') return ignoreTimes && TIME.test(value) ? 0 : value;
   if (typeof value === 'bigint') return String(value);
-  if (Array.isArray(value)) return value.map((each: Json) => sorted(each, timeless));
+  if (Array.isArray(value)) return value.map((each: Json) => sorted(each, ignoreTimes));
   if (!isObject(value)) return value;
   return Object.keys(value)
     .sort()
-    .map((name) => [name, sorted(value[name]!, timeless)]);
+    .map((name) => [name, sorted(value[name]!, ignoreTimes)]);
 }

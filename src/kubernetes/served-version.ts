@@ -52,7 +52,7 @@ const SERVED: readonly Row[] = [
 ];
 
 /** Versions whose fields differ, so an operator must rewrite the object. */
-const OTHER_FIELDS: readonly Row[] = [
+const NEEDS_REWRITE: readonly Row[] = [
   ['autoscaling/v2beta1', 'HorizontalPodAutoscaler', 'autoscaling/v2', '1.23'],
   ['discovery.k8s.io/v1beta1', 'EndpointSlice', 'discovery.k8s.io/v1', '1.21'],
   ['events.k8s.io/v1beta1', 'Event', 'events.k8s.io/v1', '1.19'],
@@ -64,7 +64,7 @@ const OTHER_FIELDS: readonly Row[] = [
   ],
 ];
 
-const FIELDS: Readonly<Record<string, (draft: Draft) => void>> = {
+const CONVERSIONS: Readonly<Record<string, (draft: Draft) => void>> = {
   Deployment: (draft) => void draft.remove('spec', 'rollbackTo'),
   DaemonSet: (draft) => void draft.remove('spec', 'templateGeneration'),
   Ingress: ingress,
@@ -77,15 +77,15 @@ const FIELDS: Readonly<Record<string, (draft: Draft) => void>> = {
 export function toServedVersion(draft: Draft): void {
   const [version, kind] = [draft.get('apiVersion'), draft.get('kind')];
   if (typeof version !== 'string' || typeof kind !== 'string') return;
-  const isMeant = ([from, kinds]: Row): boolean => from.split(' ').includes(version) && kinds.split(' ').includes(kind);
-  const served = SERVED.find(isMeant);
+  const matches = ([from, kinds]: Row): boolean => from.split(' ').includes(version) && kinds.split(' ').includes(kind);
+  const served = SERVED.find(matches);
   if (served !== undefined) {
     const [, , to, since] = served;
     draft.change(['apiVersion'], () => to);
-    FIELDS[kind]?.(draft);
+    CONVERSIONS[kind]?.(draft);
     draft.comment(`stored as ${version}, which newer Kubernetes releases reject; ${to} needs Kubernetes ${since} or later`);
   }
-  const other = OTHER_FIELDS.find(isMeant);
+  const other = NEEDS_REWRITE.find(matches);
   if (other !== undefined)
     draft.comment(
       `newer Kubernetes releases reject ${version}: rewrite the object as ${other[2]}, whose fields differ (Kubernetes ${other[3]} or later)`,
@@ -113,7 +113,7 @@ function ingressBackend(backend: Json | undefined): JsonObject {
 }
 
 function webhooks(draft: Draft): void {
-  const isRefused = (each: Json): boolean => isObject(each) && !['None', 'NoneOnDryRun'].includes(textOf(each['sideEffects']));
-  if (listOf(draft.get('webhooks')).some(isRefused))
+  const isRejected = (each: Json): boolean => isObject(each) && !['None', 'NoneOnDryRun'].includes(textOf(each['sideEffects']));
+  if (listOf(draft.get('webhooks')).some(isRejected))
     draft.comment('set sideEffects of each webhook to None or NoneOnDryRun, as v1 requires');
 }

@@ -6,7 +6,7 @@ export interface JsonObject {
 }
 
 /** What the API server stored under a key. */
-export type Stored = StoredObject | SealedValue;
+export type Stored = StoredObject | EncryptedValue;
 
 export interface StoredObject {
   readonly sealed?: undefined;
@@ -27,7 +27,7 @@ export interface StoredObject {
 }
 
 /** A value that the API server encrypted at rest. */
-export interface SealedValue {
+export interface EncryptedValue {
   /** The provider, version and key name, such as `aescbc:v1:key1`. */
   readonly sealed: string;
 }

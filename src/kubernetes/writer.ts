@@ -28,7 +28,7 @@ function entriesOfMessage(bytes: Buffer): readonly { readonly manager: string; r
     const [metadata] = contentsOf(contentsOf(bytes, RAW)[0], METADATA);
     return contentsOf(metadata, MANAGED_FIELDS).map((entry) => {
       const seconds = recordsIn(contentsOf(entry, TIME)[0]).find(({ number }) => number === SECONDS);
-      return { manager: contentsOf(entry, MANAGER)[0]?.toString() ?? '', time: numberIn(seconds?.whole) };
+      return { manager: contentsOf(entry, MANAGER)[0]?.toString() ?? '', time: numberIn(seconds?.bytes) };
     });
   } catch (error) {
     if (error instanceof WardenError) return [];

@@ -16,19 +16,19 @@ const UNSAFE =
 const EACH_UNSAFE = new RegExp(UNSAFE, 'gu');
 
 /** YAML 1.1 has many keywords for booleans, null and special numbers. */
-const WORD = /^(?:y|n|yes|no|on|off|true|false|null|~|[-+]?\.(?:inf|nan)|<<|=)$/i;
+const KEYWORD = /^(?:y|n|yes|no|on|off|true|false|null|~|[-+]?\.(?:inf|nan)|<<|=)$/i;
 
 /** Matches strings that start like a number and contain only the characters of numbers in any base, dates and times. */
 const NUMBER = /^[-+.]?[-+.\d][-+.:_\w]*(?:[ T][-+.:\dZ ]*)?$/;
 
 /** Characters that numbers and times can have. Without this, `10m` and `1.25-alpine` would need quotes. */
-const OF_NUMBERS = /^(?:[-+.:_\dTtZz eE]*|[-+]?0x[-+\da-f_]*|[-+]?0[bo][-+\d_]*)$/i;
+const NUMBER_CHARACTERS = /^(?:[-+.:_\dTtZz eE]*|[-+]?0x[-+\da-f_]*|[-+]?0[bo][-+\d_]*)$/i;
 
 /** Matches IP addresses and version numbers. */
 const DOTTED = /^\d+(?:\.\d+){2,}$/;
 
 /** The maximum length of an inline collection, in JSON characters, so that a line stays under 100 characters. */
-const LONGEST_PART = 80;
+const MAX_INLINE_LENGTH = 80;
 
 /** Renders one document, without comments. */
 export function yamlOf(value: Json): string {
@@ -48,8 +48,8 @@ export function shortYamlOf(value: Json): string {
   const document = new Document(value, { schema: 'core', compat: 'yaml-1.1', aliasDuplicateObjects: false });
   visit(document, {
     Collection(_position, node) {
-      const isWords = isSeq(node) && node.items.every(isScalar);
-      if (isWords || JSON.stringify(node).length <= LONGEST_PART) node.flow = true;
+      const isScalarList = isSeq(node) && node.items.every(isScalar);
+      if (isScalarList || JSON.stringify(node).length <= MAX_INLINE_LENGTH) node.flow = true;
     },
     Scalar(_position, node) {
       if (typeof node.value === 'string' && (UNSAFE.test(node.value) || isAmbiguous(node.value))) node.type = Scalar.QUOTE_DOUBLE;
@@ -70,7 +70,7 @@ function styleOf(text: string): Scalar.Type | undefined {
 }
 
 function isAmbiguous(text: string): boolean {
-  return text === '' || WORD.test(text) || (NUMBER.test(text) && OF_NUMBERS.test(text) && !DOTTED.test(text));
+  return text === '' || KEYWORD.test(text) || (NUMBER.test(text) && NUMBER_CHARACTERS.test(text) && !DOTTED.test(text));
 }
 
 function escapeUnsafe(text: string): string {

@@ -4,29 +4,29 @@ import { join } from 'node:path';
 import { openFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { readHead } from '../mvcc/head.ts';
-import { headOf } from './files.ts';
+import { readFileHead } from './files.ts';
 
 const BOLT_MAGIC = 0xed0cdaed;
 /** Offsets of the magic number in the first meta page and, with 4 KiB pages, in the second. */
-const META_AT = [16, 4096 + 16] as const;
+const META_MAGIC_OFFSETS = [16, 4096 + 16] as const;
 
 /**
- * @param folder the `member/snap` directory
+ * @param directory the `member/snap` directory
  * @param log whether the write-ahead log has files
  * @param inUse whether a process is writing to the database, in which case only its first bytes can be checked
  */
-export async function damageOf(folder: string, log: boolean, inUse: boolean): Promise<string[]> {
+export async function findDamage(directory: string, log: boolean, inUse: boolean): Promise<string[]> {
   const found: string[] = [];
   if (!log) found.push('its write-ahead log is missing');
-  const database = join(folder, 'db');
-  const head = await headOf(database, 2 * 4096).catch((error: NodeJS.ErrnoException) => {
+  const database = join(directory, 'db');
+  const head = await readFileHead(database, 2 * 4096).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
   if (head === undefined) found.push(`${database} is missing`);
-  else if (!META_AT.some((at) => head.length >= at + 4 && head.readUInt32LE(at) === BOLT_MAGIC))
+  else if (!META_MAGIC_OFFSETS.some((at) => head.length >= at + 4 && head.readUInt32LE(at) === BOLT_MAGIC))
     found.push(`${database} is not a bbolt database`);
-  else if (!inUse) found.push(...(await behindSnapshot(folder, database)));
+  else if (!inUse) found.push(...(await checkAgainstRaftSnapshot(directory, database)));
   return found;
 }
 
@@ -35,8 +35,8 @@ export async function damageOf(folder: string, log: boolean, inUse: boolean): Pr
  * database must be at least as new, or be stored next to the snapshot under the snapshot's name (recoverSnapshotBackend
  * in etcdserver, 3.4 to 3.7).
  */
-async function behindSnapshot(folder: string, database: string): Promise<string[]> {
-  const names = await readdir(folder);
+async function checkAgainstRaftSnapshot(directory: string, database: string): Promise<string[]> {
+  const names = await readdir(directory);
   const newest = names
     .flatMap((name) => /^[0-9a-f]{16}-([0-9a-f]{16})\.snap$/.exec(name)?.[1] ?? [])
     .toSorted((a, b) => (a < b ? 1 : -1))[0];

@@ -4,25 +4,25 @@ import { basename, dirname, join } from 'node:path';
 import { formatBytes } from '../config/units.ts';
 import { asError, WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
-import { labelLike } from '../store/local/label.ts';
-import { roomIn } from '../store/local/room.ts';
-import { fromDisk } from '../store/local/wait.ts';
-import { damageOf } from './damage.ts';
-import { exists, headOf, LABEL_HINT, whyNotWrite } from './files.ts';
+import { copySelinuxLabel } from '../store/local/label.ts';
+import { readFreeBytes } from '../store/local/room.ts';
+import { withDiskTimeout } from '../store/local/wait.ts';
+import { findDamage } from './damage.ts';
+import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { findProcessUsing } from './in-use.ts';
 import { mountIn, readMounts } from './mounts.ts';
-import { giveTo, ownerLike } from './owner.ts';
+import { changeOwner, ownerLike } from './owner.ts';
 import { Renames } from './renames.ts';
 import { type Identity, identityIn, WAL_HEAD_BYTES } from './wal.ts';
 
-export interface DataPlace {
+export interface DataPaths {
   /** An absolute path. */
   readonly dataDir: string;
   /** An absolute path. Undefined means `member/wal` in the data directory. */
   readonly walDir: string | undefined;
 }
 
-export interface DataState extends DataPlace {
+export interface DataState extends DataPaths {
   readonly exists: boolean;
   /** `none` means that there is no `member` directory and no WAL, so etcd would start with empty data. */
   readonly data: 'none' | 'present';
@@ -34,53 +34,53 @@ export interface DataState extends DataPlace {
 }
 
 /** Inspection reads only a few pages, even of a large database. */
-const DISK_MS = 30_000;
-const WRITER_MS = 5_000;
+const INSPECT_TIMEOUT_MS = 30_000;
+const QUICK_CHECK_TIMEOUT_MS = 5_000;
 
 /** Error codes for a mount point, and for a directory that this user may not rename. Its content can still move to a subdirectory. */
-const FIXED: ReadonlySet<unknown> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM']);
+const UNRENAMABLE_CODES: ReadonlySet<unknown> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM']);
 
 /**
  * Inspects the data directory without changing it.
  * @throws WardenError `disk-failed`
  */
-export async function lookAtData(place: DataPlace, signal: AbortSignal): Promise<DataState> {
-  const { dataDir } = place;
+export async function inspectDataDir(paths: DataPaths, signal: AbortSignal): Promise<DataState> {
+  const { dataDir } = paths;
   // The disk may hang: that is one of the reasons to replace a member.
   return onDisk(`cannot read ${dataDir}`, 'run this command as root or as the etcd user', signal, () =>
-    fromDisk(dataDir, () => lookUntilStill(place, signal), { signal, limitMs: DISK_MS }),
+    withDiskTimeout(dataDir, () => inspectWithRetries(paths, signal), { signal, timeoutMs: INSPECT_TIMEOUT_MS }),
   );
 }
 
-export function walFolderOf({ dataDir, walDir }: DataPlace): string {
+export function walDirectoryOf({ dataDir, walDir }: DataPaths): string {
   return walDir ?? join(dataDir, 'member', 'wal');
 }
 
 /** Retries if files disappear during the inspection, because an operator moves the data away or etcd purges its oldest WAL file. */
-async function lookUntilStill(place: DataPlace, signal: AbortSignal): Promise<DataState> {
-  for (let again = 3; ; again--) {
+async function inspectWithRetries(paths: DataPaths, signal: AbortSignal): Promise<DataState> {
+  for (let retriesLeft = 3; ; retriesLeft--) {
     try {
-      return await lookInside(place, signal);
+      return await inspectOnce(paths, signal);
     } catch (error) {
-      if (again === 0 || codeOf(asError(error)) !== 'ENOENT') throw error;
+      if (retriesLeft === 0 || codeOf(asError(error)) !== 'ENOENT') throw error;
     }
   }
 }
 
-async function lookInside({ dataDir, walDir }: DataPlace, signal: AbortSignal): Promise<DataState> {
-  const walFolder = walFolderOf({ dataDir, walDir });
-  const wal = await walFiles(walFolder);
-  const present = (await contentOf(dataDir, 'member')).length > 0 || wal.length > 0;
+async function inspectOnce({ dataDir, walDir }: DataPaths, signal: AbortSignal): Promise<DataState> {
+  const walDirectory = walDirectoryOf({ dataDir, walDir });
+  const wal = await listWalFiles(walDirectory);
+  const present = (await listIfNotEmpty(dataDir, 'member')).length > 0 || wal.length > 0;
   const snapshots = join(dataDir, 'member', 'snap');
-  const usedBy = await findProcessUsing([snapshots, walFolder], signal);
-  const damage = present ? await damageOf(snapshots, wal.length > 0, usedBy !== undefined) : [];
+  const usedBy = await findProcessUsing([snapshots, walDirectory], signal);
+  const damage = present ? await findDamage(snapshots, wal.length > 0, usedBy !== undefined) : [];
   return {
     dataDir,
     walDir,
     exists: await exists(dataDir),
     data: present || (await isInterrupted(dataDir)) || (walDir !== undefined && (await isInterrupted(walDir))) ? 'present' : 'none',
     // Read the identity last. It fails if the data was moved away, which would otherwise look like damage.
-    identity: present ? await identityOf(walFolder, wal) : undefined,
+    identity: present ? await readOldestWalIdentity(walDirectory, wal) : undefined,
     usedBy,
     damage,
   };
@@ -90,15 +90,17 @@ async function lookInside({ dataDir, walDir }: DataPlace, signal: AbortSignal): 
  * Reads which member wrote the WAL, without changing anything.
  * @throws if this user may not read the WAL, or the disk does not respond in time
  */
-export async function writerOf(place: DataPlace): Promise<Identity> {
-  const folder = walFolderOf(place);
-  return fromDisk(folder, async () => identityOf(folder, await walFiles(folder)), { limitMs: WRITER_MS });
+export async function readWalIdentity(paths: DataPaths): Promise<Identity> {
+  const directory = walDirectoryOf(paths);
+  return withDiskTimeout(directory, async () => readOldestWalIdentity(directory, await listWalFiles(directory)), {
+    timeoutMs: QUICK_CHECK_TIMEOUT_MS,
+  });
 }
 
 /** Reads the oldest WAL file. Every file starts with the identity, and only the newest can be damaged or preallocated. */
-async function identityOf(folder: string, [first]: readonly string[]): Promise<Identity> {
+async function readOldestWalIdentity(directory: string, [first]: readonly string[]): Promise<Identity> {
   if (first === undefined) return { kind: 'unknown', reason: 'there is no write-ahead log' };
-  return identityIn(await headOf(join(folder, first), WAL_HEAD_BYTES));
+  return identityIn(await readFileHead(join(directory, first), WAL_HEAD_BYTES));
 }
 
 /**
@@ -109,73 +111,73 @@ async function identityOf(folder: string, [first]: readonly string[]): Promise<I
  * @returns the new paths
  * @throws WardenError `refused` while a process uses the data, `disk-failed`
  */
-export async function moveData(place: DataPlace, stamp: string, signal: AbortSignal): Promise<string[]> {
-  const { dataDir, walDir } = place;
-  const usedBy = await findProcessUsing([join(dataDir, 'member', 'snap'), walFolderOf(place)], signal);
+export async function moveData(paths: DataPaths, stamp: string, signal: AbortSignal): Promise<string[]> {
+  const { dataDir, walDir } = paths;
+  const usedBy = await findProcessUsing([join(dataDir, 'member', 'snap'), walDirectoryOf(paths)], signal);
   if (usedBy !== undefined) throw new WardenError('refused', `${dataDir} is in use: ${usedBy}`, { hint: 'stop that etcd process first' });
   const hint = 'nothing was deleted. Move the data manually, then rerun the command';
-  const obstacle = await whyNotMove(dataDir);
+  const obstacle = await findMoveObstacle(dataDir);
   if (obstacle !== undefined) throw new WardenError('refused', obstacle, { hint: 'nothing was moved or deleted' });
-  const noLog = walDir === undefined ? undefined : await whyNoNewLog(walDir);
-  if (noLog !== undefined) throw new WardenError('refused', noLog.message, { hint: noLog.hint });
+  const walObstacle = walDir === undefined ? undefined : await findNewWalObstacle(walDir);
+  if (walObstacle !== undefined) throw new WardenError('refused', walObstacle.message, { hint: walObstacle.hint });
   return onDisk(`cannot move the old data in ${dataDir}`, hint, signal, async () => [
-    ...(await moveFolder(dataDir, () => contentOf(dataDir, 'member'), stamp, signal)),
+    ...(await moveDirectory(dataDir, () => listIfNotEmpty(dataDir, 'member'), stamp, signal)),
     // The WAL moves last, because it identifies the data.
-    ...(walDir === undefined ? [] : await moveFolder(walDir, () => walFiles(walDir), stamp, signal)),
+    ...(walDir === undefined ? [] : await moveDirectory(walDir, () => listWalFiles(walDir), stamp, signal)),
   ]);
 }
 
-async function moveFolder(
-  folder: string,
+async function moveDirectory(
+  directory: string,
   content: () => Promise<readonly string[]>,
   stamp: string,
   signal: AbortSignal,
 ): Promise<string[]> {
-  const next = nextOf(folder);
-  if (await isInterrupted(folder)) await rename(next, folder);
+  const next = stagingPathOf(directory);
+  if (await isInterrupted(directory)) await rename(next, directory);
   const names = await content();
   if (names.length === 0) return [];
   const suffix = `.replaced-${stamp}`;
-  if (await canRename(folder)) {
+  if (await canRename(directory)) {
     const renames = new Renames('the old data was being moved away');
     try {
       // Create the new directory first, so that nothing has moved if that fails.
-      await makeLike(folder, next, signal);
+      await createDirectoryLike(directory, next, signal);
       renames.onUndo(() => rmdir(next));
-      const to = await renames.setAside(folder, `${folder}${suffix}`);
+      const to = await renames.setAside(directory, `${directory}${suffix}`);
       renames.kept.push(to);
-      await renames.put(next, folder);
+      await renames.put(next, directory);
       return [to];
     } catch (error) {
       const failure = await renames.undo(error);
-      if (!FIXED.has(codeOf(failure))) throw failure;
+      if (!UNRENAMABLE_CODES.has(codeOf(failure))) throw failure;
     }
   }
   const renames = new Renames('the old data was being moved away');
   try {
-    return [await renames.setContentAside(folder, names, join(folder, `${basename(folder)}${suffix}`))];
+    return [await renames.setContentAside(directory, names, join(directory, `${basename(directory)}${suffix}`))];
   } catch (error) {
     throw await renames.undo(error);
   }
 }
 
 /** A symlink or a mount point stays in place, and its content moves to a subdirectory. */
-async function canRename(folder: string): Promise<boolean> {
-  return !(await lstat(folder)).isSymbolicLink() && mountIn(await realpath(folder), await readMounts()) === undefined;
+async function canRename(directory: string): Promise<boolean> {
+  return !(await lstat(directory)).isSymbolicLink() && mountIn(await realpath(directory), await readMounts()) === undefined;
 }
 
 /**
  * Checks whether this user can move the directory, without changing anything.
  * @returns the obstacle, or undefined if there is none
  */
-export async function whyNotMove(folder: string): Promise<string | undefined> {
-  if (!(await exists(folder))) return undefined;
-  const inner = mountIn(join(await realpath(folder), 'member'), await readMounts());
+export async function findMoveObstacle(directory: string): Promise<string | undefined> {
+  if (!(await exists(directory))) return undefined;
+  const inner = mountIn(join(await realpath(directory), 'member'), await readMounts());
   if (inner !== undefined)
-    return `${folder} cannot be moved: ${inner} is a mount point, and its old data would reappear after the next boot. Mount that disk elsewhere, and start etcd with --wal-dir`;
-  if ((await canRename(folder)) && (await whyNotWrite(dirname(folder))) === undefined) return undefined;
-  const reason = await whyNotWrite(folder);
-  return reason && `${folder} cannot be moved (${reason})`;
+    return `${directory} cannot be moved: ${inner} is a mount point, and its old data would reappear after the next boot. Mount that disk elsewhere, and start etcd with --wal-dir`;
+  if ((await canRename(directory)) && (await findWriteObstacle(dirname(directory))) === undefined) return undefined;
+  const reason = await findWriteObstacle(directory);
+  return reason && `${directory} cannot be moved (${reason})`;
 }
 
 export interface Refusal {
@@ -184,21 +186,21 @@ export interface Refusal {
 }
 
 /** etcd preallocates its first two WAL files, 64 MB each. */
-const NEW_LOG_BYTES = 128_000_000;
+const NEW_WAL_BYTES = 128_000_000;
 
 /**
  * @param bytes the size of the database that the other members will send
  * @returns why etcd could not start with empty data at this location, even after the old data has been moved aside
  */
-export async function whyNotAnew(place: DataPlace, bytes: number, signal: AbortSignal): Promise<Refusal | undefined> {
-  return fromDisk(place.dataDir, () => lookForObstacle(place, bytes), { signal, limitMs: WRITER_MS });
+export async function findFreshStartObstacle(paths: DataPaths, bytes: number, signal: AbortSignal): Promise<Refusal | undefined> {
+  return withDiskTimeout(paths.dataDir, () => findObstacle(paths, bytes), { signal, timeoutMs: QUICK_CHECK_TIMEOUT_MS });
 }
 
-async function lookForObstacle({ dataDir, walDir }: DataPlace, bytes: number): Promise<Refusal | undefined> {
-  const noLog = walDir === undefined ? undefined : await whyNoNewLog(walDir);
-  if (noLog !== undefined) return noLog;
-  const free = await roomIn((await exists(dataDir)) ? dataDir : dirname(dataDir));
-  const needed = bytes + (walDir === undefined ? NEW_LOG_BYTES : 0);
+async function findObstacle({ dataDir, walDir }: DataPaths, bytes: number): Promise<Refusal | undefined> {
+  const walObstacle = walDir === undefined ? undefined : await findNewWalObstacle(walDir);
+  if (walObstacle !== undefined) return walObstacle;
+  const free = await readFreeBytes((await exists(dataDir)) ? dataDir : dirname(dataDir));
+  const needed = bytes + (walDir === undefined ? NEW_WAL_BYTES : 0);
   if (free === undefined || free >= needed) return undefined;
   return {
     message: `the disk of ${dataDir} has ${formatBytes(free)} free, but a copy of the cluster's data needs ${formatBytes(needed)}`,
@@ -210,7 +212,7 @@ async function lookForObstacle({ dataDir, walDir }: DataPlace, bytes: number): P
  * etcd removes this directory before it creates a new WAL (server/storage/wal/wal.go, renameWAL). On a mount point that
  * fails, and an old WAL that was moved to a subdirectory is lost.
  */
-async function whyNoNewLog(walDir: string): Promise<Refusal | undefined> {
+async function findNewWalObstacle(walDir: string): Promise<Refusal | undefined> {
   if (!(await exists(walDir))) return undefined;
   const real = await realpath(walDir);
   if (!(await readMounts()).some(({ path }) => path === real)) return undefined;
@@ -220,22 +222,22 @@ async function whyNoNewLog(walDir: string): Promise<Refusal | undefined> {
   };
 }
 
-function nextOf(folder: string): string {
-  return `${folder}.next-by-etcd-warden`;
+function stagingPathOf(directory: string): string {
+  return `${directory}.next-by-etcd-warden`;
 }
 
 /** Whether the old directory was moved away but the new one is not in place yet. An etcd without root privileges could not create it. */
-async function isInterrupted(folder: string): Promise<boolean> {
-  return !(await exists(folder)) && (await exists(nextOf(folder)));
+async function isInterrupted(directory: string): Promise<boolean> {
+  return !(await exists(directory)) && (await exists(stagingPathOf(directory)));
 }
 
-async function makeLike(folder: string, next: string, signal: AbortSignal): Promise<void> {
-  const like = await stat(folder);
+async function createDirectoryLike(directory: string, next: string, signal: AbortSignal): Promise<void> {
+  const like = await stat(directory);
   if (await exists(next)) await rmdir(next);
   await mkdir(next);
   try {
-    await giveTo(next, ownerLike(like), like);
-    await labelLike(folder, next, { signal, hint: LABEL_HINT });
+    await changeOwner(next, ownerLike(like), like);
+    await copySelinuxLabel(directory, next, { signal, hint: LABEL_HINT });
   } catch (error) {
     await rmdir(next);
     throw error;
@@ -243,16 +245,16 @@ async function makeLike(folder: string, next: string, signal: AbortSignal): Prom
 }
 
 /** @returns the name of the subdirectory of `folder`, unless that subdirectory is empty */
-async function contentOf(folder: string, name: string): Promise<readonly string[]> {
-  return (await list(join(folder, name))).length === 0 ? [] : [name];
+async function listIfNotEmpty(directory: string, name: string): Promise<readonly string[]> {
+  return (await list(join(directory, name))).length === 0 ? [] : [name];
 }
 
-async function walFiles(folder: string): Promise<readonly string[]> {
-  return (await list(folder)).filter((name) => name.endsWith('.wal')).toSorted();
+async function listWalFiles(directory: string): Promise<readonly string[]> {
+  return (await list(directory)).filter((name) => name.endsWith('.wal')).toSorted();
 }
 
-async function list(folder: string): Promise<string[]> {
-  return (await exists(folder)) ? readdir(folder) : [];
+async function list(directory: string): Promise<string[]> {
+  return (await exists(directory)) ? readdir(directory) : [];
 }
 
 function codeOf(error: Error): string | undefined {

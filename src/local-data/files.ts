@@ -2,8 +2,8 @@
 import { access, constants, copyFile, lstat, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
-import { labelLike } from '../store/local/label.ts';
-import { giveTo, ownerLike } from './owner.ts';
+import { copySelinuxLabel } from '../store/local/label.ts';
+import { changeOwner, ownerLike } from './owner.ts';
 
 /** The hint for a missing permission to set the SELinux label of the replaced file. */
 export const LABEL_HINT = 'nothing was moved or changed; run the command as root in an SELinux domain that may relabel files';
@@ -19,7 +19,7 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /** Finds an unused name. A dangling symlink also occupies a name. */
-export async function freeName(wanted: string): Promise<string> {
+export async function findUnusedName(wanted: string): Promise<string> {
   for (let number = 1; ; number += 1) {
     const name = number === 1 ? wanted : `${wanted}-${number}`;
     if ((await lstat(name).catch(() => undefined)) === undefined) return name;
@@ -30,14 +30,14 @@ export async function freeName(wanted: string): Promise<string> {
  * Also detects read-only disks and immutable directories.
  * @returns the error code, or undefined if this user can write there
  */
-export async function whyNotWrite(folder: string): Promise<string | undefined> {
-  return access(folder, constants.W_OK | constants.X_OK).then(
+export async function findWriteObstacle(directory: string): Promise<string | undefined> {
+  return access(directory, constants.W_OK | constants.X_OK).then(
     () => undefined,
     (error: unknown) => (error as NodeJS.ErrnoException).code ?? asError(error).message,
   );
 }
 
-export async function headOf(path: string, bytes: number): Promise<Buffer> {
+export async function readFileHead(path: string, bytes: number): Promise<Buffer> {
   const file = await open(path);
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(bytes), 0, bytes, 0);
@@ -48,16 +48,16 @@ export async function headOf(path: string, bytes: number): Promise<Buffer> {
 }
 
 export async function keepCopy(path: string, wanted: string): Promise<string> {
-  const to = await freeName(wanted);
+  const to = await findUnusedName(wanted);
   await copyFile(path, to, constants.COPYFILE_EXCL);
   return to;
 }
 
 /** Preserves the owner, mode and SELinux label. A crash leaves either the old or the new file. */
 export async function replaceFile(path: string, text: string, signal: AbortSignal): Promise<void> {
-  await putComplete(path, path, async (next) => {
+  await writeAtomically(path, path, async (next) => {
     await writeFile(next, text, { flag: 'wx', mode: 0o600 });
-    await labelLike(path, next, { signal, hint: LABEL_HINT });
+    await copySelinuxLabel(path, next, { signal, hint: LABEL_HINT });
   });
 }
 
@@ -67,18 +67,18 @@ export async function moveFile(from: string, to: string): Promise<void> {
     await rename(from, to);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
-    await putComplete(to, from, (next) => copyFile(from, next));
+    await writeAtomically(to, from, (next) => copyFile(from, next));
     await rm(from);
   }
 }
 
 /** The kubelet ignores the temporary file, because its name starts with a dot. */
-async function putComplete(path: string, like: string, write: (next: string) => Promise<void>): Promise<void> {
+async function writeAtomically(path: string, like: string, write: (next: string) => Promise<void>): Promise<void> {
   const before = await stat(like);
   const next = join(dirname(path), `.${basename(path)}.${process.pid}.next`);
   try {
     await write(next);
-    await giveTo(next, ownerLike(before), before);
+    await changeOwner(next, ownerLike(before), before);
     await syncFile(next);
     await rename(next, path);
   } catch (error) {

@@ -11,7 +11,7 @@ import { formatDevice, isWithin, mountOf, readMounts } from './mounts.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
-const HELD = 1;
+const LOCK_HELD_EXIT_CODE = 1;
 
 export interface UsingProcess {
   /** Text for an error, such as `process 123 (etcd) has .../db open`. */
@@ -21,38 +21,38 @@ export interface UsingProcess {
 }
 
 /** @returns the description of {@link identifyProcessUsing} */
-export async function findProcessUsing(folders: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  return (await identifyProcessUsing(folders, signal))?.description;
+export async function findProcessUsing(directories: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+  return (await identifyProcessUsing(directories, signal))?.description;
 }
 
 /** @returns undefined when no process was found */
-export async function identifyProcessUsing(folders: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
-  const files = (await Promise.all(folders.map(lockedByEtcd))).flat();
+export async function identifyProcessUsing(directories: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+  const files = (await Promise.all(directories.map(listLockableFiles))).flat();
   // Check the locks first: they are fast to read and identify nearly every etcd.
-  const { named, unnamed } = await locksOn(files);
-  const identified = named ?? (await openFileIn(folders, signal));
+  const { named, unnamed } = await findLockHolders(files);
+  const identified = named ?? (await findProcessWithOpenFile(directories, signal));
   if (identified !== undefined) return identified;
-  const description = unnamed ?? (await heldByFlock(files, signal));
+  const description = unnamed ?? (await probeWithFlock(files, signal));
   return description === undefined ? undefined : { description };
 }
 
-async function lockedByEtcd(folder: string): Promise<readonly string[]> {
-  const names = await readdir(folder, { recursive: true }).catch(() => []);
-  return names.filter((name) => name === 'db' || name.endsWith('/db') || name.endsWith('.wal')).map((name) => join(folder, name));
+async function listLockableFiles(directory: string): Promise<readonly string[]> {
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
+  return names.filter((name) => name === 'db' || name.endsWith('/db') || name.endsWith('.wal')).map((name) => join(directory, name));
 }
 
 /** A line of /proc/locks is `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`, see proc(5). OFD locks have the pid -1. */
 export function parseLocks(text: string): readonly { readonly pid: string; readonly file: string }[] {
   return text.split('\n').flatMap((line) => {
-    const words = line.trim().split(/\s+/);
-    if (words[1] === '->') return [];
-    const [pid, file] = words.slice(4);
+    const fields = line.trim().split(/\s+/);
+    if (fields[1] === '->') return [];
+    const [pid, file] = fields.slice(4);
     return pid === undefined || file === undefined ? [] : [{ pid, file }];
   });
 }
 
 /** `unnamed` describes an OFD lock, or a lock whose process has exited and whose children inherited it. */
-async function locksOn(files: readonly string[]): Promise<{ readonly named?: UsingProcess; readonly unnamed?: string }> {
+async function findLockHolders(files: readonly string[]): Promise<{ readonly named?: UsingProcess; readonly unnamed?: string }> {
   const locks = parseLocks(await readFile('/proc/locks', 'utf8').catch(() => ''));
   if (locks.length === 0) return {};
   const mounts = await readMounts();
@@ -64,7 +64,7 @@ async function locksOn(files: readonly string[]): Promise<{ readonly named?: Usi
     const names = [deviceOf(found.dev), mountOf(path, mounts)?.device].map((device) => `${device}:${found.ino}`);
     const lock = locks.find(({ file }) => names.includes(file));
     if (lock === undefined) continue;
-    const name = await nameOf(lock.pid);
+    const name = await readProcessName(lock.pid);
     if (name !== '') return { named: { pid: lock.pid, description: `process ${lock.pid} (${name}) has ${path} open` } };
     unnamed ??= `a process holds a lock on ${path}`;
   }
@@ -79,13 +79,13 @@ function deviceOf(dev: number): string {
   return formatDevice(Number(major), Number(minor & 0xffffffffn));
 }
 
-async function openFileIn(folders: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+async function findProcessWithOpenFile(directories: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   const pids = (await readdir('/proc').catch(() => [])).filter((name) => /^\d+$/.test(name) && name !== String(process.pid));
   for (const pid of pids) {
     signal.throwIfAborted();
-    const within = openFilesOf(pid).filter(({ path }) => folders.some((folder) => isWithin(path, folder)));
+    const within = readOpenFiles(pid).filter(({ path }) => directories.some((directory) => isWithin(path, directory)));
     for (const file of within)
-      if (await isOurs(file)) return { pid, description: `process ${pid} (${await nameOf(pid)}) has ${file.path} open` };
+      if (await isSameFile(file)) return { pid, description: `process ${pid} (${await readProcessName(pid)}) has ${file.path} open` };
   }
   return undefined;
 }
@@ -101,12 +101,12 @@ interface OpenFile {
  * Synchronous on purpose: the thread pool would be a hundred times slower for the thousands of open files on a host,
  * and /proc needs no disk I/O.
  */
-function openFilesOf(pid: string): readonly OpenFile[] {
-  const folder = `/proc/${pid}/fd`;
+function readOpenFiles(pid: string): readonly OpenFile[] {
+  const directory = `/proc/${pid}/fd`;
   try {
-    return readdirSync(folder).flatMap((name) => {
-      const link = join(folder, name);
-      const path = linkAt(link);
+    return readdirSync(directory).flatMap((name) => {
+      const link = join(directory, name);
+      const path = tryReadLink(link);
       return path === undefined ? [] : [{ link, path }];
     });
   } catch {
@@ -114,7 +114,7 @@ function openFilesOf(pid: string): readonly OpenFile[] {
   }
 }
 
-function linkAt(path: string): string | undefined {
+function tryReadLink(path: string): string | undefined {
   try {
     return readlinkSync(path);
   } catch {
@@ -123,23 +123,23 @@ function linkAt(path: string): string | undefined {
 }
 
 /** In a container, the same path can be a different file: every containerized etcd may use /var/lib/etcd. */
-async function isOurs({ path, link }: OpenFile): Promise<boolean> {
+async function isSameFile({ path, link }: OpenFile): Promise<boolean> {
   if (path.endsWith(' (deleted)')) return true;
   const [ours, theirs] = await Promise.all([path, link].map((one) => stat(one, { bigint: true }).catch(() => undefined)));
   return ours !== undefined && ours.dev === theirs?.dev && ours.ino === theirs.ino;
 }
 
-async function nameOf(pid: string): Promise<string> {
+async function readProcessName(pid: string): Promise<string> {
   return (await readFile(`/proc/${pid}/comm`, 'utf8').catch(() => '')).trim();
 }
 
-async function heldByFlock(files: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+async function probeWithFlock(files: readonly string[], signal: AbortSignal): Promise<string | undefined> {
   for (const path of files.filter((file) => file.endsWith('db'))) {
     const code = await new Promise<number | undefined>((resolve) => {
       const options = { env: { PATH: process.env['PATH'] }, timeout: FLOCK_TIMEOUT_MS, signal };
       execFile('flock', ['-n', '-s', path, 'true'], options, (error) => resolve(error === null ? 0 : Number(error.code)));
     });
-    if (code === HELD) return `a process that is not visible in /proc holds the lock on ${path}`;
+    if (code === LOCK_HELD_EXIT_CODE) return `a process that is not visible in /proc holds the lock on ${path}`;
   }
   return undefined;
 }

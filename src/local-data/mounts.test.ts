@@ -39,8 +39,8 @@ describe('mounts', () => {
     ['/a/bc', '/a/b', false],
     ['/a', '/', true],
     ['/a', '/a/b', false],
-  ])('%s within %s: %s', (path, folder, within) => {
-    expect(isWithin(path, folder)).toBe(within);
+  ])('%s within %s: %s', (path, directory, within) => {
+    expect(isWithin(path, directory)).toBe(within);
   });
 });
 

@@ -51,11 +51,11 @@ export function mountOf(path: string, mounts: readonly Mount[]): Mount | undefin
  * A mount inside a directory moves along when the directory is renamed. After the next boot it returns to its old path,
  * where its old data hides the new data.
  */
-export function mountIn(folder: string, mounts: readonly Mount[]): string | undefined {
-  return mounts.find(({ path }) => isWithin(path, folder))?.path;
+export function mountIn(directory: string, mounts: readonly Mount[]): string | undefined {
+  return mounts.find(({ path }) => isWithin(path, directory))?.path;
 }
 
 /** Whether `path` is `folder` or is below it. Both must be absolute and free of symlinks. */
-export function isWithin(path: string, folder: string): boolean {
-  return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`);
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }

@@ -13,28 +13,28 @@ export function isRoot(): boolean {
   return process.geteuid?.() === 0;
 }
 
-export function ourselves(): Owner {
+export function currentOwner(): Owner {
   return { uid: process.geteuid?.() ?? 0, gid: process.getegid?.() ?? 0 };
 }
 
 /** Only root may transfer files to another user. */
-export function mayGiveTo({ uid, gid }: Owner): boolean {
+export function mayChownTo({ uid, gid }: Owner): boolean {
   return isRoot() || (uid === process.getuid?.() && [process.getgid?.(), ...(process.getgroups?.() ?? [])].includes(gid));
 }
 
 /** The owner for a replacement file: the old owner if this user may assign it, otherwise this user. */
 export function ownerLike(old: Owner): Owner {
-  return mayGiveTo(old) ? old : ourselves();
+  return mayChownTo(old) ? old : currentOwner();
 }
 
 /**
  * Changes the owner of a file, or of a directory recursively.
  * @param like the file whose mode is copied too
  */
-export async function giveTo(path: string, { uid, gid }: Owner, like: Pick<Stats, 'mode'> | undefined): Promise<void> {
+export async function changeOwner(path: string, { uid, gid }: Owner, like: Pick<Stats, 'mode'> | undefined): Promise<void> {
   try {
-    const us = ourselves();
-    if (uid !== us.uid || gid !== us.gid) {
+    const current = currentOwner();
+    if (uid !== current.uid || gid !== current.gid) {
       const names = (await lstat(path)).isDirectory() ? await readdir(path, { recursive: true }) : [];
       for (const name of names) await lchown(join(path, name), uid, gid);
       await lchown(path, uid, gid);

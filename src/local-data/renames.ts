@@ -7,22 +7,22 @@ import { link, lstat, mkdir, rename, rmdir, stat, unlink } from 'node:fs/promise
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
 import { asError, WardenError } from '../errors.ts';
-import { syncFolder } from '../store/local/folders.ts';
-import { freeName } from './files.ts';
-import { giveTo, ownerLike } from './owner.ts';
+import { syncDirectory } from '../store/local/folders.ts';
+import { findUnusedName } from './files.ts';
+import { changeOwner, ownerLike } from './owner.ts';
 
 /** Error codes of file systems that do not support hard links. */
-const NO_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
+const NO_HARD_LINK_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
 export class Renames {
   /** The new paths of everything that was moved away. */
   readonly kept: string[] = [];
   readonly #undo: (() => Promise<unknown>)[] = [];
-  readonly #work: string;
+  readonly #operation: string;
 
-  /** @param work describes the operation in errors, such as `the restore was being built` */
-  constructor(work: string) {
-    this.#work = work;
+  /** @param operation describes the operation in errors, such as `the restore was being built` */
+  constructor(operation: string) {
+    this.#operation = operation;
   }
 
   onUndo(step: () => Promise<unknown>): void {
@@ -34,7 +34,7 @@ export class Renames {
    * @returns the new path
    */
   async setAside(path: string, wanted: string): Promise<string> {
-    const to = await freeName(wanted);
+    const to = await findUnusedName(wanted);
     await this.#move(path, to);
     this.onUndo(() => this.#move(to, path));
     return to;
@@ -45,34 +45,34 @@ export class Renames {
    * @param names the entries, in the order in which they are moved
    * @returns the new directory, which has the same owner
    */
-  async setContentAside(folder: string, names: readonly string[], wanted: string): Promise<string> {
-    const to = await freeName(wanted);
+  async setContentAside(directory: string, names: readonly string[], wanted: string): Promise<string> {
+    const to = await findUnusedName(wanted);
     try {
       await mkdir(to, { mode: 0o700 });
       this.onUndo(() => rmdir(to));
-      await syncFolder(dirname(to));
+      await syncDirectory(dirname(to));
     } catch (error) {
       throw await diskError(error, 'create', to, 0);
     }
-    const like = await stat(folder);
-    await giveTo(to, ownerLike(like), like);
+    const like = await stat(directory);
+    await changeOwner(to, ownerLike(like), like);
     for (const name of names) {
-      const [from, next] = [join(folder, name), join(to, name)];
-      await this.#carry(from, next);
-      this.onUndo(() => this.#carry(next, from));
+      const [from, next] = [join(directory, name), join(to, name)];
+      await this.#moveByLink(from, next);
+      this.onUndo(() => this.#moveByLink(next, from));
     }
     return to;
   }
 
   /** Puts a new file or directory in place. @param over an empty directory that the rename replaces */
   async put(from: string, to: string, over?: Stats): Promise<void> {
-    if (over === undefined && (await lstat(to).catch(() => undefined)) !== undefined) throw occupiedMeanwhile(to, this.#work);
+    if (over === undefined && (await lstat(to).catch(() => undefined)) !== undefined) throw concurrentChangeError(to, this.#operation);
     await this.#move(from, to);
     this.onUndo(async () => {
       await this.#move(to, from);
       if (over === undefined) return;
       await mkdir(to, { mode: 0o700 });
-      await giveTo(to, over, over);
+      await changeOwner(to, over, over);
     });
   }
 
@@ -95,15 +95,16 @@ export class Renames {
   }
 
   /** Two directories may not be synced to disk together, so a file briefly has both names and never has none. */
-  async #carry(from: string, to: string): Promise<void> {
+  async #moveByLink(from: string, to: string): Promise<void> {
     if (!(await lstat(from)).isFile()) return this.#move(from, to);
     try {
       await link(from, to);
-      await syncFolder(dirname(to));
+      await syncDirectory(dirname(to));
       await unlink(from);
-      await syncFolder(dirname(from));
+      await syncDirectory(dirname(from));
     } catch (error) {
-      if (!NO_LINKS.has((error as NodeJS.ErrnoException).code ?? '')) throw await diskError(error, `move ${basename(from)} to`, to, 0);
+      if (!NO_HARD_LINK_CODES.has((error as NodeJS.ErrnoException).code ?? ''))
+        throw await diskError(error, `move ${basename(from)} to`, to, 0);
       await this.#move(from, to);
     }
   }
@@ -111,18 +112,18 @@ export class Renames {
   async #move(from: string, to: string): Promise<void> {
     try {
       await rename(from, to);
-      await syncFolder(dirname(to));
-      if (dirname(from) !== dirname(to)) await syncFolder(dirname(from));
+      await syncDirectory(dirname(to));
+      if (dirname(from) !== dirname(to)) await syncDirectory(dirname(from));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      if (code === 'ENOTEMPTY' || code === 'EEXIST') throw occupiedMeanwhile(to, this.#work);
+      if (code === 'ENOTEMPTY' || code === 'EEXIST') throw concurrentChangeError(to, this.#operation);
       throw await diskError(error, `rename ${basename(from)} to`, to, 0);
     }
   }
 }
 
-export function occupiedMeanwhile(path: string, work: string): WardenError {
-  return new WardenError('refused', `${path} was changed while ${work}`, {
+export function concurrentChangeError(path: string, operation: string): WardenError {
+  return new WardenError('refused', `${path} was changed while ${operation}`, {
     hint: 'another command or an etcd process wrote there: stop it, then rerun the command',
   });
 }

@@ -1,11 +1,11 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
-import { runningDataPlaces } from './running.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { findRunningDataPaths } from './running.ts';
 
 test('the open files of an etcd process reveal its data directory and its WAL directory', () => {
-  const proc = temporaryFolder('proc');
+  const proc = temporaryDirectory('proc');
   const processes = {
     10: ['etcd', '/var/lib/etcd/member/snap/db', '/var/lib/etcd/member/wal/0-0.wal'],
     11: ['etcd', '/srv/m2/member/snap/db', '/fast/wal/0-0.wal'],
@@ -17,10 +17,10 @@ test('the open files of an etcd process reveal its data directory and its WAL di
     writeFileSync(join(proc, pid, 'comm'), `${name}\n`);
     for (const [number, path] of files.entries()) symlinkSync(path, join(proc, pid, 'fd', String(number)));
   }
-  expect(runningDataPlaces(proc)).toEqual([
+  expect(findRunningDataPaths(proc)).toEqual([
     { dataDir: '/var/lib/etcd', walDir: undefined },
     { dataDir: '/srv/m2', walDir: '/fast/wal' },
   ]);
-  expect(runningDataPlaces(join(proc, 'none'))).toEqual([]);
-  removeFolder(proc);
+  expect(findRunningDataPaths(join(proc, 'none'))).toEqual([]);
+  removeDirectory(proc);
 });

@@ -1,16 +1,16 @@
 /** Finds the data directories of the etcd processes on this host from their open files. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { DataPlace } from './data-dir.ts';
+import type { DataPaths } from './data-dir.ts';
 
 const DATABASE = '/member/snap/db';
 
 /** Covers only processes that this user may inspect. Paths are as the process sees them, possibly inside a container. */
-export function runningDataPlaces(proc = '/proc'): DataPlace[] {
-  return namesIn(proc).flatMap((pid) => {
-    if (!/^\d+$/.test(pid) || nameOf(join(proc, pid, 'comm')) !== 'etcd') return [];
-    const folder = join(proc, pid, 'fd');
-    const files = namesIn(folder).flatMap((name) => linkAt(join(folder, name)) ?? []);
+export function findRunningDataPaths(proc = '/proc'): DataPaths[] {
+  return listNames(proc).flatMap((pid) => {
+    if (!/^\d+$/.test(pid) || readProcessName(join(proc, pid, 'comm')) !== 'etcd') return [];
+    const directory = join(proc, pid, 'fd');
+    const files = listNames(directory).flatMap((name) => tryReadLink(join(directory, name)) ?? []);
     const database = files.find((path) => path.endsWith(DATABASE));
     if (database === undefined) return [];
     const dataDir = database.slice(0, -DATABASE.length);
@@ -20,15 +20,15 @@ export function runningDataPlaces(proc = '/proc'): DataPlace[] {
   });
 }
 
-function namesIn(folder: string): string[] {
+function listNames(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return []; // the process has exited or belongs to another user
   }
 }
 
-function nameOf(path: string): string {
+function readProcessName(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
@@ -36,7 +36,7 @@ function nameOf(path: string): string {
   }
 }
 
-function linkAt(path: string): string | undefined {
+function tryReadLink(path: string): string | undefined {
   try {
     return readlinkSync(path);
   } catch {

@@ -45,15 +45,15 @@ const SECTOR_BYTES = 512;
 export async function readLogFile(
   file: RandomAccess,
   { before, isLast, signal }: { readonly before: number | undefined; readonly isLast: boolean; readonly signal?: AbortSignal },
-  take: (record: LogRecord) => void,
+  onRecord: (record: LogRecord) => void,
 ): Promise<ReadFile> {
   const { size } = file;
   let window: Buffer = Buffer.alloc(0);
   let windowAt = 0;
   let at = 0;
   let crc = before ?? 0;
-  const flawed = (kind: Flaw['kind'], why: string): ReadFile => ({ crc, flaw: { kind, message: `${why} at byte ${at}` } });
-  const held = (from: number, length: number): Buffer | undefined =>
+  const flawed = (kind: Flaw['kind'], reason: string): ReadFile => ({ crc, flaw: { kind, message: `${reason} at byte ${at}` } });
+  const buffered = (from: number, length: number): Buffer | undefined =>
     from + length > windowAt + window.length ? undefined : window.subarray(from - windowAt, from - windowAt + length);
   const load = async (from: number, length: number): Promise<Buffer> => {
     window = await file.read(from, Math.min(size - from, Math.max(length, WINDOW_BYTES)), signal);
@@ -63,13 +63,13 @@ export async function readLogFile(
 
   while (at < size) {
     if (at + LENGTH_BYTES > size) return flawed('torn', 'the file ends inside a record');
-    const { bytes, padding } = frameLength(held(at, LENGTH_BYTES) ?? (await load(at, LENGTH_BYTES)));
+    const { bytes, padding } = frameLength(buffered(at, LENGTH_BYTES) ?? (await load(at, LENGTH_BYTES)));
     // The space after the last record is filled with zeros.
     if (bytes === 0) break;
     const from = at + LENGTH_BYTES;
     const length = bytes + padding;
     if (from + length > size) return flawed(isLast ? 'torn' : 'damaged', 'the file ends inside a record');
-    const frame = held(from, length) ?? (await load(from, length));
+    const frame = buffered(from, length) ?? (await load(from, length));
     const isTorn = (): boolean => isLast && hasEmptySector(frame, from);
     const record = parseRecord(frame.subarray(0, bytes));
     if (record === undefined) return flawed(isTorn() ? 'torn' : 'damaged', 'a record cannot be parsed');
@@ -80,7 +80,7 @@ export async function readLogFile(
       const sum = updateCrc32c(crc, record.data);
       if (sum !== record.crc) return flawed(isTorn() ? 'torn' : 'damaged', 'a record has a wrong CRC');
       crc = sum;
-      take({ type: record.type, data: record.data, at: from + record.data.byteOffset - frame.byteOffset });
+      onRecord({ type: record.type, data: record.data, at: from + record.data.byteOffset - frame.byteOffset });
     }
     at = from + length;
   }

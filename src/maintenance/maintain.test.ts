@@ -15,8 +15,8 @@ test('during NOSPACE recovery, the daemon obeys the configuration and its flags,
   expect(policyOf(configured, false).binding).toEqual({ emergencyKeep: true, allowSingleMember: false, settle: true });
   expect(policyOf(configured, true).binding).toEqual(POLICY.binding);
   const flags = load({ emergencyKeep: '1h', settle: '5s' });
-  for (const byHand of [false, true])
-    expect(policyOf(flags, byHand)).toMatchObject({
+  for (const manual of [false, true])
+    expect(policyOf(flags, manual)).toMatchObject({
       settleMs: 5_000,
       binding: { emergencyKeep: true, allowSingleMember: false, settle: true },
     });

@@ -3,25 +3,25 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig, MaintenanceConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { accessOf, insteadOfLearners } from '../etcd/access.ts';
+import { accessOf, voterFallbackAccess } from '../etcd/access.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination.ts';
 import { MemberClient } from '../etcd/member.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
-import { openUpkeep, type Upkeep } from '../etcd/upkeep.ts';
+import { openMaintenanceClient, type MaintenanceClient } from '../etcd/upkeep.ts';
 import { clusterOf } from '../store/stores.ts';
-import { openLook } from './observe/look.ts';
+import { openObserver } from './observe/look.ts';
 import { plan } from './planner/plan.ts';
-import { predictedFreezeMs } from './planner/rate.ts';
+import { predictedPauseMs } from './planner/rate.ts';
 import type { ClusterState, Plan, Policy, RoundRequest, Work } from './planner/types.ts';
-import { lastOf } from './record/entries.ts';
+import { lastDoneOf } from './record/entries.ts';
 import { openRecord, type MaintenanceRecordStore } from './record/maintenance-record.ts';
-import { recordedRevision } from './recorded.ts';
-import { marksOf, timesInStores } from './revision-times.ts';
-import { mayPass, runRound } from './round.ts';
+import { readRecordedRevision } from './recorded.ts';
+import { marksOf, readStoredTimes } from './revision-times.ts';
+import { isWorthWaiting, runRound } from './round.ts';
 import { samplesFile } from './samples.ts';
-import { PACE, type Pace } from './steps/setting.ts';
-import type { RoundResult, Sight } from './types.ts';
+import { DEFAULT_TIMINGS, type StepTimings } from './steps/setting.ts';
+import type { RoundResult, Observation } from './types.ts';
 
 /** The lock of a dead process expires after this time, or later if a long pause is predicted. */
 const LOCK_TTL_SECONDS = 30;
@@ -35,11 +35,11 @@ export interface MaintainRequest {
   /** The active daemon may act without the lock, which etcd does not grant under NOSPACE. */
   readonly elected: boolean;
   /** A manually started command waits until another process has finished its work. */
-  readonly byHand?: boolean;
+  readonly manual?: boolean;
 }
 
 export interface Timing {
-  readonly pace: Pace;
+  readonly timings: StepTimings;
   readonly leaseSeconds: number;
 }
 
@@ -51,45 +51,45 @@ export async function maintain(
   request: MaintainRequest,
   context: JobContext,
   timing: Partial<Timing> = {},
-  known: Pick<Known, 'access'> = {},
+  prefetched: Pick<Prefetched, 'access'> = {},
 ): Promise<RoundResult> {
-  const { pace = PACE, leaseSeconds = LOCK_TTL_SECONDS } = timing;
-  return withResources(request, context, known, async (resources) => {
-    const { cluster, access, upkeep, record, look } = resources;
-    const { sight, roundRequest, policy, plan: foreseen } = await preview(request, context, resources);
-    const voters = known.access === undefined ? insteadOfLearners(access, sight.state.members) : undefined;
+  const { timings = DEFAULT_TIMINGS, leaseSeconds = LOCK_TTL_SECONDS } = timing;
+  return withResources(request, context, prefetched, async (resources) => {
+    const { cluster, access, maintenanceClient, record, probe } = resources;
+    const { observation, roundRequest, policy, plan: initialPlan } = await probeAndPlan(request, context, resources);
+    const voters = prefetched.access === undefined ? voterFallbackAccess(access, observation.state.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
-    for (const note of sight.notes) context.logger.warn({ cluster: cluster.name }, note);
-    if (foreseen.action === undefined && !mayPass(foreseen)) {
+    for (const note of observation.notes) context.logger.warn({ cluster: cluster.name }, note);
+    if (initialPlan.action === undefined && !isWorthWaiting(initialPlan)) {
       // Nothing to do, so do not take the lock.
-      const outcome = foreseen.complete ? 'nothing' : 'refused';
-      return { cluster: cluster.name, outcome, actions: [], plan: foreseen, last: lastOf(record.current()), failure: undefined };
+      const outcome = initialPlan.complete ? 'nothing' : 'refused';
+      return { cluster: cluster.name, outcome, actions: [], plan: initialPlan, last: lastDoneOf(record.current()), failure: undefined };
     }
-    const result = await withLock(resources, sight.state, { request, leaseSeconds }, context, (lock) =>
+    const result = await withLock(resources, observation.state, { request, leaseSeconds }, context, (lock) =>
       runRound({
         cluster: cluster.name,
         request: roundRequest,
         policy,
         lock,
         record,
-        setting: {
-          look,
+        context: {
+          probe,
           open: (endpoint) => new MemberClient(access, endpoint),
-          upkeep,
+          maintenanceClient,
           keyPrefix: cluster.keyPrefix.replace(/\/+$/, ''),
           events: { logger: context.logger, progress: context.progress },
           signal: context.signal,
           now: context.now,
-          pace,
+          timings,
         },
       }),
     );
-    return { ...result, last: lastOf(record.current()) };
+    return { ...result, last: lastDoneOf(record.current()) };
   });
 }
 
 /** Data that the caller has already fetched, so that members and stores are not queried twice. */
-export interface Known {
+export interface Prefetched {
   /** This view must come from a probe that included reads. */
   readonly view?: ClusterView;
   readonly catalog?: Promise<Catalog> | undefined;
@@ -104,45 +104,45 @@ export interface Known {
 export async function previewMaintenance(
   request: MaintainRequest,
   context: JobContext,
-  known: Known = {},
-): Promise<{ readonly sight: Sight; readonly plan: Plan }> {
-  return withResources(request, context, known, (resources) => preview(request, context, resources));
+  prefetched: Prefetched = {},
+): Promise<{ readonly observation: Observation; readonly plan: Plan }> {
+  return withResources(request, context, prefetched, (resources) => probeAndPlan(request, context, resources));
 }
 
 interface RoundResources {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
-  readonly upkeep: Upkeep;
+  readonly maintenanceClient: MaintenanceClient;
   readonly record: MaintenanceRecordStore;
-  readonly look: (signal: AbortSignal) => Promise<Sight>;
+  readonly probe: (signal: AbortSignal) => Promise<Observation>;
   lock: ClusterLock | undefined;
 }
 
 async function withResources<T>(
   { cluster: clusterName, elected }: MaintainRequest,
   context: JobContext,
-  known: Known,
+  prefetched: Prefetched,
   work: (resources: RoundResources) => Promise<T>,
 ): Promise<T> {
   const { config, logger, signal, now } = context;
   const cluster = clusterOf(config, clusterName);
   const { name, keyPrefix } = cluster;
-  const access = known.access ?? accessOf(cluster);
-  const upkeep = openUpkeep(access, { keyPrefix });
+  const access = prefetched.access ?? accessOf(cluster);
+  const maintenanceClient = openMaintenanceClient(access, { keyPrefix });
   const record = openRecord({ name, stateDir: config.stateDir, keyPrefix, access, logger, now });
   let resources: RoundResources | undefined;
   try {
     const [stored, recorded, samples] = await Promise.all([
-      timesInStores(cluster, context, known.catalog),
-      recordedRevision(cluster, context),
+      readStoredTimes(cluster, context, prefetched.catalog),
+      readRecordedRevision(cluster, context),
       samplesFile(config.stateDir, name).read(),
       record.read(signal),
     ]);
-    const observer = openLook({
+    const observer = openObserver({
       cluster,
       access,
-      upkeep,
-      first: known.view,
+      maintenanceClient,
+      first: prefetched.view,
       past: (clusterId) => record.current(clusterId),
       marks: (clusterId) => marksOf(clusterId, stored.marks, samples),
       disagreement: () => stored.disagreement,
@@ -152,42 +152,42 @@ async function withResources<T>(
     });
     // Live keys are counted only once per round, because counting reads the whole database.
     let live: Promise<ClusterState['live']> | undefined;
-    const look = async (inner: AbortSignal): Promise<Sight> => {
-      const { state, notes } = await observer.look(inner);
+    const probe = async (inner: AbortSignal): Promise<Observation> => {
+      const { state, notes } = await observer.probe(inner);
       if (state.alarms.some(({ type }) => type === 'NOSPACE'))
-        live ??= import('./observe/live-data.ts').then(({ liveDataOf }) => liveDataOf(access, state, inner));
+        live ??= import('./observe/live-data.ts').then(({ measureLiveData }) => measureLiveData(access, state, inner));
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
       return { notes: [...notes, ...stored.notes], state: { ...state, recorded, backup, live: await live } };
     };
     try {
-      resources = { cluster, access, upkeep, record, look, lock: undefined };
+      resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };
       return await work(resources);
     } finally {
       observer.close();
     }
   } finally {
     record.close();
-    upkeep.close();
+    maintenanceClient.close();
   }
 }
 
-async function preview(
+async function probeAndPlan(
   request: MaintainRequest,
   context: JobContext,
-  { cluster, look }: RoundResources,
-): Promise<{ readonly sight: Sight; readonly roundRequest: RoundRequest; readonly policy: Policy; readonly plan: Plan }> {
+  { cluster, probe }: RoundResources,
+): Promise<{ readonly observation: Observation; readonly roundRequest: RoundRequest; readonly policy: Policy; readonly plan: Plan }> {
   context.progress({ step: 'look', message: 'probing the members' });
   const since = context.now().getTime();
-  const sight = await look(context.signal);
-  const roundRequest = roundRequestOf(request.work, sight.state, since);
+  const observation = await probe(context.signal);
+  const roundRequest = roundRequestOf(request.work, observation.state, since);
   const policy = policyOf(cluster.maintenance, request.work.kind !== 'routine');
-  return { sight, roundRequest, policy, plan: plan(sight.state, policy, roundRequest) };
+  return { observation, roundRequest, policy, plan: plan(observation.state, policy, roundRequest) };
 }
 
-/** @param byHand an operator has confirmed the work, so only the flags of this command limit it */
-export function policyOf(config: MaintenanceConfig, byHand: boolean): Policy {
+/** @param manual an operator has confirmed the work, so only the flags of this command limit it */
+export function policyOf(config: MaintenanceConfig, manual: boolean): Policy {
   const { emergencyKeep, allowSingleMember, settle } = config.setBy;
-  const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !byHand);
+  const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !manual);
   const binding = { emergencyKeep: binds(emergencyKeep), allowSingleMember: binds(allowSingleMember), settle: binds(settle) };
   return { ...config, binding };
 }
@@ -196,7 +196,7 @@ export function policyOf(config: MaintenanceConfig, byHand: boolean): Policy {
 async function withLock<T>(
   resources: RoundResources,
   state: ClusterState,
-  { request: { elected, byHand }, leaseSeconds }: { readonly request: MaintainRequest; readonly leaseSeconds: number },
+  { request: { elected, manual }, leaseSeconds }: { readonly request: MaintainRequest; readonly leaseSeconds: number },
   { logger, signal, progress }: JobContext,
   work: (lock: ClusterLock) => Promise<T>,
 ): Promise<T> {
@@ -205,10 +205,10 @@ async function withLock<T>(
   const clusterId = BigInt(`0x${state.clusterId}`);
   const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, clusterId, logger }) : undefined;
   try {
-    const longestMs = Math.max(0, ...state.members.filter(({ reachable }) => reachable).map(predictedFreezeMs));
-    const ttlSeconds = Math.max(leaseSeconds, Math.ceil((TTL_FACTOR * longestMs) / 1000));
+    const longestPauseMs = Math.max(0, ...state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
+    const ttlSeconds = Math.max(leaseSeconds, Math.ceil((TTL_FACTOR * longestPauseMs) / 1000));
     const purpose = `maintenance of ${name}`;
-    const options = { work: 'maintenance', purpose, elected, ttlSeconds, keyPrefix, logger, byHand, progress } as const;
+    const options = { work: 'maintenance', purpose, elected, ttlSeconds, keyPrefix, logger, manual, progress } as const;
     return await withClusterLock(coordination, options, signal, (lock) => {
       resources.lock = lock;
       return work(lock);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { silentLogger } from '../telemetry/logger.ts';
 import { product } from '../../test/support/product.ts';
-import { marksOf, timesInStores } from './revision-times.ts';
+import { marksOf, readStoredTimes } from './revision-times.ts';
 
 test('marks from backups and samples are sorted by time, and marks of other clusters are excluded', () => {
   const stored = [
@@ -30,12 +30,12 @@ test('after a rollback, the times of the discarded revisions are ignored', () =>
 });
 
 test('maintenance continues with a warning if the stores cannot be opened', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'warden-told-'));
-  const subject = product({ folder, cluster: { endpoints: ['http://127.0.0.1:1'] } });
+  const directory = mkdtempSync(join(tmpdir(), 'warden-told-'));
+  const subject = product({ directory, cluster: { endpoints: ['http://127.0.0.1:1'] } });
   const context = subject.context({ logger: silentLogger, config: { ...subject.config, stores: {} } });
-  const told = await timesInStores(subject.config.clusters['main']!, context);
-  expect(told).toEqual({ marks: [], disagreement: 'unknown', notes: [expect.stringContaining('whether a proof found different data')] });
+  const times = await readStoredTimes(subject.config.clusters['main']!, context);
+  expect(times).toEqual({ marks: [], disagreement: 'unknown', notes: [expect.stringContaining('whether a proof found different data')] });
   const stopped = AbortSignal.abort(new Error('enough'));
-  await expect(timesInStores(subject.config.clusters['main']!, { ...context, signal: stopped })).rejects.toThrow('enough');
-  rmSync(folder, { recursive: true });
+  await expect(readStoredTimes(subject.config.clusters['main']!, { ...context, signal: stopped })).rejects.toThrow('enough');
+  rmSync(directory, { recursive: true });
 });

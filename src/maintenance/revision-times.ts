@@ -1,7 +1,7 @@
 /** Reads revision timestamps and proof results from the stored backups. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { currentGeneration } from '../catalog/generations.ts';
-import { catalogCache, ownCatalog } from '../catalog/load.ts';
+import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -13,7 +13,7 @@ import type { ClusterState, RevisionMark } from './planner/types.ts';
 import type { Samples } from './types.ts';
 
 /** Planning works without the stores, so it waits no longer than this for them. */
-const PATIENCE_MS = 10_000;
+const STORE_TIMEOUT_MS = 10_000;
 
 export interface StoredTimes {
   readonly marks: readonly (RevisionMark & { readonly clusterId: string })[];
@@ -24,38 +24,38 @@ export interface StoredTimes {
 }
 
 /**
- * @param known a catalog that the caller is already reading
+ * @param prefetched a catalog that the caller is already reading
  * @throws only when the signal aborts
  */
-export async function timesInStores(cluster: ClusterConfig, context: JobContext, known?: Promise<Catalog>): Promise<StoredTimes> {
-  const nothing: StoredTimes = { marks: [], disagreement: 'unknown', backup: undefined, notes: [] };
-  if (cluster.backup.stores.length === 0) return nothing;
+export async function readStoredTimes(cluster: ClusterConfig, context: JobContext, prefetched?: Promise<Catalog>): Promise<StoredTimes> {
+  const empty: StoredTimes = { marks: [], disagreement: 'unknown', backup: undefined, notes: [] };
+  if (cluster.backup.stores.length === 0) return empty;
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const read = async (): Promise<StoredTimes> => {
-    const catalog = await (known ??
+    const catalog = await (prefetched ??
       withStores(context.config, cluster.backup.stores, context.logger, (stores) =>
-        ownCatalog(stores, cluster.name, { ...context, signal }, { cache: catalogCache(context.config) }),
+        readTrustedCatalog(stores, cluster.name, { ...context, signal }, { cache: catalogCache(context.config) }),
       ));
-    return timesIn(catalog);
+    return storedTimesOf(catalog);
   };
-  const giveUp = async (): Promise<never> => {
-    await sleep(PATIENCE_MS, undefined, { signal });
-    throw new WardenError('timeout', `the stores did not respond within ${PATIENCE_MS / 1000} s`);
+  const failOnTimeout = async (): Promise<never> => {
+    await sleep(STORE_TIMEOUT_MS, undefined, { signal });
+    throw new WardenError('timeout', `the stores did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
   };
   try {
-    return await Promise.race([read(), giveUp()]);
+    return await Promise.race([read(), failOnTimeout()]);
   } catch (error) {
     context.signal.throwIfAborted();
     const note = `cannot determine the times of earlier revisions, or whether a proof found different data: ${asError(error).message}`;
-    return { ...nothing, notes: [note] };
+    return { ...empty, notes: [note] };
   } finally {
     stop.abort();
   }
 }
 
 /** Only the current generation belongs to this cluster. */
-function timesIn(catalog: Catalog): StoredTimes {
+function storedTimesOf(catalog: Catalog): StoredTimes {
   const lineage = currentGeneration(catalog.generations)?.lineage;
   const found = proofHistory(catalog, lineage).disagreement;
   const marks = catalog.backups
@@ -83,11 +83,11 @@ function newestVerified({ backups }: Catalog, lineage: string | undefined): Stor
 export function marksOf(clusterId: string, stored: StoredTimes['marks'], samples: Samples): RevisionMark[] {
   const own = stored.filter((mark) => mark.clusterId === clusterId).map(({ timeMs, revision }) => ({ timeMs, revision }));
   const sampled = samples.clusterId === clusterId ? samples.marks : [];
-  return ofPresentHistory([...own, ...sampled].toSorted((a, b) => a.timeMs - b.timeMs));
+  return withoutRolledBack([...own, ...sampled].toSorted((a, b) => a.timeMs - b.timeMs));
 }
 
 /** A later mark with a lower revision means that the cluster was rolled back and reused revision numbers for different writes. */
-function ofPresentHistory(marks: readonly RevisionMark[]): RevisionMark[] {
+function withoutRolledBack(marks: readonly RevisionMark[]): RevisionMark[] {
   const kept: RevisionMark[] = [];
   for (const mark of marks.toReversed()) if (kept.length === 0 || mark.revision <= kept.at(-1)!.revision) kept.push(mark);
   return kept.toReversed();

@@ -6,15 +6,15 @@
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/cluster-lock.ts';
 import { plan } from './planner/plan.ts';
-import { predictedFreezeMs } from './planner/rate.ts';
+import { predictedPauseMs } from './planner/rate.ts';
 import type { Action, ClusterState, Plan, Policy, RoundRequest, Rule } from './planner/types.ts';
 import type { MaintenanceRecordStore } from './record/maintenance-record.ts';
 import { awaitCompaction, awaitSnapshot, compact } from './steps/compact.ts';
 import { defragment } from './steps/defrag.ts';
 import { disarm } from './steps/disarm.ts';
 import { moveLeader } from './steps/move-leader.ts';
-import { nameOf, pause, settle, surprise, type StepOutcome, type StepSetting } from './steps/setting.ts';
-import type { ActionResult, RoundResult, Sight } from './types.ts';
+import { nameOf, pause, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/setting.ts';
+import type { ActionResult, RoundResult, Observation } from './types.ts';
 
 export interface RoundOptions {
   readonly cluster: string;
@@ -22,15 +22,15 @@ export interface RoundOptions {
   readonly policy: Policy;
   readonly lock: Pick<ClusterLock, 'confirm'>;
   readonly record: Pick<MaintenanceRecordStore, 'note' | 'current'>;
-  readonly setting: Omit<StepSetting, 'note'>;
+  readonly context: Omit<StepContext, 'note'>;
 }
 
 /** NOSPACE recovery of seven members takes sixteen actions. */
-const MOST_ACTIONS = 64;
+const MAX_ACTIONS = 64;
 /** How many times the cluster may change between a plan and its step. */
-const MOST_STALE = 5;
+const MAX_STALE_PLANS = 5;
 /** These refusals clear automatically soon after a step, for example when an election finishes. */
-const PASSING: ReadonlySet<Rule> = new Set([
+const TRANSIENT_RULES: ReadonlySet<Rule> = new Set([
   'leader-unclear',
   'no-quorum',
   'member-slow',
@@ -47,74 +47,77 @@ const PASSING: ReadonlySet<Rule> = new Set([
 const OVERDUE_FACTOR = 3;
 
 /** Under NOSPACE, a round is worth starting if an obstacle will soon clear automatically. */
-export function mayPass(made: Plan): boolean {
-  return made.noSpace && hasPassingObstacle(made);
+export function isWorthWaiting(roundPlan: Plan): boolean {
+  return roundPlan.noSpace && hasTransientObstacle(roundPlan);
 }
 
 /** @throws WardenError `interrupted`, or the error of the first probe */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const { setting, policy, request, cluster, record } = options;
-  const { signal, events, pace } = setting;
+  const { context, policy, request, cluster, record } = options;
+  const { signal, events, timings } = context;
   const actions: ActionResult[] = [];
   let last: Plan | undefined;
   let stale = 0;
   let elsewhere = 0;
   /** Both deadlines are performance.now() timestamps. */
-  let restUntil = 0;
-  let patientUntil = 0;
-  let thawedBy: number | undefined;
+  let settleUntil = 0;
+  let waitUntil = 0;
+  let foreignDefragDeadline: number | undefined;
   try {
     for (;;) {
       signal.throwIfAborted();
-      const sight = await lookAt(options);
-      const now = plan(sight.state, policy, request);
+      const observation = await probe(options);
+      const now = plan(observation.state, policy, request);
       // Before the first step, only NOSPACE recovery waits for obstacles to clear.
-      if (last === undefined && now.noSpace) patientUntil = performance.now() + pace.patienceMs;
-      const isCuredElsewhere = last?.noSpace === true && !now.noSpace && !actions.some((done) => done.action === 'disarm');
+      if (last === undefined && now.noSpace) waitUntil = performance.now() + timings.obstacleTimeoutMs;
+      const isRecoveredElsewhere = last?.noSpace === true && !now.noSpace && !actions.some((done) => done.action === 'disarm');
       last = now;
-      if (isCuredElsewhere) {
+      if (isRecoveredElsewhere) {
         // Record the disarm, so that this round does not repeat the other process's defragmentations.
-        await record.note({ kind: 'disarmed', atMs: setting.now().getTime() }, signal);
+        await record.note({ kind: 'disarmed', atMs: context.now().getTime() }, signal);
         continue;
       }
       const { action, noSpace, refusals } = now;
       if (now.frozenElsewhere === true) {
-        const longestMs = Math.max(0, ...sight.state.members.filter(({ reachable }) => reachable).map(predictedFreezeMs));
-        thawedBy ??= performance.now() + Math.max(pace.alarmMs, OVERDUE_FACTOR * longestMs);
-        if (performance.now() < thawedBy) patientUntil = Math.max(patientUntil, performance.now() + pace.patienceMs);
-      } else thawedBy = undefined;
+        const longestPauseMs = Math.max(0, ...observation.state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
+        foreignDefragDeadline ??= performance.now() + Math.max(timings.overdueMs, OVERDUE_FACTOR * longestPauseMs);
+        if (performance.now() < foreignDefragDeadline) waitUntil = Math.max(waitUntil, performance.now() + timings.obstacleTimeoutMs);
+      } else foreignDefragDeadline = undefined;
       if (action === undefined) {
-        if (performance.now() < patientUntil && hasPassingObstacle(now)) {
+        if (performance.now() < waitUntil && hasTransientObstacle(now)) {
           events.progress({ step: 'look', message: refusals[0]?.message ?? 'waiting' });
-          await pause(pace.pollMs, signal);
+          await pause(timings.pollMs, signal);
           continue;
         }
         const outcome = !now.complete ? 'refused' : actions.length > 0 ? 'done' : 'nothing';
         if (outcome === 'done' && record.current().failure !== undefined)
-          await record.note({ kind: 'recovered', atMs: setting.now().getTime() }, signal);
+          await record.note({ kind: 'recovered', atMs: context.now().getTime() }, signal);
         events.logger.info({ outcome, actions: actions.length, why: refusals[0]?.message }, 'the maintenance round finished');
         return { cluster, outcome, actions, plan: now, failure: undefined };
       }
-      if (actions.length >= MOST_ACTIONS)
-        throw surprise(`the round has not finished after ${actions.length} steps`, 'report this with the output of `etcd-warden status`');
-      const restMs = restUntil - performance.now();
-      if (restMs > 0 && touchesMember(action)) {
-        await settle(restMs, 'letting the members settle', setting);
+      if (actions.length >= MAX_ACTIONS)
+        throw unexpectedResult(
+          `the round has not finished after ${actions.length} steps`,
+          'report this with the output of `etcd-warden status`',
+        );
+      const settleLeftMs = settleUntil - performance.now();
+      if (settleLeftMs > 0 && touchesMember(action)) {
+        await settle(settleLeftMs, 'letting the members settle', context);
         continue;
       }
-      const outcome = await carryOut(action, sight, options);
+      const outcome = await runAction(action, observation, options);
       if (!('stale' in outcome)) {
         const { action: step, member, message } = outcome;
         actions.push(outcome);
         events.progress({ step, message, finished: true, ...(member === undefined ? {} : { subject: member }) });
         stale = 0;
-        patientUntil = performance.now() + pace.patienceMs;
-        if (touchesMember(action)) restUntil = performance.now() + restMsOf(noSpace, policy);
+        waitUntil = performance.now() + timings.obstacleTimeoutMs;
+        if (touchesMember(action)) settleUntil = performance.now() + settleMsOf(noSpace, policy);
         continue;
       }
       events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster changed after the step was planned; replanning');
-      if (outcome.elsewhere === true ? ++elsewhere >= MOST_ACTIONS : ++stale >= MOST_STALE)
-        throw surprise(
+      if (outcome.elsewhere === true ? ++elsewhere >= MAX_ACTIONS : ++stale >= MAX_STALE_PLANS)
+        throw unexpectedResult(
           `the cluster changed ${stale} times between planning a step and running it: ${outcome.stale}`,
           'retry when the cluster is stable',
         );
@@ -124,74 +127,74 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     // The error of an interrupted step explains what is still running in the cluster.
     if (failure.code === 'interrupted' || last === undefined) throw error;
     signal.throwIfAborted();
-    return await failed(options, last, actions, failure);
+    return await recordFailure(options, last, actions, failure);
   }
 }
 
-async function carryOut(action: Action, sight: Sight, options: RoundOptions): Promise<StepOutcome> {
+async function runAction(action: Action, observation: Observation, options: RoundOptions): Promise<StepOutcome> {
   const { policy, request, record, lock } = options;
-  const { signal } = options.setting;
-  const setting: StepSetting = { ...options.setting, note: (change) => record.note(change, signal) };
+  const { signal } = options.context;
+  const context: StepContext = { ...options.context, note: (change) => record.note(change, signal) };
   await lock.confirm(signal);
   switch (action.kind) {
     case 'compact':
-      return compact(action, sight.state, setting);
+      return compact(action, observation.state, context);
     case 'await-snapshot':
-      return awaitSnapshot(action, sight.state, setting);
+      return awaitSnapshot(action, observation.state, context);
     case 'await-compaction':
-      return awaitCompaction(action, sight.state, setting);
+      return awaitCompaction(action, observation.state, context);
     case 'move-leader':
-      return moveLeader(action, sight.state, setting);
+      return moveLeader(action, observation.state, context);
     case 'defrag': {
       // Replan immediately before the pause: the plan must still choose this member.
-      const { state } = await lookAt(options);
-      const { action: again, frozenElsewhere } = plan(state, policy, request);
-      if (again?.kind === 'defrag' && again.member === action.member && again.leads === action.leads)
-        return defragment(again, state, setting);
+      const { state } = await probe(options);
+      const { action: replanned, frozenElsewhere } = plan(state, policy, request);
+      if (replanned?.kind === 'defrag' && replanned.member === action.member && replanned.leads === action.leads)
+        return defragment(replanned, state, context);
       const sizeIn = ({ members }: ClusterState): number => members.find(({ id }) => id === action.member)?.dbSize ?? 0;
-      const elsewhere = frozenElsewhere === true || sizeIn(state) < sizeIn(sight.state);
+      const elsewhere = frozenElsewhere === true || sizeIn(state) < sizeIn(observation.state);
       return { stale: `the plan no longer starts with ${nameOf(state, action.member)}`, elsewhere };
     }
     case 'disarm':
-      return disarm(action, sight.state, setting);
+      return disarm(action, observation.state, context);
   }
 }
 
-async function lookAt({ setting }: RoundOptions): Promise<Sight> {
-  setting.events.progress({ step: 'look', message: 'probing the members' });
-  return setting.look(setting.signal);
+async function probe({ context }: RoundOptions): Promise<Observation> {
+  context.events.progress({ step: 'look', message: 'probing the members' });
+  return context.probe(context.signal);
 }
 
-function hasPassingObstacle({ complete, refusals, frozenElsewhere }: Plan): boolean {
-  return !complete && (frozenElsewhere === true || refusals.some(({ rule }) => PASSING.has(rule)));
+function hasTransientObstacle({ complete, refusals, frozenElsewhere }: Plan): boolean {
+  return !complete && (frozenElsewhere === true || refusals.some(({ rule }) => TRANSIENT_RULES.has(rule)));
 }
 
 /** Returns the settle time before the next member. While the cluster rejects writes, only an explicitly configured settle time applies. */
-function restMsOf(noSpace: boolean, { binding, settleMs }: Pick<Policy, 'binding' | 'settleMs'>): number {
+function settleMsOf(noSpace: boolean, { binding, settleMs }: Pick<Policy, 'binding' | 'settleMs'>): number {
   return noSpace && !binding.settle ? 0 : settleMs;
 }
 
 /** Returns the minimum total settle time of a round. */
-export function restsOf({ steps, noSpace }: Pick<Plan, 'steps' | 'noSpace'>, policy: Parameters<typeof restMsOf>[1]): number {
-  return Math.max(0, steps.filter(({ action }) => touchesMember(action)).length - 1) * restMsOf(noSpace, policy);
+export function totalSettleMs({ steps, noSpace }: Pick<Plan, 'steps' | 'noSpace'>, policy: Parameters<typeof settleMsOf>[1]): number {
+  return Math.max(0, steps.filter(({ action }) => touchesMember(action)).length - 1) * settleMsOf(noSpace, policy);
 }
 
 function touchesMember({ kind }: Action): boolean {
   return kind === 'defrag' || kind === 'move-leader';
 }
 
-async function failed(
-  { cluster, record, setting, request }: RoundOptions,
+async function recordFailure(
+  { cluster, record, context, request }: RoundOptions,
   last: Plan,
   actions: readonly ActionResult[],
   { code, message, hint }: ReturnType<typeof errorDetails>,
 ): Promise<RoundResult> {
-  setting.events.logger.error(
+  context.events.logger.error(
     { code, reason: message, actions: actions.length, error: { code, message, hint } },
     'the maintenance round failed',
   );
   // A lost lock or a missing role does not indicate a cluster problem, so it does not extend the daemon's backoff.
   if (code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine'))
-    await record.note({ kind: 'failed', atMs: setting.now().getTime(), rule: code, reason: message }, setting.signal);
+    await record.note({ kind: 'failed', atMs: context.now().getTime(), rule: code, reason: message }, context.signal);
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };
 }

@@ -72,26 +72,26 @@ describe('samples', () => {
 });
 
 describe('the samples file', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'samples-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'samples-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   test('round-trips, including 64-bit revisions and members without a quota', async () => {
-    const file = samplesFile(folder, 'prod');
+    const file = samplesFile(directory, 'prod');
     expect(await file.read()).toEqual(NO_SAMPLES);
     const revision = 2n ** 62n + 1n;
     const sizes = [{ member: 'm1', dbSize: 5, dbSizeInUse: 3, quota: { bytes: undefined, source: 'status' as const } }];
     const added = await file.add(sample(0, 0, { revision, sizes }));
-    expect(await samplesFile(folder, 'prod').read()).toEqual(added);
+    expect(await samplesFile(directory, 'prod').read()).toEqual(added);
     expect(added.marks).toEqual([{ timeMs: START, revision }]);
-    expect(readdirSync(join(folder, 'samples'))).toEqual(['prod.json']);
-    expect(statSync(join(folder, 'samples', 'prod.json')).mode & 0o077).toBe(0);
+    expect(readdirSync(join(directory, 'samples'))).toEqual(['prod.json']);
+    expect(statSync(join(directory, 'samples', 'prod.json')).mode & 0o077).toBe(0);
   });
 
   test('stays small with two days of samples for three members', async () => {
-    const file = samplesFile(folder, 'prod');
+    const file = samplesFile(directory, 'prod');
     await file.add(sample(0, 1));
-    writeFileSync(join(folder, 'samples', 'prod.json'), '{}');
+    writeFileSync(join(directory, 'samples', 'prod.json'), '{}');
     const full = days(3);
     const rows = {
       schema: 1,
@@ -100,9 +100,9 @@ describe('the samples file', () => {
       marks: full.marks.map(({ timeMs, revision }) => [timeMs, String(revision)]),
       sizes: full.sizes.map((size) => [size.timeMs, size.member, size.dbSize, size.dbSizeInUse, size.quota.bytes, size.quota.source]),
     };
-    writeFileSync(join(folder, 'samples', 'prod.json'), JSON.stringify(rows));
+    writeFileSync(join(directory, 'samples', 'prod.json'), JSON.stringify(rows));
     expect(await file.read()).toEqual(full);
-    expect(statSync(join(folder, 'samples', 'prod.json')).size).toBeLessThan(32 * 1024);
+    expect(statSync(join(directory, 'samples', 'prod.json')).size).toBeLessThan(32 * 1024);
   });
 
   const GOOD = { schema: 1, cluster: 'prod', clusterId: 'abc', marks: [[START, '7']], sizes: [[START, 'm1', 5, 3, 9, 'status']] };
@@ -121,9 +121,9 @@ describe('the samples file', () => {
     ['holding an unknown source', { ...GOOD, sizes: [[START, 'm1', 5, 3, 9, 'guess']] }],
     ['far too long', ' '.repeat(1024 * 1024 + 1)],
   ])('starts over if it is %s', async (_, content) => {
-    mkdirSync(join(folder, 'samples'));
-    const path = join(folder, 'samples', 'prod.json');
-    const file = samplesFile(folder, 'prod');
+    mkdirSync(join(directory, 'samples'));
+    const path = join(directory, 'samples', 'prod.json');
+    const file = samplesFile(directory, 'prod');
     writeFileSync(path, JSON.stringify(GOOD));
     expect((await file.read()).marks).toHaveLength(1);
     writeFileSync(path, typeof content === 'string' ? content : JSON.stringify(content));

@@ -28,16 +28,16 @@ export interface SamplesFile {
 export const NO_SAMPLES: Samples = { clusterId: '', marks: [], sizes: [] };
 
 const SCHEMA = 1;
-const KEPT_MS = 2 * 24 * 60 * 60_000;
+const RETENTION_MS = 2 * 24 * 60 * 60_000;
 /** The minimum interval between two marks. */
-const APART_MS = 60_000;
+const MIN_INTERVAL_MS = 60_000;
 /** Size samples older than this are thinned to one per hour. */
-const DENSE_MS = 3 * 60 * 60_000;
-const SPARSE_MS = 60 * 60_000;
+const FULL_RESOLUTION_MS = 3 * 60 * 60_000;
+const THINNED_INTERVAL_MS = 60 * 60_000;
 /** etcd advises against more than seven members. */
-const MOST_MEMBERS = 16;
+const MAX_MEMBERS = 16;
 /** Two days of samples for sixteen members take about 150 KB. */
-const LONGEST_FILE = 1024 * 1024;
+const MAX_FILE_BYTES = 1024 * 1024;
 const SOURCES = ['status', 'metrics', 'configured', 'default'] as const;
 
 /**
@@ -46,16 +46,16 @@ const SOURCES = ['status', 'metrics', 'configured', 'default'] as const;
  */
 export function withSample(before: Samples, sample: Sample): Samples {
   const { timeMs, clusterId, revision } = sample;
-  const marked = before.marks.filter((mark) => mark.timeMs < timeMs && mark.timeMs > timeMs - KEPT_MS);
+  const marked = before.marks.filter((mark) => mark.timeMs < timeMs && mark.timeMs > timeMs - RETENTION_MS);
   const newest = marked.at(-1);
   const restored = before.clusterId !== clusterId || before.marks.some((mark) => mark.timeMs <= timeMs && mark.revision > revision);
   const marks = restored ? [] : marked;
-  const again = !restored && newest !== undefined && timeMs - newest.timeMs < APART_MS;
+  const isTooSoon = !restored && newest !== undefined && timeMs - newest.timeMs < MIN_INTERVAL_MS;
   const sizes = restored && before.clusterId !== clusterId ? [] : thinned(before.sizes, timeMs);
   return {
     clusterId,
-    marks: again ? marks : [...marks, { timeMs, revision }],
-    sizes: again ? sizes : [...sizes, ...sample.sizes.slice(0, MOST_MEMBERS).map((size) => ({ timeMs, ...size }))],
+    marks: isTooSoon ? marks : [...marks, { timeMs, revision }],
+    sizes: isTooSoon ? sizes : [...sizes, ...sample.sizes.slice(0, MAX_MEMBERS).map((size) => ({ timeMs, ...size }))],
   };
 }
 
@@ -63,9 +63,9 @@ function thinned(sizes: Samples['sizes'], nowMs: number): Samples['sizes'] {
   const last = new Map<string, number>();
   return sizes.filter(({ timeMs, member }) => {
     const ageMs = nowMs - timeMs;
-    if (ageMs <= 0 || ageMs >= KEPT_MS) return false;
-    if (ageMs < DENSE_MS) return true;
-    if (timeMs - (last.get(member) ?? -Infinity) < SPARSE_MS) return false;
+    if (ageMs <= 0 || ageMs >= RETENTION_MS) return false;
+    if (ageMs < FULL_RESOLUTION_MS) return true;
+    if (timeMs - (last.get(member) ?? -Infinity) < THINNED_INTERVAL_MS) return false;
     last.set(member, timeMs);
     return true;
   });
@@ -78,7 +78,7 @@ export function samplesFile(stateDir: string, cluster: string): SamplesFile {
     async add(sample) {
       const samples = withSample(await readSamples(path, cluster), sample);
       // Without fsync, a power loss costs at most a few samples.
-      await replaceSmallFile(path, `${JSON.stringify(packed(samples, cluster))}\n`, { synced: false });
+      await replaceSmallFile(path, `${JSON.stringify(encodeSamples(samples, cluster))}\n`, { synced: false });
       return samples;
     },
   };
@@ -92,7 +92,7 @@ const readContent = record<Samples & { readonly schema: number; readonly cluster
   marks: list((row, path): RevisionMark => {
     const [timeMs, revision] = cells(row, path);
     return { timeMs: integer(timeMs, path), revision: BigInt(decimal(revision, path)) };
-  }, LONGEST_FILE),
+  }, MAX_FILE_BYTES),
   sizes: list((row, path): Samples['sizes'][number] => {
     const [timeMs, member, dbSize, dbSizeInUse, bytes, source] = cells(row, path);
     return {
@@ -102,13 +102,13 @@ const readContent = record<Samples & { readonly schema: number; readonly cluster
       dbSizeInUse: integer(dbSizeInUse, path),
       quota: { bytes: bytes === null ? undefined : integer(bytes, path), source: oneOf(...SOURCES)(source, path) },
     };
-  }, LONGEST_FILE),
+  }, MAX_FILE_BYTES),
 });
 
 async function readSamples(path: string, name: string): Promise<Samples> {
   try {
     const content = await readSmallFile(path);
-    if (content.length > LONGEST_FILE) return NO_SAMPLES;
+    if (content.length > MAX_FILE_BYTES) return NO_SAMPLES;
     const { schema, cluster, ...samples } = readContent(JSON.parse(content), '');
     return schema === SCHEMA && cluster === name ? samples : NO_SAMPLES;
   } catch {
@@ -117,7 +117,7 @@ async function readSamples(path: string, name: string): Promise<Samples> {
 }
 
 /** Rows are shorter than objects, and the daemon writes the file every few minutes. */
-function packed({ clusterId, marks, sizes }: Samples, cluster: string): unknown {
+function encodeSamples({ clusterId, marks, sizes }: Samples, cluster: string): unknown {
   return {
     schema: SCHEMA,
     cluster,

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../test/support/manifests.ts';
-import { NOW_MS, planOf, sightOf } from '../../test/support/plans.ts';
+import { NOW_MS, planOf, observationOf } from '../../test/support/plans.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { Samples } from './types.ts';
-import { outlookOf, type MaintenanceReport } from './status.ts';
+import { quotaForecastOf, type MaintenanceReport } from './status.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -12,7 +12,7 @@ const quota = { bytes: 2048 * MIB, source: 'status' as const };
 
 function report(samples: Partial<Samples> = {}): MaintenanceReport {
   return {
-    sight: sightOf(['m1', 'm2', 'm3']),
+    observation: observationOf(['m1', 'm2', 'm3']),
     plan: planOf([]),
     enabled: true,
     samples: { clusterId: 'abcd', marks: [], sizes: [], ...samples },
@@ -43,7 +43,7 @@ function backups(clusterId: string): readonly Backup[] {
 describe('the time at which the quota is reached', () => {
   test('is predicted from the samples, for the member that reaches it first', () => {
     const sizes = [...growing('1a', 100 * MIB, MIB), ...growing('m2', 100 * MIB, 2 * MIB), ...growing('3a', 100 * MIB, 0)];
-    expect(outlookOf(report({ sizes }), { backups: backups('abcd') }, NOW_MS)).toEqual({
+    expect(quotaForecastOf(report({ sizes }), { backups: backups('abcd') }, NOW_MS)).toEqual({
       member: 'm2',
       bytesPerDay: 48 * MIB,
       reachedMs: NOW_MS + ((2048 - 120) / 2) * HOUR,
@@ -52,12 +52,16 @@ describe('the time at which the quota is reached', () => {
   });
 
   test('is predicted from the backups if the samples belong to a different cluster', () => {
-    const told = outlookOf(report({ clusterId: 'ef', sizes: growing('1a', 100 * MIB, MIB) }), { backups: backups('abcd') }, NOW_MS);
-    expect(told).toMatchObject({ bytesPerDay: MIB, from: 'backups' });
+    const forecast = quotaForecastOf(
+      report({ clusterId: 'ef', sizes: growing('1a', 100 * MIB, MIB) }),
+      { backups: backups('abcd') },
+      NOW_MS,
+    );
+    expect(forecast).toMatchObject({ bytesPerDay: MIB, from: 'backups' });
   });
 
   test('is unknown without samples and backups of this cluster', () => {
-    expect(outlookOf(report(), { backups: backups('ef') }, NOW_MS)).toBeUndefined();
-    expect(outlookOf(report(), undefined, NOW_MS)).toBeUndefined();
+    expect(quotaForecastOf(report(), { backups: backups('ef') }, NOW_MS)).toBeUndefined();
+    expect(quotaForecastOf(report(), undefined, NOW_MS)).toBeUndefined();
   });
 });

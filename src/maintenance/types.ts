@@ -1,7 +1,7 @@
 /** Types shared across the maintenance code. The planner has its own types. */
 import type { Action, ClusterState, Plan, Quota, RevisionMark } from './planner/types.ts';
 
-export interface Sight {
+export interface Observation {
   readonly state: ClusterState;
   /** Warnings to show to the user. */
   readonly notes: readonly string[];

@@ -7,24 +7,24 @@ import { type ClusterLock, withClusterLock } from '../etcd/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination.ts';
 import { compareHashes, type HashComparison } from '../etcd/hashes.ts';
 import { hex } from '../etcd/ids.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/look.ts';
 import { parsePeerUrls } from '../etcd/peer-urls.ts';
-import { askPeers } from '../etcd/peers.ts';
+import { probePeers } from '../etcd/peers.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { labelOf, nameInOtherCase } from '../etcd/view.ts';
 import { clusterOf } from '../store/stores.ts';
 import { addMember, promoteMember, removeMember } from './change.ts';
 import { gatesFor } from './gates.ts';
-import { handOver } from './handover.ts';
-import { startWith, untilCaughtUp, type StartWith } from './join.ts';
-import { joiningFor } from './joining.ts';
+import { transferLeadershipFrom } from './handover.ts';
+import { joinSettings, waitUntilCaughtUp, type JoinSettings } from './join.ts';
+import { chooseJoinRole } from './joining.ts';
 import { type Addition, type Change, type MemberGate, stopIfRefused } from './rules.ts';
 import { healthyOf, votersOf } from '../etcd/voters.ts';
 
 /** The timeout for checking whether a process listens at a peer URL. */
-const PEER_PATIENCE_MS = 2_000;
+const PEER_PROBE_TIMEOUT_MS = 2_000;
 /** How long a learner may take to get from MAX_LAG to what etcd considers in sync. */
-const PROMOTION_PATIENCE_MS = 60_000;
+const PROMOTION_TIMEOUT_MS = 60_000;
 
 interface AddRequest {
   readonly cluster: string;
@@ -52,7 +52,7 @@ export interface MemberPlan {
   readonly stage: 'change' | 'join' | 'nothing';
   /** Undefined while a new member is not in the member list. */
   readonly member: Member | undefined;
-  readonly start: StartWith | undefined;
+  readonly start: JoinSettings | undefined;
 }
 
 export interface MemberResult {
@@ -60,7 +60,7 @@ export interface MemberResult {
   /** `added`: the command did not wait for the member. */
   readonly outcome: 'done' | 'added' | 'nothing';
   readonly member: Pick<ListedMember, 'id' | 'name' | 'peerUrls' | 'learner'>;
-  readonly start: StartWith | undefined;
+  readonly start: JoinSettings | undefined;
   readonly hashes: HashComparison | undefined;
   readonly view: ClusterView;
 }
@@ -69,17 +69,17 @@ interface Target {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
   readonly context: JobContext;
-  readonly look: () => Promise<ClusterView>;
+  readonly probe: () => Promise<ClusterView>;
 }
 
 function targetOf(name: string, context: JobContext): Target {
   const cluster = clusterOf(context.config, name);
   const access = accessOf(cluster);
-  return { cluster, access, context, look: () => lookAtCluster(access, { signal: context.signal, reads: true }) };
+  return { cluster, access, context, probe: () => probeCluster(access, { signal: context.signal, reads: true }) };
 }
 
 export async function listMembers(cluster: string, context: JobContext): Promise<ClusterView> {
-  return targetOf(cluster, context).look();
+  return targetOf(cluster, context).probe();
 }
 
 /**
@@ -89,8 +89,8 @@ export async function listMembers(cluster: string, context: JobContext): Promise
 export async function planMemberChange(request: MemberRequest, context: JobContext): Promise<MemberPlan> {
   const target = targetOf(request.cluster, context);
   if (request.action === 'add') return planAddition(request, target);
-  const view = await target.look();
-  const member = memberNamed(view, request.member);
+  const view = await target.probe();
+  const member = findMember(view, request.member);
   const change = { kind: request.action, member };
   const voter = request.action === 'promote' && !member.learner;
   return { view, change, gates: voter ? [] : gatesFor(view, change), stage: voter ? 'nothing' : 'change', member, start: undefined };
@@ -98,29 +98,29 @@ export async function planMemberChange(request: MemberRequest, context: JobConte
 
 async function planAddition(
   { name, peerUrls: text, voter }: AddRequest,
-  { access, context: { signal }, look }: Target,
-): Promise<MemberPlan & { readonly change: Addition; readonly start: StartWith }> {
+  { access, context: { signal }, probe }: Target,
+): Promise<MemberPlan & { readonly change: Addition; readonly start: JoinSettings }> {
   // ETCD_INITIAL_CLUSTER uses commas and equals signs as separators.
   if (!/^[^\s,=\p{Cc}]+$/u.test(name))
     throw new WardenError('usage', `${JSON.stringify(name)} is not a valid member name`, {
       hint: 'use a name without spaces, control characters, commas or =',
     });
   const peerUrls = parsePeerUrls(text, name);
-  const view = await look();
+  const view = await probe();
   // A second voter would block the cluster until it has caught up, so a learner is used regardless of known bugs.
-  const learner = !voter && (votersOf(view).length === 1 || joiningFor(view.members).as === 'learner');
+  const learner = !voter && (votersOf(view).length === 1 || chooseJoinRole(view.members).as === 'learner');
   const change: Addition = { kind: 'add', name, peerUrls, learner, forced: voter, busy: [] };
   const member = view.members.find(
     (one) => (one.name === name || one.name === '') && one.peerUrls.toSorted().join() === peerUrls.toSorted().join(),
   );
   if (member === undefined) {
-    const busy = await askPeers([{ name, peerUrls, id: 0n }], access.tls, { signal, patienceMs: PEER_PATIENCE_MS });
-    const asked = { ...change, busy };
+    const busy = await probePeers([{ name, peerUrls, id: 0n }], access.tls, { signal, timeoutMs: PEER_PROBE_TIMEOUT_MS });
+    const probedChange = { ...change, busy };
     // etcd assigns the ID, and no setting contains it.
-    const start = startWith(name, 0n, [...view.members, { id: 0n, name, peerUrls, clientUrls: [], learner }]);
-    return { view, change: asked, gates: gatesFor(view, asked), stage: 'change', member, start };
+    const start = joinSettings(name, 0n, [...view.members, { id: 0n, name, peerUrls, clientUrls: [], learner }]);
+    return { view, change: probedChange, gates: gatesFor(view, probedChange), stage: 'change', member, start };
   }
-  const start = startWith(name, member.id, view.members);
+  const start = joinSettings(name, member.id, view.members);
   if (!member.learner) return { view, change, gates: [], stage: member.readMs === undefined ? 'join' : 'nothing', member, start };
   // The command waits until the member is running and has caught up.
   const gates = gatesFor(view, { kind: 'promote', member }).filter(({ rule }) => rule !== 'not-started' && rule !== 'not-caught-up');
@@ -134,20 +134,20 @@ async function planAddition(
 export async function changeMembers(
   request: MemberRequest,
   context: JobContext,
-  onStart: (start: StartWith) => void = () => {},
+  onStart: (start: JoinSettings) => void = () => {},
 ): Promise<MemberResult> {
   const target = targetOf(request.cluster, context);
   if (request.action === 'add') return add(request, target, onStart);
   const { action } = request;
   const { view, stage, member } = await planMemberChange(request, context);
-  const nothing = stage === 'nothing' && member !== undefined;
+  const isNoop = stage === 'nothing' && member !== undefined;
   const work = action === 'remove' ? remove : promote;
-  const changed = nothing ? { member, view } : await work(request.member, view, target);
+  const changed = isNoop ? { member, view } : await work(request.member, view, target);
   const hashes = request.action === 'promote' && request.wait ? await compareHashes(changed.view, target) : undefined;
-  return { action, outcome: nothing ? 'nothing' : 'done', ...changed, start: undefined, hashes };
+  return { action, outcome: isNoop ? 'nothing' : 'done', ...changed, start: undefined, hashes };
 }
 
-async function add(request: AddRequest, target: Target, onStart: (start: StartWith) => void): Promise<MemberResult> {
+async function add(request: AddRequest, target: Target, onStart: (start: JoinSettings) => void): Promise<MemberResult> {
   const { action, name, wait, timeoutMs } = request;
   const plan = await planAddition(request, target);
   if (plan.stage === 'nothing' && plan.member !== undefined) {
@@ -155,9 +155,9 @@ async function add(request: AddRequest, target: Target, onStart: (start: StartWi
     return { action, outcome: 'nothing', member: plan.member, start: undefined, hashes, view: plan.view };
   }
   const { member, start } = plan.member === undefined ? await addToList(request, plan.view, target) : { ...plan, member: plan.member };
-  if (!wait) return { action, outcome: 'added', member: { ...member, name }, start, hashes: undefined, view: await target.look() };
+  if (!wait) return { action, outcome: 'added', member: { ...member, name }, start, hashes: undefined, view: await target.probe() };
   onStart(start);
-  let view = await untilCaughtUp({ id: member.id, name }, timeoutMs, target);
+  let view = await waitUntilCaughtUp({ id: member.id, name }, timeoutMs, target);
   if (view.members.some(({ id, learner }) => id === member.id && learner)) ({ view } = await promote(hex(member.id), view, target));
   const hashes = await compareHashes(view, target);
   return { action, outcome: 'done', member: { ...member, name, learner: false }, start, hashes, view };
@@ -167,7 +167,7 @@ async function addToList(
   request: AddRequest,
   before: ClusterView,
   target: Target,
-): Promise<{ readonly member: ListedMember; readonly start: StartWith }> {
+): Promise<{ readonly member: ListedMember; readonly start: JoinSettings }> {
   const { cluster, context } = target;
   const { name } = request;
   return withLock(target, before, `adding ${name} to ${cluster.name}`, async (lock) => {
@@ -180,7 +180,7 @@ async function addToList(
     const { member, members } = await addMember(plan.view, { peerUrls, learner }, target);
     context.logger.info({ member: name, id: hex(member.id), learner }, 'added a member');
     context.progress({ step: 'add', subject: name, message: `${name} is in the member list (${hex(member.id)})`, finished: true });
-    return { member, start: startWith(name, member.id, members) };
+    return { member, start: joinSettings(name, member.id, members) };
   });
 }
 
@@ -190,37 +190,37 @@ interface Changed {
 }
 
 async function promote(given: string, before: ClusterView, target: Target): Promise<Changed> {
-  const { cluster, context, look } = target;
+  const { cluster, context, probe } = target;
   const done = await withLock(target, before, `promoting ${given} in ${cluster.name}`, async (lock) => {
-    const view = await look();
-    const member = memberNamed(view, given);
+    const view = await probe();
+    const member = findMember(view, given);
     if (!member.learner) return member;
     const label = labelOf(member);
     stopIfRefused(gatesFor(view, { kind: 'promote', member }));
     await lock.confirm(context.signal);
     context.progress({ step: 'promote', subject: label, message: `promoting ${label}` });
-    await promoteMember(view, member.id, { ...target, patienceMs: PROMOTION_PATIENCE_MS });
+    await promoteMember(view, member.id, { ...target, timeoutMs: PROMOTION_TIMEOUT_MS });
     context.logger.info({ member: label, id: hex(member.id) }, 'promoted a learner');
     return member;
   });
   // The member votes as soon as it learns of the promotion.
-  const view = await untilCaughtUp({ id: done.id, name: labelOf(done) }, PROMOTION_PATIENCE_MS, target);
+  const view = await waitUntilCaughtUp({ id: done.id, name: labelOf(done) }, PROMOTION_TIMEOUT_MS, target);
   return { member: view.members.find(({ id }) => id === done.id) ?? done, view };
 }
 
 async function remove(given: string, before: ClusterView, target: Target): Promise<Changed> {
-  const { cluster, context, look } = target;
+  const { cluster, context, probe } = target;
   return withLock(target, before, `removing ${given} from ${cluster.name}`, async (lock) => {
-    const seen = await look();
-    const member = memberNamed(seen, given);
+    const currentView = await probe();
+    const member = findMember(currentView, given);
     const label = labelOf(member);
-    stopIfRefused(gatesFor(seen, { kind: 'remove', member }));
+    stopIfRefused(gatesFor(currentView, { kind: 'remove', member }));
     await lock.confirm(context.signal);
-    const view = await handOver(seen, member, target);
+    const view = await transferLeadershipFrom(currentView, member, target);
     context.progress({ step: 'remove', subject: label, message: `removing ${label} (${hex(member.id)})` });
     await removeMember(view, member.id, target);
     context.logger.info({ member: label, id: hex(member.id) }, 'removed a member');
-    return { member, view: await look() };
+    return { member, view: await probe() };
   });
 }
 
@@ -237,7 +237,7 @@ async function withLock<T>(
   const healthy = endpoints.length === 0 ? access : accessThrough(access, endpoints);
   const coordination = cluster.coordinate ? openCoordination(healthy, { keyPrefix, clusterId: view.clusterId, logger }) : undefined;
   try {
-    const options = { work: 'memberChange', purpose, keyPrefix, logger, byHand: true, progress } as const;
+    const options = { work: 'memberChange', purpose, keyPrefix, logger, manual: true, progress } as const;
     return await withClusterLock(coordination, options, signal, work);
   } finally {
     await coordination?.close();
@@ -248,7 +248,7 @@ async function withLock<T>(
  * @param given a name, ID, client address or peer URL
  * @throws WardenError `member-missing`; `usage` when several members match
  */
-function memberNamed({ members }: ClusterView, given: string): Member {
+function findMember({ members }: ClusterView, given: string): Member {
   const wanted = given.trim().replace(/\/+$/, '');
   const id = wanted.toLowerCase().replace(/^(0x)?0*(?=.)/, '');
   const bare = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/+$/, '');

@@ -19,16 +19,16 @@ export interface ChangeOptions {
    * How long to retry after a transient rejection. etcd requires members to be connected for 5 s, and restarts that
    * count after an election.
    */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
   /** How long to poll the member list after a lost response. A proposal is decided within a few elections. */
   readonly settleMs?: number;
 }
 
-const PATIENCE_MS = 30_000;
+const RETRY_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 15_000;
 const POLL_MS = 500;
 /** Rejections that clear without intervention. */
-const PASSING = new Set<WardenError['code']>(['peers-not-connected', 'learner-behind']);
+const TRANSIENT_CODES = new Set<WardenError['code']>(['peers-not-connected', 'learner-behind']);
 
 type Members = readonly ListedMember[];
 
@@ -43,7 +43,7 @@ export async function addMember(
   options: ChangeOptions,
 ): Promise<{ readonly member: ListedMember; readonly members: Members }> {
   const before = new Set(view.members.map(({ id }) => id));
-  return change(view, `the addition of ${peerUrls.join(', ')}`, options, {
+  return sendChange(view, `the addition of ${peerUrls.join(', ')}`, options, {
     call: (client, signal) => client.memberAdd({ peerUrls, learner, signal }),
     found: (members) => {
       const member = members.find(({ id, peerUrls: urls }) => !before.has(id) && urls.some((url) => peerUrls.includes(url)));
@@ -53,7 +53,7 @@ export async function addMember(
 }
 
 export async function removeMember(view: ClusterView, memberId: bigint, options: ChangeOptions): Promise<Members> {
-  return change(view, `the removal of ${hex(memberId)}`, options, {
+  return sendChange(view, `the removal of ${hex(memberId)}`, options, {
     call: (client, signal) => client.memberRemove(memberId, signal),
     found: (members) => (members.some(({ id }) => id === memberId) ? undefined : members),
     avoid: memberId,
@@ -62,7 +62,7 @@ export async function removeMember(view: ClusterView, memberId: bigint, options:
 
 /** @throws WardenError `learner-behind` when the learner does not catch up in time */
 export async function promoteMember(view: ClusterView, memberId: bigint, options: ChangeOptions): Promise<Members> {
-  return change(view, `the promotion of ${hex(memberId)}`, options, {
+  return sendChange(view, `the promotion of ${hex(memberId)}`, options, {
     call: (client, signal) => client.memberPromote(memberId, signal),
     found: (members) => (members.some(({ id, learner }) => id === memberId && !learner) ? members : undefined),
   });
@@ -76,21 +76,21 @@ interface Request<Result> {
   readonly avoid?: bigint;
 }
 
-async function change<Result>(view: ClusterView, what: string, options: ChangeOptions, request: Request<Result>): Promise<Result> {
-  const { access, context, patienceMs = PATIENCE_MS } = options;
+async function sendChange<Result>(view: ClusterView, what: string, options: ChangeOptions, request: Request<Result>): Promise<Result> {
+  const { access, context, timeoutMs = RETRY_TIMEOUT_MS } = options;
   const clients = clientsFor(view, access, request.avoid);
-  const giveUpMs = performance.now() + patienceMs;
+  const deadlineMs = performance.now() + timeoutMs;
   try {
     for (let turn = 0; ;) {
       if (context.signal.aborted) throw interruption(context.signal, what);
       try {
         return await request.call(clients[turn % clients.length]!, context.signal);
       } catch (error) {
-        const refusal = asError(error);
-        if (!changedNothing(refusal)) return await lookAfter(refusal, what, clients, options, request);
-        if (!(refusal instanceof WardenError && PASSING.has(refusal.code)) || performance.now() >= giveUpMs) throw refusal;
-        context.progress({ step: 'wait', message: `etcd temporarily rejects ${what}: ${refusal.message}` });
-        if (refusal.code === 'peers-not-connected') turn++;
+        const failure = asError(error);
+        if (!changedNothing(failure)) return await pollForOutcome(failure, what, clients, options, request);
+        if (!(failure instanceof WardenError && TRANSIENT_CODES.has(failure.code)) || performance.now() >= deadlineMs) throw failure;
+        context.progress({ step: 'wait', message: `etcd temporarily rejects ${what}: ${failure.message}` });
+        if (failure.code === 'peers-not-connected') turn++;
       }
       await sleep(POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
     }
@@ -113,7 +113,7 @@ function clientsFor(view: ClusterView, access: ClusterAccess, avoid: bigint | un
   return order.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [new MemberClient(access, endpoint)]));
 }
 
-async function lookAfter<Result>(
+async function pollForOutcome<Result>(
   lost: Error,
   what: string,
   clients: readonly MemberClient[],
@@ -121,7 +121,7 @@ async function lookAfter<Result>(
   { found }: Request<Result>,
 ): Promise<Result> {
   progress({ step: 'wait', message: `the response to ${what} was lost (${lost.message}); checking the member list` });
-  const giveUpMs = performance.now() + settleMs;
+  const deadlineMs = performance.now() + settleMs;
   while (!signal.aborted) {
     for (const client of clients) {
       // etcd 3.4 responds from memory, which contains only applied changes. A member that does not respond is queried again.
@@ -129,7 +129,7 @@ async function lookAfter<Result>(
       const result = list && found(list.members);
       if (result !== undefined) return result;
     }
-    if (performance.now() >= giveUpMs) break;
+    if (performance.now() >= deadlineMs) break;
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
   }
   if (signal.aborted)

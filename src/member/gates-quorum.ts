@@ -12,10 +12,10 @@ export function quorumGate(view: ClusterView): MemberGate {
     return gate('no-quorum', 'refused', QUORUM_UNKNOWN, { hint: 'specify a voter with --endpoints' });
   return view.quorum
     ? gate('no-quorum', 'passed', counted)
-    : gate('no-quorum', 'refused', `${counted}: the cluster accepts no changes`, { hint: waysOut(view) });
+    : gate('no-quorum', 'refused', `${counted}: the cluster accepts no changes`, { hint: quorumRecoveryHint(view) });
 }
 
-export function waysOut({ cluster }: Pick<ClusterView, 'cluster'>): string {
+export function quorumRecoveryHint({ cluster }: Pick<ClusterView, 'cluster'>): string {
   return (
     'first start the stopped members, which loses no data. ' +
     `If they are lost, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` finds the newest data that remains, ` +
@@ -46,21 +46,21 @@ export function quorumAfterGate(view: ClusterView, change: Change): MemberGate[]
           },
         ),
       ];
-    return [afterwards(left, voters - 1, view.quorum ? 'first remove or replace a member that is down' : undefined)];
+    return [resultingQuorumGate(left, voters - 1, view.quorum ? 'first remove or replace a member that is down' : undefined)];
   }
   // The rule `voter-untried` covers a new voter, because --voter may allow it.
-  if (change.kind === 'add') return change.learner ? [afterwards(healthy, voters)] : [];
-  return change.member.learner ? [afterwards(healthy + 1, voters + 1)] : [];
+  if (change.kind === 'add') return change.learner ? [resultingQuorumGate(healthy, voters)] : [];
+  return change.member.learner ? [resultingQuorumGate(healthy + 1, voters + 1)] : [];
 }
 
-function afterwards(healthy: number, voters: number, hint = 'bring back the members that are down'): MemberGate {
+function resultingQuorumGate(healthy: number, voters: number, hint = 'bring back the members that are down'): MemberGate {
   return gate('quorum-after', healthy >= majority(voters) ? 'passed' : 'refused', `after the change, ${countText(healthy, voters)}`, {
     hint,
   });
 }
 
 /** Every voter must respond, except a voter that is being removed because it is down. */
-export function downGate(view: ClusterView, change: Change, isPossible: Possible): MemberGate {
+export function downGate(view: ClusterView, change: Change, isPossible: ChangePredicate): MemberGate {
   const removed = change.kind === 'remove' ? change.member : undefined;
   // Without quorum no member serves reads, so only unreachable members count.
   const down = votersOf(view).filter(
@@ -88,9 +88,9 @@ export function downGate(view: ClusterView, change: Change, isPossible: Possible
 }
 
 /** Returns true if no rule refuses the change. */
-export type Possible = (view: ClusterView, kind: 'remove' | 'promote', member: Member) => boolean;
+export type ChangePredicate = (view: ClusterView, kind: 'remove' | 'promote', member: Member) => boolean;
 
-export function underWayGates(view: ClusterView, change: Change, isPossible: Possible): MemberGate[] {
+export function inProgressGates(view: ClusterView, change: Change, isPossible: ChangePredicate): MemberGate[] {
   const subject = change.kind === 'add' ? undefined : change.member;
   // Removing a member that is down still helps.
   const helps = change.kind === 'remove' && change.member.readMs === undefined;
@@ -105,7 +105,7 @@ export function underWayGates(view: ClusterView, change: Change, isPossible: Pos
 export function pendingGates(
   view: ClusterView,
   others: readonly Member[],
-  isPossible: Possible,
+  isPossible: ChangePredicate,
   options: { readonly isHarmless?: (member: Member) => boolean; readonly more?: (member: Member) => string },
 ): MemberGate[] {
   const pending = others.filter(({ started, learner }) => !started || learner);
@@ -120,8 +120,8 @@ export function pendingGates(
       const commands = (['promote', 'remove'] as const)
         .filter((kind) => isPossible(view, kind, member))
         .map((kind) => `\`${command('etcd-warden', 'member', kind, label, ...flags)}\``);
-      const ways = [member.started ? 'wait until it has caught up' : 'start it', ...commands].join(', or ');
-      return `${ways}${member.started ? ': etcd allows one learner (since 3.6 more with --max-learners)' : (options.more?.(member) ?? '')}`;
+      const remedies = [member.started ? 'wait until it has caught up' : 'start it', ...commands].join(', or ');
+      return `${remedies}${member.started ? ': etcd allows one learner (since 3.6 more with --max-learners)' : (options.more?.(member) ?? '')}`;
     };
     return gate('change-under-way', options.isHarmless?.(member) === true ? 'warned' : 'refused', message, { member: label, hint });
   });
@@ -133,8 +133,9 @@ export function corruptGate(view: ClusterView, change: Change): MemberGate {
   const nameOf = (id: bigint): string => labelOf(view.members.find((one) => one.id === id) ?? { id, name: '' });
   const names = corrupt.map(({ memberId }) => (memberId === 0n ? 'an unnamed member' : nameOf(memberId))).join(', ');
   // Removing the corrupt member is the fix.
-  const cures = change.kind === 'remove' && corrupt.every(({ memberId }) => memberId === change.member.id || memberId === 0n);
-  if (cures) return gate('corrupt-alarm', 'warned', `the CORRUPT alarm is active for ${names}`);
+  const removesCorruptMember =
+    change.kind === 'remove' && corrupt.every(({ memberId }) => memberId === change.member.id || memberId === 0n);
+  if (removesCorruptMember) return gate('corrupt-alarm', 'warned', `the CORRUPT alarm is active for ${names}`);
   return gate(
     'corrupt-alarm',
     'refused',

@@ -9,8 +9,8 @@ import { areLocal } from '../etcd/peer-urls.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/view.ts';
 import { command } from '../quote.ts';
-import { corruptGate, downGate, quorumAfterGate, quorumGate, underWayGates } from './gates-quorum.ts';
-import { joiningFor } from './joining.ts';
+import { corruptGate, downGate, quorumAfterGate, quorumGate, inProgressGates } from './gates-quorum.ts';
+import { chooseJoinRole } from './joining.ts';
 import { type Addition, type Change, gate, type MemberGate, refusedBy } from './rules.ts';
 import { healthyOf, majority, MAX_LAG, votersOf } from '../etcd/voters.ts';
 
@@ -20,7 +20,7 @@ export function gatesFor(view: ClusterView, change: Change): MemberGate[] {
     quorumGate(view),
     ...quorumAfterGate(view, change),
     downGate(view, change, isPossible),
-    ...underWayGates(view, change, isPossible),
+    ...inProgressGates(view, change, isPossible),
     corruptGate(view, change),
     ...(change.kind === 'add' ? addGates(view, change) : []),
     ...(change.kind === 'remove' ? removeGates(view, change.member) : []),
@@ -36,15 +36,15 @@ export function isPossible(view: ClusterView, kind: 'remove' | 'promote', member
 
 function addGates(view: ClusterView, change: Addition): MemberGate[] {
   const { name, peerUrls, busy } = change;
-  const namesake = view.members.find((member) => member.name === name);
+  const sameName = view.members.find((member) => member.name === name);
   const owners = view.members.filter((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
   // A response from a member's own peer URL comes from that member.
-  const strangers = busy.filter(({ url }) => !owners.some((owner) => owner.peerUrls.includes(url)));
+  const foreignProcesses = busy.filter(({ url }) => !owners.some((owner) => owner.peerUrls.includes(url)));
   const schemes = new Set(view.members.flatMap((member) => member.peerUrls.map(schemeOf)));
   return [
-    namesake === undefined
+    sameName === undefined
       ? gate('name-taken', 'passed', `no member is named ${name}`)
-      : gate('name-taken', 'refused', `${name} is already a member (${hex(namesake.id)}, ${namesake.peerUrls.join(', ')})`, {
+      : gate('name-taken', 'refused', `${name} is already a member (${hex(sameName.id)}, ${sameName.peerUrls.join(', ')})`, {
           member: name,
           hint: 'choose a different name; to bring this member back, use `etcd-warden member replace`',
         }),
@@ -55,8 +55,8 @@ function addGates(view: ClusterView, change: Addition): MemberGate[] {
         hint: 'if that member no longer exists, remove it first; to bring it back, use `etcd-warden member replace`',
       }),
     ),
-    ...(strangers.length === 0 && owners.length === 0 ? [gate('peer-url-busy', 'passed', 'nothing listens at the peer URL')] : []),
-    ...strangers.map(({ url, clusterId }) => {
+    ...(foreignProcesses.length === 0 && owners.length === 0 ? [gate('peer-url-busy', 'passed', 'nothing listens at the peer URL')] : []),
+    ...foreignProcesses.map(({ url, clusterId }) => {
       const what =
         clusterId === undefined
           ? 'a process is accepting connections'
@@ -103,7 +103,7 @@ function managedGates({ members }: ClusterView): MemberGate[] {
 }
 
 function joiningGates(view: ClusterView, { name, learner, forced }: Addition): MemberGate[] {
-  const joining = joiningFor(view.members);
+  const joining = chooseJoinRole(view.members);
   if (learner) {
     const safe = gate('voter-untried', 'passed', `${name} does not vote until it has caught up`);
     if (joining.as === 'voter')
@@ -112,12 +112,12 @@ function joiningGates(view: ClusterView, { name, learner, forced }: Addition): M
   }
   const voters = votersOf(view).length;
   const needed = majority(voters + 1);
-  const spare = healthyOf(view).length - needed;
+  const faultTolerance = healthyOf(view).length - needed;
   const consequence =
-    spare < 0
+    faultTolerance < 0
       ? `the cluster accepts neither reads nor writes, because ${needed} of ${voters + 1} voters are needed`
-      : `${needed} of ${voters + 1} voters are needed, so ${spare === 0 ? 'none' : spare} of the other voters may fail`;
-  const verdict = spare >= 0 ? 'warned' : forced ? 'overridden' : 'refused';
+      : `${needed} of ${voters + 1} voters are needed, so ${faultTolerance === 0 ? 'none' : faultTolerance} of the other voters may fail`;
+  const verdict = faultTolerance >= 0 ? 'warned' : forced ? 'overridden' : 'refused';
   const hint = 'without --voter the member is added as a learner, which is safe, and promoted later';
   const untried = gate('voter-untried', verdict, `until ${name} is running, ${consequence}`, forced ? { hint } : {});
   return forced ? [untried] : [untried, gate('version-hazard', 'warned', `added directly as a voter: ${joining.why}`)];
@@ -148,7 +148,7 @@ function promoteGates(view: ClusterView, member: Member): MemberGate[] {
   }
   const lag = member.lag ?? 0n;
   const leaderless = member.status?.leader === 0n;
-  const { as, why, warning } = joiningFor(view.members);
+  const { as, why, warning } = chooseJoinRole(view.members);
   const hazard = as === 'voter' ? why : warning;
   return [
     gate('not-started', 'passed', `${label} is running`, about),

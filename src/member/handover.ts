@@ -1,6 +1,6 @@
 import { WardenError } from '../errors.ts';
-import { handOverLeadership } from '../etcd/hand-over.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { transferLeadership } from '../etcd/hand-over.ts';
+import { probeCluster } from '../etcd/look.ts';
 import { withMember } from '../etcd/member.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/view.ts';
@@ -8,7 +8,7 @@ import { successorIn } from '../etcd/voters.ts';
 import type { ChangeOptions } from './change.ts';
 
 /** With the longest timeouts that etcd recommends, an election takes 5 s. */
-const PATIENCE_MS = 10_000;
+const TRANSFER_TIMEOUT_MS = 10_000;
 const POLL_MS = 200;
 
 /**
@@ -17,21 +17,21 @@ const POLL_MS = 200;
  * @returns the cluster state afterwards; unchanged if the member is not the leader
  * @throws WardenError `refused` if no other member takes over
  */
-export async function handOver(view: ClusterView, member: Member, options: ChangeOptions): Promise<ClusterView> {
+export async function transferLeadershipFrom(view: ClusterView, member: Member, options: ChangeOptions): Promise<ClusterView> {
   const { endpoint } = member;
   if (view.leader !== member.id || endpoint === undefined) return view;
-  const { access, context, patienceMs = PATIENCE_MS } = options;
+  const { access, context, timeoutMs = TRANSFER_TIMEOUT_MS } = options;
   const { signal } = context;
-  const [from, heir] = [labelOf(member), successorIn(view, member)];
-  if (heir === undefined) throw refused(`${from} is the leader, and no other voter can take over`);
-  const to = labelOf(heir);
+  const [from, successor] = [labelOf(member), successorIn(view, member)];
+  if (successor === undefined) throw refused(`${from} is the leader, and no other voter can take over`);
+  const to = labelOf(successor);
   context.progress({ step: 'move-leader', subject: to, message: `transferring leadership from ${from} to ${to}` });
-  const moved = await handOverLeadership({
-    ask: () => withMember(access, endpoint, (client) => client.moveLeader(heir.id, signal)),
-    look: () => lookAtCluster(access, { signal, reads: true }),
-    whyNot: ({ quorum, leader }) =>
+  const moved = await transferLeadership({
+    request: () => withMember(access, endpoint, (client) => client.moveLeader(successor.id, signal)),
+    probe: () => probeCluster(access, { signal, reads: true }),
+    pendingReason: ({ quorum, leader }) =>
       quorum && leader !== undefined && leader !== member.id ? undefined : 'no other member has become leader',
-    patienceMs,
+    timeoutMs,
     pollMs: POLL_MS,
     signal,
   });

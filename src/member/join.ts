@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/call-errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { lookAtCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/look.ts';
 import type { ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/view.ts';
 import { writtenSettings } from '../platform/settings.ts';
@@ -12,7 +12,7 @@ import type { ChangeOptions } from './change.ts';
 import { MAX_LAG } from '../etcd/voters.ts';
 
 /** All other settings are the same as on the other members. */
-export interface StartWith {
+export interface JoinSettings {
   readonly name: string;
   /** The comma-separated `name=url` pairs of all members. */
   readonly initialCluster: string;
@@ -22,7 +22,7 @@ export interface StartWith {
 }
 
 /** @param memberId the new member, whose name etcd does not know yet */
-export function startWith(name: string, memberId: bigint, members: readonly ListedMember[]): StartWith {
+export function joinSettings(name: string, memberId: bigint, members: readonly ListedMember[]): JoinSettings {
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const initialCluster = members
     .map((one) => ({ name: one.id === memberId ? name : labelOf(one), urls: one.peerUrls }))
@@ -44,7 +44,7 @@ export function startWith(name: string, memberId: bigint, members: readonly List
 }
 
 /** The lines are meant to be copied, so do not wrap them. */
-export function startText({ name, environment, flags }: StartWith): string {
+export function joinInstructions({ name, environment, flags }: JoinSettings): string {
   return [
     `start etcd on ${name} with an empty data directory and these settings; all other settings are the same as on the other members:`,
     '',
@@ -63,25 +63,25 @@ const POLL_MS = 1_000;
  * @param name the future name of the member
  * @throws WardenError `timeout`, `interrupted`, `member-missing`
  */
-export async function untilCaughtUp(
+export async function waitUntilCaughtUp(
   { id, name }: { readonly id: bigint; readonly name: string },
   timeoutMs: number | undefined,
   { access, context: { signal, progress } }: ChangeOptions,
 ): Promise<ClusterView> {
-  const giveUpMs = performance.now() + (timeoutMs ?? Infinity);
+  const deadlineMs = performance.now() + (timeoutMs ?? Infinity);
   let last = '';
   let missing = 0;
   for (;;) {
-    if (signal.aborted) throw stopped(signal, name);
-    const view = await lookAtCluster(access, { signal, reads: true }).catch(asError);
-    let state: Joined;
+    if (signal.aborted) throw interruptedError(signal, name);
+    const view = await probeCluster(access, { signal, reads: true }).catch(asError);
+    let state: JoinProgress;
     if (view instanceof Error) state = { done: false, message: `the members do not respond: ${view.message}` };
     else {
       const member = view.members.find((one) => one.id === id);
       // etcd 3.4 serves the list from one member's memory, which may be slightly stale.
       missing = member === undefined && view.listed === 'quorum' ? missing + 1 : 0;
       if (missing > 3) throw new WardenError('member-missing', `${name} (${hex(id)}) was removed from the member list in the meantime`);
-      state = joinedState(name, member);
+      state = joinProgress(name, member);
       if (state.done) {
         progress({ step: 'join', subject: name, message: state.message, finished: true });
         return view;
@@ -89,7 +89,7 @@ export async function untilCaughtUp(
     }
     if (state.message !== last) progress({ step: 'join', subject: name, message: state.message });
     last = state.message;
-    if (performance.now() >= giveUpMs)
+    if (performance.now() >= deadlineMs)
       throw new WardenError('timeout', `${last} after ${Math.round((timeoutMs ?? 0) / 1000)} s`, {
         hint: 'start the member with the settings shown, or check its log; then run the same command again to continue',
       });
@@ -97,13 +97,13 @@ export async function untilCaughtUp(
   }
 }
 
-interface Joined {
+interface JoinProgress {
   readonly done: boolean;
   readonly message: string;
 }
 
-export function joinedState(name: string, member: Member | undefined): Joined {
-  const waiting = (message: string): Joined => ({ done: false, message });
+export function joinProgress(name: string, member: Member | undefined): JoinProgress {
+  const waiting = (message: string): JoinProgress => ({ done: false, message });
   if (member === undefined) return waiting(`the member list does not show ${name} yet`);
   const { error, lag = 0n } = member;
   if (!member.started) return waiting(`${name} has not been started yet`);
@@ -118,7 +118,7 @@ export function joinedState(name: string, member: Member | undefined): Joined {
   return { done: true, message: `${name} is running and has caught up` };
 }
 
-function stopped(signal: AbortSignal, name: string): WardenError {
+function interruptedError(signal: AbortSignal, name: string): WardenError {
   const reason = interruption(signal, `waiting for ${name}`);
   if (reason.code !== 'interrupted') return reason;
   return new WardenError('interrupted', `interrupted while waiting for ${name}, which is already in the member list`, {

@@ -3,21 +3,21 @@ import { bugsOf, bugText } from '../etcd-bugs.ts';
 import type { Member } from '../etcd/types.ts';
 import { votersOf } from '../etcd/voters.ts';
 
-export interface Joining {
+export interface JoinRole {
   readonly as: 'learner' | 'voter';
   readonly why: string;
   readonly warning: string | undefined;
 }
 
 /** @param members the current members, without the new member */
-export function joiningFor(members: readonly Member[]): Joining {
+export function chooseJoinRole(members: readonly Member[]): JoinRole {
   const voters = votersOf({ members }).length;
   const versions = members.flatMap(({ status }) => status?.version ?? []);
   const harmful = versions.flatMap((version) =>
     bugsOf(version).flatMap((bug) => {
       const verdict = bug.affects.promotion;
-      const met = verdict === 'avoid' || (verdict === 'impossible-alone' && voters === 1);
-      return met ? [{ verdict, text: bugText(bug, version) }] : [];
+      const applies = verdict === 'avoid' || (verdict === 'impossible-alone' && voters === 1);
+      return applies ? [{ verdict, text: bugText(bug, version) }] : [];
     }),
   );
   const [bug] = harmful;

@@ -62,12 +62,12 @@ export function gate(
   message: string,
   { member, hint }: { readonly member?: string; readonly hint?: string | (() => string) } = {},
 ): MemberGate {
-  const made = { rule, member, verdict, message };
-  if (hint === undefined || verdict === 'passed') return made;
-  if (typeof hint === 'string') return { ...made, hint };
+  const result = { rule, member, verdict, message };
+  if (hint === undefined || verdict === 'passed') return result;
+  if (typeof hint === 'string') return { ...result, hint };
   // The hint is computed lazily, because it checks whether the commands that it suggests would also be refused, which
   // evaluates all rules.
-  return Object.defineProperty(made, 'hint', { enumerable: true, get: hint });
+  return Object.defineProperty(result, 'hint', { enumerable: true, get: hint });
 }
 
 export function refusedBy(gates: readonly MemberGate[]): MemberGate[] {

@@ -19,15 +19,15 @@ export async function isAuthEnabled(db: Bolt, signal?: AbortSignal): Promise<boo
 }
 
 /** @throws WardenError `not-etcd`, `bolt-damaged` */
-export async function authOf(db: Bolt, signal?: AbortSignal): Promise<StoredAuth> {
+export async function readAuth(db: Bolt, signal?: AbortSignal): Promise<StoredAuth> {
   return {
     enabled: await isAuthEnabled(db, signal),
-    users: await namesIn(db, 'authUsers', 'a user', signal),
-    roles: await namesIn(db, 'authRoles', 'a role', signal),
+    users: await readNames(db, 'authUsers', 'a user', signal),
+    roles: await readNames(db, 'authRoles', 'a role', signal),
   };
 }
 
-async function namesIn(db: Bolt, bucket: 'authUsers' | 'authRoles', what: string, signal?: AbortSignal): Promise<string[]> {
+async function readNames(db: Bolt, bucket: 'authUsers' | 'authRoles', what: string, signal?: AbortSignal): Promise<string[]> {
   const names: string[] = [];
   const lastField = bucket === 'authUsers' ? 4 : 2;
   for await (const { value } of (await db.bucket(bucket, signal))?.entries(signal) ?? []) {

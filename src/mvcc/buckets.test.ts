@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { boltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
 import { encode } from '../../test/support/wire.ts';
 import { type Bolt, openBolt } from '../boltdb/bolt.ts';
-import { authOf } from './auth.ts';
-import { leaseIdsOf } from './leases.ts';
-import { membersOf } from './members.ts';
+import { readAuth } from './auth.ts';
+import { readLeaseIds } from './leases.ts';
+import { readStoredMembers } from './members.ts';
 import { newerSchema, requireKnownSchema } from './schema.ts';
 
 async function open(buckets: Record<string, Entries>): Promise<Bolt> {
@@ -19,17 +19,18 @@ function id(value: bigint): Buffer {
 
 describe('leases', () => {
   test('have 63-bit IDs', async () => {
-    const far = 7587869134069612298n;
+    const largeId = 7587869134069612298n;
     const entries: Entries = [
       [id(5n), encode([1, 5], [2, 60])],
-      [id(far), encode([1, far], [2, 3600], [3, 17], [4, 9], [5, 'later'])],
+      [id(largeId), encode([1, largeId], [2, 3600], [3, 17], [4, 9], [5, 'later'])],
     ];
-    expect(await Array.fromAsync(leaseIdsOf(await open({ lease: entries })))).toEqual([5n, far]);
-    expect(await Array.fromAsync(leaseIdsOf(await open({})))).toEqual([]);
+    expect(await Array.fromAsync(readLeaseIds(await open({ lease: entries })))).toEqual([5n, largeId]);
+    expect(await Array.fromAsync(readLeaseIds(await open({})))).toEqual([]);
   });
 
   test('whose ID differs from their key are refused', async () => {
-    const read = async (key: Buffer, value: Buffer): Promise<unknown> => Array.fromAsync(leaseIdsOf(await open({ lease: [[key, value]] })));
+    const read = async (key: Buffer, value: Buffer): Promise<unknown> =>
+      Array.fromAsync(readLeaseIds(await open({ lease: [[key, value]] })));
     await expect(read(Buffer.from('abc'), encode([1, 5]))).rejects.toMatchObject({ code: 'not-etcd' });
     await expect(read(id(255n), encode([1, 5]))).rejects.toThrow(/the entry for lease ff contains lease ID 5/);
     await expect(read(id(5n), Buffer.from([0x0a, 1, 5]))).rejects.toThrow(/a lease cannot be read: field 1 has wire type 2/);
@@ -38,22 +39,22 @@ describe('leases', () => {
 });
 
 describe('members', () => {
-  const far = 10276657743932975437n;
-  const json = (text: string, key = far.toString(16)): Promise<Bolt> => open({ members: [[key, text]] });
+  const largeId = 10276657743932975437n;
+  const json = (text: string, key = largeId.toString(16)): Promise<Bolt> => open({ members: [[key, text]] });
 
   test('have exact IDs beyond 2^53', async () => {
     const members: Entries = [
-      [far.toString(16), `{"id":${far},"peerURLs":["http://a:2380"],"name":"m1","clientURLs":["http://a:2379"]}`],
+      [largeId.toString(16), `{"id":${largeId},"peerURLs":["http://a:2380"],"name":"m1","clientURLs":["http://a:2379"]}`],
       ['5', '{"id":5,"peerURLs":["http://b:2380"],"isLearner":true}'],
     ];
-    expect(await membersOf(await open({ members, members_removed: [['ff', 'removed']] }))).toEqual({
+    expect(await readStoredMembers(await open({ members, members_removed: [['ff', 'removed']] }))).toEqual({
       members: [
         { id: 5n, name: '', peerUrls: ['http://b:2380'], clientUrls: [], isLearner: true },
-        { id: far, name: 'm1', peerUrls: ['http://a:2380'], clientUrls: ['http://a:2379'], isLearner: false },
+        { id: largeId, name: 'm1', peerUrls: ['http://a:2380'], clientUrls: ['http://a:2379'], isLearner: false },
       ],
       removed: [255n],
     });
-    expect(await membersOf(await open({}))).toEqual({ members: [], removed: [] });
+    expect(await readStoredMembers(await open({}))).toEqual({ members: [], removed: [] });
   });
 
   test.each([
@@ -64,17 +65,17 @@ describe('members', () => {
     ['{"id":10276657743932975436}', /contains member ID 8e9e05c52164694c/],
     ['{"id":1.5}', /has no valid ID/],
     ['{"name":"m1"}', /has no valid ID/],
-    [`{"id":${far},"name":7}`, /name that is not a string/],
-    [`{"id":${far},"isLearner":"yes"}`, /isLearner that is not a boolean/],
-    [`{"id":${far},"peerURLs":[7]}`, /peerURLs that are not a list of strings/],
-    [`{"id":${far},"clientURLs":"http://a"}`, /clientURLs that are not a list of strings/],
-  ])('%s is refused', async (text, why) => {
-    await expect(json(text).then((db) => membersOf(db))).rejects.toThrow(why);
+    [`{"id":${largeId},"name":7}`, /name that is not a string/],
+    [`{"id":${largeId},"isLearner":"yes"}`, /isLearner that is not a boolean/],
+    [`{"id":${largeId},"peerURLs":[7]}`, /peerURLs that are not a list of strings/],
+    [`{"id":${largeId},"clientURLs":"http://a"}`, /clientURLs that are not a list of strings/],
+  ])('%s is refused', async (text, reason) => {
+    await expect(json(text).then((db) => readStoredMembers(db))).rejects.toThrow(reason);
   });
 
   test('whose key is not an ID are refused', async () => {
     for (const key of ['xyz', 'FF', '0x5', '11112222333344445'])
-      await expect(json('{}', key).then((db) => membersOf(db))).rejects.toMatchObject({ code: 'not-etcd' });
+      await expect(json('{}', key).then((db) => readStoredMembers(db))).rejects.toMatchObject({ code: 'not-etcd' });
   });
 });
 
@@ -101,22 +102,24 @@ describe('users and roles', () => {
   };
 
   test('are read by name, without password hashes', async () => {
-    expect(await authOf(await open(buckets))).toEqual({ enabled: true, users: ['root'], roles: ['other', 'writer'] });
+    expect(await readAuth(await open(buckets))).toEqual({ enabled: true, users: ['root'], roles: ['other', 'writer'] });
   });
 
   test('do not exist before authentication was ever enabled', async () => {
-    expect(await authOf(await open({}))).toEqual({ enabled: false, users: [], roles: [] });
-    expect(await authOf(await open({ auth: [['authEnabled', Buffer.from([0])]] }))).toMatchObject({ enabled: false });
+    expect(await readAuth(await open({}))).toEqual({ enabled: false, users: [], roles: [] });
+    expect(await readAuth(await open({ auth: [['authEnabled', Buffer.from([0])]] }))).toMatchObject({ enabled: false });
   });
 
   test('that cannot be parsed are refused, and the error shows none of their bytes', async () => {
     const cut = encode([2, '$2a$10$secret']).subarray(0, 9);
-    const error = await authOf(await open({ authUsers: [['root', cut]] })).catch((thrown: Error) => thrown);
+    const error = await readAuth(await open({ authUsers: [['root', cut]] })).catch((thrown: Error) => thrown);
     expect(error).toMatchObject({ code: 'not-etcd', message: expect.stringContaining('a user cannot be read') as string });
     expect((error as Error).message).not.toContain('$2a');
-    await expect(authOf(await open({ authRoles: [['r', encode([1, 5])]] }))).rejects.toThrow(/a role cannot be read: field 1/);
-    await expect(authOf(await open({ authRoles: [['r', encode([2, Buffer.from([8])])]] }))).rejects.toThrow(/a permission cannot be read/);
-    await expect(authOf(await open({ authUsers: [['r', encode([3, 5])]] }))).rejects.toThrow(/a user cannot be read/);
+    await expect(readAuth(await open({ authRoles: [['r', encode([1, 5])]] }))).rejects.toThrow(/a role cannot be read: field 1/);
+    await expect(readAuth(await open({ authRoles: [['r', encode([2, Buffer.from([8])])]] }))).rejects.toThrow(
+      /a permission cannot be read/,
+    );
+    await expect(readAuth(await open({ authUsers: [['r', encode([3, 5])]] }))).rejects.toThrow(/a user cannot be read/);
   });
 });
 

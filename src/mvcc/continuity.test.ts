@@ -85,11 +85,11 @@ describe('continuity', () => {
       await verdict([put(3, 'a', 3, 1), { key: encodeRevision({ main: 9n, sub: 0n, tombstone: false }), value: Buffer.alloc(0) }], 9),
     ).toBe(2);
     const far = 2 ** 60;
-    const raised = { key: encodeRevision({ main: BigInt(far), sub: 0n, tombstone: false }), value: Buffer.alloc(0) };
+    const bumpMarker = { key: encodeRevision({ main: BigInt(far), sub: 0n, tombstone: false }), value: Buffer.alloc(0) };
     const next = { createRevision: 3n, modRevision: BigInt(far) + 1n };
     const after = { ...put(0, 'a', 3, 2, next), key: encodeRevision({ main: BigInt(far) + 1n, sub: 0n, tombstone: false }) };
-    expect(await checkContinuity(sourceOf([put(3, 'a', 3, 1), raised]), BigInt(far))).toBe(2);
-    expect(await checkContinuity(sourceOf([put(3, 'a', 3, 1), raised, after]), BigInt(far))).toBe(3);
+    expect(await checkContinuity(sourceOf([put(3, 'a', 3, 1), bumpMarker]), BigInt(far))).toBe(2);
+    expect(await checkContinuity(sourceOf([put(3, 'a', 3, 1), bumpMarker, after]), BigInt(far))).toBe(3);
   });
 
   test.each<[string, RawRecord[], number, RegExp]>([
@@ -126,10 +126,10 @@ describe('continuity', () => {
     ['a deletion without a key', [remove(2, '')], 0, /no key/],
     ['an empty value above the compact revision', [{ key: put(2, 'a', 2, 1).key, value: Buffer.alloc(0) }], 0, /no key/],
     ['a deletion with a value', [put(2, 'a', 2, 1), { key: remove(3, 'a').key, value: put(3, 'a', 2, 2).value }], 0, /more than a key/],
-  ])('%s is detected', async (_, records, compactRevision, why) => {
+  ])('%s is detected', async (_, records, compactRevision, reason) => {
     const error = await verdict(records, compactRevision);
     expect(error).toMatchObject({ code: 'history-broken' });
-    expect((error as Error).message).toMatch(why);
+    expect((error as Error).message).toMatch(reason);
   });
 
   test('errors show no bytes of keys', async () => {

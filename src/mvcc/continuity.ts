@@ -25,7 +25,7 @@ import type { DigestOptions } from './survivors.ts';
 export async function checkContinuity(source: RecordSource, compactRevision: bigint, options: DigestOptions = {}): Promise<number> {
   const { seed = 0, digest = digestKey, signal, scratch, limitBytes } = options;
   const out = new Uint32Array(2);
-  const fold = createKeyFold(chains(compactRevision), { scratch, limitBytes });
+  const fold = createKeyFold(versionChainRules(compactRevision), { scratch, limitBytes });
 
   /**
    * Relative to the compact revision, revisions are small numbers, even after a restore that bumped them. Older
@@ -42,7 +42,7 @@ export async function checkContinuity(source: RecordSource, compactRevision: big
   }
 
   try {
-    const follows = sequence(compactRevision);
+    const follows = createSequenceCheck(compactRevision);
     let count = 0;
     for await (const batch of source.records({ signal })) {
       for (const { key, value } of batch) {
@@ -74,12 +74,12 @@ export async function checkContinuity(source: RecordSource, compactRevision: big
 
 /**
  * Checks a single record.
- * @param raised allows the empty value that `--bump-revision` leaves at the compact revision
+ * @param allowBumpMarker allows the empty value that `--bump-revision` leaves at the compact revision
  * @returns the problem, or undefined
  */
-export function recordProblem(record: KeyValue, main: bigint, tombstone: boolean, raised: boolean): string | undefined {
+export function recordProblem(record: KeyValue, main: bigint, tombstone: boolean, allowBumpMarker: boolean): string | undefined {
   const { key, createRevision, modRevision, version, value, lease } = record;
-  if (raised && !tombstone) return undefined;
+  if (allowBumpMarker && !tombstone) return undefined;
   if (key.length === 0) return 'it has no key';
   if (tombstone) {
     const bare = createRevision === 0n && modRevision === 0n && version === 0n && lease === 0n && value.length === 0;
@@ -93,7 +93,7 @@ export function recordProblem(record: KeyValue, main: bigint, tombstone: boolean
 }
 
 /** Returns a function that checks whether each record may follow the one before it. */
-function sequence(compactRevision: bigint): (main: bigint, sub: bigint) => string | undefined {
+function createSequenceCheck(compactRevision: bigint): (main: bigint, sub: bigint) => string | undefined {
   // The first write to an empty store has revision 2.
   const start = compactRevision > 1n ? compactRevision : 1n;
   let [main, sub] = [-1n, 0n];
@@ -123,8 +123,8 @@ const BASE_SEEN = 5;
 const COLUMNS = 6;
 
 /** Version 0 means a deletion, or a key without any record. */
-function chains(compactRevision: bigint): FoldRules {
-  function link(main: number, create: number, version: number, beforeCreate: number, beforeVersion: number): void {
+function versionChainRules(compactRevision: bigint): FoldRules {
+  function checkLink(main: number, create: number, version: number, beforeCreate: number, beforeVersion: number): void {
     const revision = compactRevision + BigInt(main);
     if (version === 0 && beforeVersion === 0) throw broken(revision, 'it deletes a key that does not exist');
     if (version === 0) return;
@@ -147,7 +147,7 @@ function chains(compactRevision: bigint): FoldRules {
         values[at + FIRST_MAIN] = main;
         values[at + FIRST_CREATE] = create;
         values[at + FIRST_VERSION] = version;
-      } else link(main, create, version, values[at + LAST_CREATE]!, values[at + LAST_VERSION]!);
+      } else checkLink(main, create, version, values[at + LAST_CREATE]!, values[at + LAST_VERSION]!);
       values[at + LAST_CREATE] = create;
       values[at + LAST_VERSION] = version;
     },
@@ -156,12 +156,12 @@ function chains(compactRevision: bigint): FoldRules {
         const main = values[at + FIRST_MAIN]!;
         if (main === 0) continue;
         const base = values[at + BASE_SEEN] === 1 ? values[at + LAST_VERSION]! : 0;
-        link(main, values[at + FIRST_CREATE]!, values[at + FIRST_VERSION]!, values[at + LAST_CREATE]!, base);
+        checkLink(main, values[at + FIRST_CREATE]!, values[at + FIRST_VERSION]!, values[at + LAST_CREATE]!, base);
       }
     },
   };
 }
 
-function broken(revision: bigint, why: string): Error {
-  return historyBroken(`the change at revision ${revision} is invalid: ${why}`);
+function broken(revision: bigint, reason: string): Error {
+  return historyBroken(`the change at revision ${revision} is invalid: ${reason}`);
 }

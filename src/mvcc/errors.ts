@@ -2,12 +2,12 @@ import { WardenError } from '../errors.ts';
 
 const HINT = { hint: 'verify another copy of this backup, or use another backup' };
 
-/** @param why what is wrong, without the bytes of keys or values: they may be secrets */
-export function notEtcd(why: string): WardenError {
-  return new WardenError('not-etcd', `not an etcd database, or a damaged one: ${why}`, HINT);
+/** @param reason what is wrong, without the bytes of keys or values: they may be secrets */
+export function notEtcd(reason: string): WardenError {
+  return new WardenError('not-etcd', `not an etcd database, or a damaged one: ${reason}`, HINT);
 }
 
-/** @param why what is wrong, without the bytes of keys or values */
-export function historyBroken(why: string): WardenError {
-  return new WardenError('history-broken', `the change history of the database is inconsistent: ${why}`, HINT);
+/** @param reason what is wrong, without the bytes of keys or values */
+export function historyBroken(reason: string): WardenError {
+  return new WardenError('history-broken', `the change history of the database is inconsistent: ${reason}`, HINT);
 }

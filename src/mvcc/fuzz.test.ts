@@ -5,13 +5,13 @@ import { seeded } from '../../test/support/random.ts';
 import { encode } from '../../test/support/wire.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
-import { authOf } from './auth.ts';
+import { readAuth } from './auth.ts';
 import { checkContinuity } from './continuity.ts';
 import { hashKv } from './hash-kv.ts';
 import { readHead } from './head.ts';
-import { leaseIdsOf } from './leases.ts';
-import { membersOf } from './members.ts';
-import { recordsOf } from './records.ts';
+import { readLeaseIds } from './leases.ts';
+import { readStoredMembers } from './members.ts';
+import { openRecords } from './records.ts';
 import { encodeRevision } from './revision.ts';
 import { requireKnownSchema } from './schema.ts';
 import { countKeys } from './state.ts';
@@ -43,16 +43,16 @@ function file(): Buffer {
 async function readAll(bytes: Buffer): Promise<void> {
   const db = await openBolt(inMemory(bytes));
   const head = await readHead(db);
-  const source = await recordsOf(db);
+  const source = await openRecords(db);
   const spill = { scratch: memoryScratch(), limitBytes: 0 };
   const { revision, compactRevision, compactionFinished } = head;
   await hashKv(source, { revision, compactRevision, compactionFinished, ...(random.below(2) === 0 ? spill : {}) });
   await countKeys(source, head, revision);
   for (const read of [
     () => checkContinuity(source, compactRevision),
-    () => Array.fromAsync(leaseIdsOf(db)),
-    () => membersOf(db),
-    () => authOf(db),
+    () => Array.fromAsync(readLeaseIds(db)),
+    () => readStoredMembers(db),
+    () => readAuth(db),
     async () => requireKnownSchema(head, 'its proof'),
   ])
     await read();

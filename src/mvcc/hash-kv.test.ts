@@ -74,9 +74,9 @@ describe('HashKV', () => {
     const records = Array.from({ length: keys }, (_, i) => put(2 + i, `k${i}`, 2 + i, 1n));
     for (let i = 0; i < keys; i += 2) records.push(put(2 + records.length, `k${i}`, 2 + i, 2n));
     const [revision, compactRevision] = [BigInt(1 + records.length), BigInt(1 + keys)];
-    const whole = naiveHashKv(records, revision, compactRevision);
+    const expectedHash = naiveHashKv(records, revision, compactRevision);
     for (const compactionFinished of [0n, compactRevision])
-      expect(await hashKv(sourceOf(records, 100), { revision, compactRevision, compactionFinished })).toBe(whole);
+      expect(await hashKv(sourceOf(records, 100), { revision, compactRevision, compactionFinished })).toBe(expectedHash);
   });
 
   test('a different seed gives the same hash', async () => {
@@ -94,37 +94,37 @@ describe('HashKV', () => {
 
   test('is wrong when a finished compaction left more than one record of a key, and correct without assuming one', async () => {
     const random = seeded(45);
-    let spoiled = 0;
+    let mismatches = 0;
     for (let round = 0; round < 12; round += 1) {
       const { records, revision, compactRevision } = randomHistory({ random, steps: 30, keys: 12, compaction: 'unfinished' });
       const expected = naiveHashKv(records, revision, compactRevision);
-      const lied = await hashKv(sourceOf(records), { revision, compactRevision, compactionFinished: compactRevision });
-      if (lied !== expected) spoiled += 1;
+      const misinformed = await hashKv(sourceOf(records), { revision, compactRevision, compactionFinished: compactRevision });
+      if (misinformed !== expected) mismatches += 1;
       expect(await hashKv(sourceOf(records), { revision, compactRevision })).toBe(expected);
     }
-    expect(spoiled).toBeGreaterThan(5);
+    expect(mismatches).toBeGreaterThan(5);
   });
 
   test('without a live key, includes records that a compaction left, but no tombstone at its revision', async () => {
     const random = seeded(43);
-    let met = 0;
-    for (let round = 0; round < 60 && met < 5; round += 1) {
+    let matched = 0;
+    for (let round = 0; round < 60 && matched < 5; round += 1) {
       const small = randomHistory({ random, steps: 6, keys: 1, compaction: 'unfinished' });
       if (small.changes.at(-1)!.record !== undefined) continue;
       const compactRevision = small.revision; // on the tombstone itself
       const options = { revision: small.revision, compactRevision, compactionFinished: small.compactionFinished };
       expect(await hashKv(sourceOf(small.records), options)).toBe(naiveHashKv(small.records, small.revision, compactRevision));
-      met += 1;
+      matched += 1;
     }
-    expect(met).toBe(5);
+    expect(matched).toBe(5);
   });
 
   test('handles more records than the initial bitmap holds, with scratch files', async () => {
     const long = randomHistory({ random: seeded(44), steps: 800, keys: 12 });
     expect(long.records.length).toBeGreaterThan(1300);
-    const question = { revision: long.revision, compactRevision: long.revision - 10n };
-    const hash = await hashKv(sourceOf(long.records, 50), { ...question, scratch: memoryScratch(), limitBytes: 0 });
-    expect(hash).toBe(naiveHashKv(long.records, question.revision, question.compactRevision));
+    const request = { revision: long.revision, compactRevision: long.revision - 10n };
+    const hash = await hashKv(sourceOf(long.records, 50), { ...request, scratch: memoryScratch(), limitBytes: 0 });
+    expect(hash).toBe(naiveHashKv(long.records, request.revision, request.compactRevision));
   });
 
   test('of an empty store is the hash of `key`', async () => {

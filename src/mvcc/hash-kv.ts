@@ -36,24 +36,24 @@ export async function hashKv(source: RecordSource, options: HashKvOptions): Prom
     throw new WardenError('revision-compacted', `revision ${revision} has no hash on a member that compacted at ${compactRevision}`);
   const sum = createRunningSum();
   if (compactRevision <= 0n) {
-    await pass(source, sum, revision, 0n, undefined, signal);
+    await hashRecords(source, sum, revision, 0n, undefined, signal);
     return sum.digest();
   }
   const floor = compactionFinished < compactRevision ? compactionFinished : compactRevision;
   const survivors = await findSurvivors(source, { revision, upTo: compactRevision, floor }, options);
   try {
-    const kept = await pass(source, sum, revision, compactRevision, survivors, signal);
+    const kept = await hashRecords(source, sum, revision, compactRevision, survivors, signal);
     const hash = sum.digest();
     if (kept > 0 || survivors.beyond > 0) return hash;
   } finally {
     await survivors.close();
   }
-  await pass(source, sum, revision, compactRevision, undefined, signal);
+  await hashRecords(source, sum, revision, compactRevision, undefined, signal);
   return sum.digest();
 }
 
 /** @returns how many records up to C survive; 0 without `survivors` */
-async function pass(
+async function hashRecords(
   source: RecordSource,
   sum: RunningSum,
   revision: bigint,
@@ -61,7 +61,7 @@ async function pass(
   survivors: Survivors | undefined,
   signal: AbortSignal | undefined,
 ): Promise<number> {
-  const survives = survivors?.judge();
+  const survives = survivors?.createPredicate();
   let kept = 0;
   sum.update(Buffer.from('key'));
   for await (const batch of source.records({ signal })) {

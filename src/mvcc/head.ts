@@ -41,11 +41,11 @@ export function releaseOf({
   clusterVersion,
 }: Pick<Head, 'storageVersion' | 'etcdSchema' | 'clusterVersion'>): string {
   const stored = storageVersion ?? etcdSchema;
-  return clusterVersion !== undefined && minorIn(clusterVersion) > minorIn(stored) ? clusterVersion : stored;
+  return clusterVersion !== undefined && minorVersionOf(clusterVersion) > minorVersionOf(stored) ? clusterVersion : stored;
 }
 
 /** Returns NaN if the string is not a 3.x version. */
-function minorIn(version: string): number {
+function minorVersionOf(version: string): number {
   return Number(/^3\.(\d{1,3})\b/.exec(version)?.[1]);
 }
 
@@ -58,10 +58,10 @@ export interface StoredAlarm {
 export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
   const [meta, records] = [await db.bucket('meta', signal), await db.bucket('key', signal)];
   if (meta === undefined || records === undefined) throw notEtcd(`bucket "${meta === undefined ? 'meta' : 'key'}" is missing`);
-  const last = mainIn((await records.last(signal))?.key, 'the last record');
-  const scheduled = mainIn(await meta.get(Buffer.from('scheduledCompactRev'), signal), 'scheduledCompactRev');
-  const finished = mainIn(await meta.get(Buffer.from('finishedCompactRev'), signal), 'finishedCompactRev');
-  const term = await integer(meta, 'term', signal);
+  const last = parseMainRevision((await records.last(signal))?.key, 'the last record');
+  const scheduled = parseMainRevision(await meta.get(Buffer.from('scheduledCompactRev'), signal), 'scheduledCompactRev');
+  const finished = parseMainRevision(await meta.get(Buffer.from('finishedCompactRev'), signal), 'finishedCompactRev');
+  const term = await readInteger(meta, 'term', signal);
   const storageVersion = (await meta.get(Buffer.from('storageVersion'), signal))?.toString();
   const since35 = term !== undefined || (await meta.get(Buffer.from('confState'), signal)) !== undefined;
   return {
@@ -72,12 +72,12 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
     // compaction after a restart.
     compactRevision: max(scheduled, finished),
     compactionFinished: (await hasRecordNear(records, finished, signal)) ? finished : 0n,
-    consistentIndex: await integer(meta, 'consistent_index', signal),
+    consistentIndex: await readInteger(meta, 'consistent_index', signal),
     term,
     storageVersion,
     etcdSchema: storageVersion !== undefined ? '3.6+' : since35 ? '3.5' : '3.4',
     clusterVersion: (await (await db.bucket('cluster', signal))?.get(Buffer.from('clusterVersion'), signal))?.toString(),
-    alarms: await alarmsOf(await db.bucket('alarm', signal), signal),
+    alarms: await readAlarms(await db.bucket('alarm', signal), signal),
   };
 }
 
@@ -86,12 +86,12 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
  * last record is further away than this, the revision was probably bumped. Mistaking that for a
  * compaction would count keys twice; the opposite mistake only costs time.
  */
-export const RAISED_FROM = 2n ** 16n;
+export const BUMP_DETECTION_GAP = 2n ** 16n;
 
 async function hasRecordNear(records: Bucket, finished: bigint, signal?: AbortSignal): Promise<boolean> {
-  if (finished < RAISED_FROM) return true;
-  const from = encodeRevision({ main: finished - RAISED_FROM + 1n, sub: 0n, tombstone: false });
-  for await (const [first] of records.batches({ from, signal })) return mainIn(first!.key, 'a record') <= finished;
+  if (finished < BUMP_DETECTION_GAP) return true;
+  const from = encodeRevision({ main: finished - BUMP_DETECTION_GAP + 1n, sub: 0n, tombstone: false });
+  for await (const [first] of records.batches({ from, signal })) return parseMainRevision(first!.key, 'a record') <= finished;
   return false;
 }
 
@@ -99,7 +99,7 @@ async function hasRecordNear(records: Bucket, finished: bigint, signal?: AbortSi
  * The keys of bucket `alarm` are etcdserverpb.AlarmMember { 1 memberID uint64, 2 alarm enum }; its
  * values are empty.
  */
-async function alarmsOf(bucket: Bucket | undefined, signal?: AbortSignal): Promise<StoredAlarm[]> {
+async function readAlarms(bucket: Bucket | undefined, signal?: AbortSignal): Promise<StoredAlarm[]> {
   const alarms: StoredAlarm[] = [];
   if (bucket === undefined) return alarms;
   for await (const { key } of bucket.entries(signal)) {
@@ -115,7 +115,7 @@ async function alarmsOf(bucket: Bucket | undefined, signal?: AbortSignal): Promi
   return alarms;
 }
 
-async function integer(meta: Bucket, name: string, signal?: AbortSignal): Promise<bigint | undefined> {
+async function readInteger(meta: Bucket, name: string, signal?: AbortSignal): Promise<bigint | undefined> {
   const value = await meta.get(Buffer.from(name), signal);
   if (value === undefined) return undefined;
   if (value.length !== 8) throw notEtcd(`${name} has ${value.length} bytes instead of 8`);
@@ -123,7 +123,7 @@ async function integer(meta: Bucket, name: string, signal?: AbortSignal): Promis
 }
 
 /** @returns 0n for undefined bytes */
-function mainIn(bytes: Buffer | undefined, what: string): bigint {
+function parseMainRevision(bytes: Buffer | undefined, what: string): bigint {
   if (bytes === undefined) return 0n;
   if (!isRevision(bytes)) throw notEtcd(`${what} (${bytes.length} bytes) is not a revision`);
   return mainOf(bytes);

@@ -20,14 +20,14 @@ describe('the digest of a key', () => {
   });
 
   test('differs for many similar keys', () => {
-    const [whole, high, low] = [new Set<string>(), new Set<number>(), new Set<number>()];
+    const [full, high, low] = [new Set<string>(), new Set<number>(), new Set<number>()];
     for (let i = 0; i < 8000; i += 1) {
       const [a, b] = digest(`/registry/pods/namespace-${i % 7}/pod-${String(i).padStart(8, '0')}`);
-      whole.add(`${a},${b}`);
+      full.add(`${a},${b}`);
       high.add(a);
       low.add(b);
     }
-    expect(whole.size).toBe(8000);
+    expect(full.size).toBe(8000);
     // 8000 random numbers of 32 bits: 0.007 pairs are expected to be equal.
     expect(high.size).toBeGreaterThan(7998);
     expect(low.size).toBeGreaterThan(7998);

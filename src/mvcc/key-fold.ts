@@ -9,7 +9,7 @@ import { KeyTable } from './key-table.ts';
 /** One table doubles at a time, so memory exceeds this by 1/64 at most. */
 export const FOLD_BYTES = 48 * 2 ** 20;
 
-const PARTS = 64;
+const PARTITIONS = 64;
 
 const PIECE_LENGTH = 64 * 2 ** 10;
 
@@ -40,7 +40,7 @@ export interface KeyFold {
   close(): Promise<void>;
 }
 
-interface Part {
+interface Partition {
   table: KeyTable;
   file: ScratchFile | undefined;
   /** The number of table slots at the start of the file. */
@@ -51,7 +51,7 @@ interface Part {
 
 const ROW_LENGTH = 8 + 3 * 8;
 /** Enough for a table of 8192 slots. More is not reserved in advance, because there may be fewer keys. */
-const FIRST_KEYS = 6000;
+const MAX_INITIAL_KEYS = 6000;
 
 /** The size of one buffer of rows. */
 const ROWS_LENGTH = Math.floor(PIECE_LENGTH / 4 / ROW_LENGTH) * ROW_LENGTH;
@@ -64,8 +64,8 @@ export function createKeyFold(
   const { columns } = rules;
   const stateLength = 8 + columns * 8;
   const emptyTable = (): KeyTable => new KeyTable(columns, rules.words);
-  const parts: Part[] = Array.from({ length: PARTS }, () => ({
-    table: new KeyTable(columns, rules.words, Math.min(keys / PARTS, FIRST_KEYS)),
+  const parts: Partition[] = Array.from({ length: PARTITIONS }, () => ({
+    table: new KeyTable(columns, rules.words, Math.min(keys / PARTITIONS, MAX_INITIAL_KEYS)),
     file: undefined,
     states: 0,
     rows: [],
@@ -108,7 +108,7 @@ export function createKeyFold(
     if (used > 0) await file.append(piece.subarray(0, used));
   }
 
-  async function writeRows(part: Part, all: boolean): Promise<void> {
+  async function writeRows(part: Partition, all: boolean): Promise<void> {
     const unfinished = all ? 0 : 1;
     while (part.rows.length > unfinished) {
       const piece = part.rows.shift()!;
@@ -117,16 +117,16 @@ export function createKeyFold(
     }
   }
 
-  async function replay(part: Part): Promise<void> {
+  async function replay(part: Partition): Promise<void> {
     const file = part.file!;
     const statesEnd = part.states * stateLength;
-    for await (const piece of pieces(file, 0, statesEnd, stateLength)) {
+    for await (const piece of readChunks(file, 0, statesEnd, stateLength)) {
       for (let at = 0; at < piece.length; at += stateLength) {
         const slot = part.table.claim(piece.readUInt32LE(at), piece.readUInt32LE(at + 4));
         for (let i = 0; i < columns; i += 1) part.table.values[slot * columns + i] = piece.readDoubleLE(at + 8 + i * 8);
       }
     }
-    for await (const piece of pieces(file, statesEnd, file.size, ROW_LENGTH)) {
+    for await (const piece of readChunks(file, statesEnd, file.size, ROW_LENGTH)) {
       for (let at = 0; at < piece.length; at += ROW_LENGTH) {
         const [a, b, c] = [piece.readDoubleLE(at + 8), piece.readDoubleLE(at + 16), piece.readDoubleLE(at + 24)];
         rules.apply(part.table, piece.readUInt32LE(at), piece.readUInt32LE(at + 4), a, b, c);
@@ -188,7 +188,7 @@ export function createKeyFold(
 }
 
 /** Yields the bytes from `start` to `end` in buffers of complete items. */
-async function* pieces(file: ScratchFile, start: number, end: number, itemLength: number): AsyncGenerator<Buffer> {
-  const most = Math.max(1, Math.floor(PIECE_LENGTH / itemLength)) * itemLength;
-  for (let at = start; at < end; at += most) yield await file.read(at, Math.min(most, end - at));
+async function* readChunks(file: ScratchFile, start: number, end: number, itemLength: number): AsyncGenerator<Buffer> {
+  const chunkLength = Math.max(1, Math.floor(PIECE_LENGTH / itemLength)) * itemLength;
+  for (let at = start; at < end; at += chunkLength) yield await file.read(at, Math.min(chunkLength, end - at));
 }

@@ -2,7 +2,7 @@
  * Maps digests of keys to numbers, with open addressing in typed arrays. For a million keys it
  * needs 20 MB, where a Map with string keys needs 100 MB.
  */
-const FIRST_SLOTS = 16;
+const INITIAL_SLOTS = 16;
 
 const DIGEST_BYTES = 8;
 
@@ -26,11 +26,11 @@ export class KeyTable {
   constructor(columns: number, words = false, keys = 0) {
     this.columns = columns;
     this.#words = words;
-    let slots = FIRST_SLOTS;
+    let slots = INITIAL_SLOTS;
     while (slots * 3 < keys * 4) slots *= 2;
     this.#mask = slots - 1;
     this.#digests = new Int32Array(this.slots * 2);
-    this.values = this.#numbers(slots);
+    this.values = this.#allocateValues(slots);
   }
 
   get slots(): number {
@@ -43,13 +43,13 @@ export class KeyTable {
 
   /** Returns the slot of a digest, or -1. Its numbers start at `values[slot * columns]`. */
   find(high: number, low: number): number {
-    const slot = this.#seek(high | 0, inUse(high, low));
+    const slot = this.#seek(high | 0, storedLowOf(high, low));
     return this.taken(slot) ? slot : -1;
   }
 
   /** Returns the slot of a digest, and adds it with zeros when it is new. */
   claim(high: number, low: number): number {
-    const mark = inUse(high, low);
+    const mark = storedLowOf(high, low);
     let slot = this.#seek(high | 0, mark);
     if (this.taken(slot)) return slot;
     // Above three quarters, finding a free slot takes much longer.
@@ -92,7 +92,7 @@ export class KeyTable {
     const digests = this.#digests;
     this.#mask = slots * 2 - 1;
     this.#digests = new Int32Array(slots * 4);
-    this.values = this.#numbers(slots * 2);
+    this.values = this.#allocateValues(slots * 2);
     for (let old = 0; old < slots; old += 1) {
       const high = digests[old * 2]!;
       const low = digests[old * 2 + 1]!;
@@ -104,12 +104,12 @@ export class KeyTable {
     }
   }
 
-  #numbers(slots: number): Float64Array | Uint32Array {
+  #allocateValues(slots: number): Float64Array | Uint32Array {
     return this.#words ? new Uint32Array(slots * this.columns) : new Float64Array(slots * this.columns);
   }
 }
 
 /** Two zeros mark a free slot, so the all-zero digest is stored with a low half of 1. */
-function inUse(high: number, low: number): number {
+function storedLowOf(high: number, low: number): number {
   return high === 0 && low === 0 ? 1 : low | 0;
 }

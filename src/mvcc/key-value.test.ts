@@ -60,9 +60,9 @@ describe('a KeyValue', () => {
     ['a group', '3b', 'wire type 3'],
     ['a key twice', '0a01610a0162', 'field 1 appears twice'],
     ['a version twice', '0a016120012001', 'field 4 appears twice'],
-  ])('is refused with %s', (_, bytes, why) => {
+  ])('is refused with %s', (_, bytes, reason) => {
     expect(() => parseKeyValue(hex(bytes))).toThrow(
-      expect.objectContaining({ code: 'not-etcd', message: expect.stringContaining(why) as string }),
+      expect.objectContaining({ code: 'not-etcd', message: expect.stringContaining(reason) as string }),
     );
   });
 
@@ -89,15 +89,15 @@ describe('a KeyValue', () => {
   });
 
   test('property: only throws the documented error', () => {
-    const sound = encodeKeyValue({ ...plain, lease: 2n ** 62n, value: Buffer.alloc(200, 1) });
-    const damaged = fc.tuple(fc.nat(sound.length - 1), fc.nat(255), fc.nat(sound.length)).map(([at, byte, end]) => {
-      const bytes = Buffer.from(sound);
+    const valid = encodeKeyValue({ ...plain, lease: 2n ** 62n, value: Buffer.alloc(200, 1) });
+    const damaged = fc.tuple(fc.nat(valid.length - 1), fc.nat(255), fc.nat(valid.length)).map(([at, byte, end]) => {
+      const bytes = Buffer.from(valid);
       bytes[at] = byte;
       return bytes.subarray(0, end);
     });
-    const rubbish = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
+    const garbage = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
     fc.assert(
-      fc.property(fc.oneof(rubbish, damaged), (bytes) => {
+      fc.property(fc.oneof(garbage, damaged), (bytes) => {
         for (const read of [parseKeyValue, keyOf]) {
           try {
             read(bytes);

@@ -10,7 +10,7 @@ import { expectWire, readFields, readInt64, skipValue, VARINT } from './protobuf
  * Yields the IDs of all leases in order. They use all 63 bits.
  * @throws WardenError `not-etcd`, `bolt-damaged`
  */
-export async function* leaseIdsOf(db: Bolt, signal?: AbortSignal): AsyncGenerator<bigint> {
+export async function* readLeaseIds(db: Bolt, signal?: AbortSignal): AsyncGenerator<bigint> {
   for await (const { key, value } of (await db.bucket('lease', signal))?.entries(signal) ?? []) {
     if (key.length !== 8) throw notEtcd(`a lease ID has ${key.length} bytes instead of 8`);
     const id = key.readBigInt64BE(0);

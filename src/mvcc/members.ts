@@ -21,22 +21,22 @@ export interface StoredMembership {
 }
 
 /** @throws WardenError `not-etcd`, `bolt-damaged` */
-export async function membersOf(db: Bolt, signal?: AbortSignal): Promise<StoredMembership> {
+export async function readStoredMembers(db: Bolt, signal?: AbortSignal): Promise<StoredMembership> {
   const members: StoredMember[] = [];
   const removed: bigint[] = [];
-  const present = await db.bucket('members', signal);
-  if (present !== undefined)
-    for await (const { key, value } of present.entries(signal)) members.push(parseMember(idOf(key), value.toString()));
-  const gone = await db.bucket('members_removed', signal);
-  if (gone !== undefined) for await (const { key } of gone.entries(signal)) removed.push(idOf(key));
+  const membersBucket = await db.bucket('members', signal);
+  if (membersBucket !== undefined)
+    for await (const { key, value } of membersBucket.entries(signal)) members.push(parseMember(idOf(key), value.toString()));
+  const removedBucket = await db.bucket('members_removed', signal);
+  if (removedBucket !== undefined) for await (const { key } of removedBucket.entries(signal)) removed.push(idOf(key));
   return { members, removed };
 }
 
 function parseMember(id: bigint, text: string): StoredMember {
-  const broken = (why: string): Error => notEtcd(`the entry for member ${id.toString(16)} ${why}`);
+  const broken = (reason: string): Error => notEtcd(`the entry for member ${id.toString(16)} ${reason}`);
   let fields: unknown;
   try {
-    fields = JSON.parse(text, exactly);
+    fields = JSON.parse(text, bigintReviver);
   } catch {
     throw broken('is not JSON');
   }
@@ -57,7 +57,7 @@ function parseMember(id: bigint, text: string): StoredMember {
 }
 
 /** Makes JSON.parse return integers as exact bigints; `value` is already rounded. */
-function exactly(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
+function bigintReviver(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
   return typeof value === 'number' && /^\d+$/.test(context?.source ?? '') ? BigInt(context!.source!) : value;
 }
 

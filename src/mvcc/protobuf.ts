@@ -30,10 +30,10 @@ export function readTag(cursor: Cursor): number {
 }
 
 /** Calls `take` for each field of a message; `take` must read or skip the field's value. */
-export function readFields(cursor: Cursor, take: (field: number, tag: number, cursor: Cursor) => void): void {
+export function readFields(cursor: Cursor, onField: (field: number, tag: number, cursor: Cursor) => void): void {
   while (cursor.at < cursor.bytes.length) {
     const tag = readTag(cursor);
-    take(tag >>> 3, tag, cursor);
+    onField(tag >>> 3, tag, cursor);
   }
 }
 
@@ -119,8 +119,8 @@ export function varintBytes(value: bigint): number[] {
   return bytes;
 }
 
-export function invalid(cursor: Cursor, why: string): Error {
-  return notEtcd(`${cursor.what} cannot be read: ${why}`);
+export function invalid(cursor: Cursor, reason: string): Error {
+  return notEtcd(`${cursor.what} cannot be read: ${reason}`);
 }
 
 function nextByte(cursor: Cursor, bytes: Buffer): number {

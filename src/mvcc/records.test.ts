@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { boltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import { recordsOf } from './records.ts';
+import { openRecords } from './records.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf } from './revision.ts';
 import type { RecordSource } from './source.ts';
 
 const revision = (main: number, sub = 0, tombstone = false): Buffer => encodeRevision({ main: BigInt(main), sub: BigInt(sub), tombstone });
 
 async function sourceOf(buckets: Record<string, Entries>): Promise<RecordSource> {
-  return recordsOf(await openBolt(inMemory(boltFile(buckets).bytes)));
+  return openRecords(await openBolt(inMemory(boltFile(buckets).bytes)));
 }
 
 async function mains(source: RecordSource, from?: bigint): Promise<bigint[]> {

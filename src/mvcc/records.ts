@@ -8,7 +8,7 @@ import type { RecordSource } from './source.ts';
  * @throws WardenError `not-etcd` without a bucket `key`. The source throws `bolt-damaged`, and
  * `not-etcd` for a key that is not a revision.
  */
-export async function recordsOf(db: Bolt, signal?: AbortSignal): Promise<RecordSource> {
+export async function openRecords(db: Bolt, signal?: AbortSignal): Promise<RecordSource> {
   const bucket = await db.bucket('key', signal);
   if (bucket === undefined) throw notEtcd('bucket "key" is missing');
   return {

@@ -13,7 +13,7 @@ export interface Versioned {
   readonly storageVersion?: string | undefined;
 }
 
-const KNOWN = { major: 3, minor: 7 };
+const NEWEST_SUPPORTED = { major: 3, minor: 7 };
 
 /**
  * @returns a user-facing explanation when the schema is newer, otherwise undefined
@@ -25,8 +25,8 @@ export function newerSchema({ storageVersion }: Versioned): string | undefined {
   const match = /^(\d{1,6})\.(\d{1,6})\.(\d{1,6})(?:[-+].*)?$/.exec(storageVersion);
   if (match === null) throw notEtcd('its storage version is malformed');
   const [major, minor] = [Number(match[1]), Number(match[2])];
-  if (major < KNOWN.major || (major === KNOWN.major && minor <= KNOWN.minor)) return undefined;
-  return `it was written by etcd ${major}.${minor}, and this version supports etcd up to ${KNOWN.major}.${KNOWN.minor}`;
+  if (major < NEWEST_SUPPORTED.major || (major === NEWEST_SUPPORTED.major && minor <= NEWEST_SUPPORTED.minor)) return undefined;
+  return `it was written by etcd ${major}.${minor}, and this version supports etcd up to ${NEWEST_SUPPORTED.major}.${NEWEST_SUPPORTED.minor}`;
 }
 
 /**

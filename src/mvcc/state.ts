@@ -46,7 +46,7 @@ export async function* liveRecords(
   const floor = history.compactionFinished < revision ? history.compactionFinished : revision;
   const survivors = await findSurvivors(source, { revision, upTo: revision, floor }, options);
   try {
-    const survives = survivors.judge();
+    const survives = survivors.createPredicate();
     for await (const batch of source.records({ signal: options.signal })) {
       const live: RawRecord[] = [];
       for (const record of batch) {

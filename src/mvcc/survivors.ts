@@ -22,7 +22,7 @@ export interface DigestOptions {
   readonly limitBytes?: number | undefined;
 }
 
-interface SurvivorQuestion {
+interface SurvivorQuery {
   readonly revision: bigint;
   /** The last revision whose records are evaluated; at most `revision`. */
   readonly upTo: bigint;
@@ -32,21 +32,21 @@ interface SurvivorQuestion {
 
 export interface Survivors {
   /** Returns a predicate for one pass. It must be called for every record with main <= upTo, in order. */
-  judge(): (record: RawRecord, main: bigint) => boolean;
+  createPredicate(): (record: RawRecord, main: bigint) => boolean;
   /** The number of keys that exist at `revision` and changed last after `upTo`. */
   readonly beyond: number;
   close(): Promise<void>;
 }
 
-const NOTE = 0;
-const ASK = 1;
+const ROW_UPDATE = 0;
+const ROW_LOOKUP = 1;
 
 /** @throws WardenError errors from `source`, `not-etcd` for a value without a key, `disk-full` from scratch files */
-export async function findSurvivors(source: RecordSource, question: SurvivorQuestion, options: DigestOptions = {}): Promise<Survivors> {
-  const { revision, upTo, floor } = question;
+export async function findSurvivors(source: RecordSource, query: SurvivorQuery, options: DigestOptions = {}): Promise<Survivors> {
+  const { revision, upTo, floor } = query;
   const { seed = 0, digest = digestKey, signal, scratch, limitBytes } = options;
   const out = new Uint32Array(2);
-  const kept = growingBits();
+  const kept = createBitmap();
   let beyond = 0;
   let ordinalAtUpTo = 0;
 
@@ -55,8 +55,8 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
   const fold = createKeyFold(
     {
       columns: 1,
-      apply(table, high, low, what, ordinal, index) {
-        if (what === NOTE) {
+      apply(table, high, low, rowKind, ordinal, index) {
+        if (rowKind === ROW_UPDATE) {
           // Two steps, because `claim` may replace `values`.
           const slot = table.claim(high, low);
           table.values[slot] = ordinal;
@@ -78,11 +78,11 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
         ordinal += 1;
         if (main <= upTo) ordinalAtUpTo = ordinal;
         digest(keyOf(value), seed, out);
-        fold.push(out[0]!, out[1]!, NOTE, isTombstone(key) ? -ordinal : ordinal);
+        fold.push(out[0]!, out[1]!, ROW_UPDATE, isTombstone(key) ? -ordinal : ordinal);
       }
       await fold.settle();
     }
-    if (fold.spilled) await askAll();
+    if (fold.spilled) await queueLookups();
     await fold.finish();
   } catch (error) {
     await fold.close();
@@ -90,7 +90,7 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
   }
 
   /** Spilled tables cannot be searched during a pass, so all lookups are queued in advance, and their results are stored in a bitmap. */
-  async function askAll(): Promise<void> {
+  async function queueLookups(): Promise<void> {
     const next = counter(floor);
     let index = -1;
     questions: for await (const batch of source.records({ signal })) {
@@ -101,7 +101,7 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
         const ordinal = next(main);
         if (isTombstone(key)) continue;
         digest(keyOf(value), seed, out);
-        fold.push(out[0]!, out[1]!, ASK, ordinal, index);
+        fold.push(out[0]!, out[1]!, ROW_LOOKUP, ordinal, index);
       }
       await fold.settle();
     }
@@ -109,7 +109,7 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
 
   return {
     beyond,
-    judge() {
+    createPredicate() {
       const next = counter(floor);
       let index = -1;
       return ({ key, value }, main) => {
@@ -136,7 +136,7 @@ function counter(floor: bigint): (main: bigint) => number {
   return (main) => (main > floor ? (ordinal += 1) : 0);
 }
 
-function growingBits(): { set(index: number): void; has(index: number): boolean } {
+function createBitmap(): { set(index: number): void; has(index: number): boolean } {
   let bytes = new Uint8Array(128);
   return {
     set(index) {

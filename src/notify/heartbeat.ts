@@ -4,12 +4,12 @@ import type { Secret } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { post } from './post.ts';
 
-const PAUSES_MS = [1_000, 5_000];
+const RETRY_DELAYS_MS = [1_000, 5_000];
 /** healthchecks.io responds with status 200 and this body to a ping that it ignores. */
-const REFUSED = /^\s*OK \((not found|rate limited)\)/i;
+const IGNORED_RESPONSE = /^\s*OK \((not found|rate limited)\)/i;
 
 /** Never rejects. @returns the error of the last attempt */
-export async function heartbeat(url: Secret, signal: AbortSignal): Promise<Error | undefined> {
+export async function sendHeartbeat(url: Secret, signal: AbortSignal): Promise<Error | undefined> {
   for (let attempt = 0; ; attempt++) {
     try {
       const address = url.read();
@@ -17,17 +17,17 @@ export async function heartbeat(url: Secret, signal: AbortSignal): Promise<Error
       const { status, body } = await post({ url: address, body: undefined }, signal);
       const { host } = new URL(address);
       if (status < 200 || status > 299) throw new WardenError('failed', `${host} responded with status ${status}`);
-      const refusal = REFUSED.exec(body)?.[1]?.toLowerCase();
+      const refusal = IGNORED_RESPONSE.exec(body)?.[1]?.toLowerCase();
       if (refusal === undefined) return undefined;
       const ignored = `${host} ignored the ping: ${refusal}`;
       if (refusal === 'not found')
         return new WardenError('failed', ignored, { hint: 'copy the ping URL again: the check may have been deleted' });
       throw new WardenError('failed', ignored);
     } catch (error) {
-      const pauseMs = PAUSES_MS[attempt];
-      if (pauseMs === undefined || signal.aborted) return asError(error);
+      const delayMs = RETRY_DELAYS_MS[attempt];
+      if (delayMs === undefined || signal.aborted) return asError(error);
       // oxlint-disable-next-line no-await-in-loop
-      await delay(pauseMs, undefined, { signal }).catch(() => undefined);
+      await delay(delayMs, undefined, { signal }).catch(() => undefined);
     }
   }
 }

@@ -2,26 +2,26 @@
 import { createHmac } from 'node:crypto';
 import type { Receiver } from '../config/types.ts';
 import { stepJson, stepLine } from '../step.ts';
-import type { Outgoing } from './post.ts';
+import type { OutgoingRequest } from './post.ts';
 import type { Notice } from './types.ts';
 
 /** WeCom accepts 2048 bytes, the others ten times as many. */
-const LONGEST_TEXT = 2_000;
+const MAX_TEXT_BYTES = 2_000;
 /** Alertmanager resolves an alert that is not resent within this time. */
-export const ALERT_LASTS_MS = 15 * 60_000;
+export const ALERT_TTL_MS = 15 * 60_000;
 
 type Escape = Readonly<Record<string, string>>;
 
 const PLAIN: Escape = {};
 /** Chat services would treat `<at …>`, `<@…>` and `<!channel>` as mentions. */
-const HARMLESS: Escape = { '<': '<\u200b' };
+const NO_MENTIONS: Escape = { '<': '<\u200b' };
 const FOR_SLACK: Escape = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
 
 export function messageFor(
   kind: Receiver['kind'],
   notices: readonly Notice[],
   to: { url: string; secret: string | undefined; nowMs: number },
-): Outgoing {
+): OutgoingRequest {
   const { url, secret, nowMs } = to;
   const text = (escape: Escape): string => textOf(notices, escape);
   switch (kind) {
@@ -41,30 +41,30 @@ export function messageFor(
         address.searchParams.set('timestamp', String(nowMs));
         address.searchParams.set('sign', hmac(secret, `${nowMs}\n${secret}`));
       }
-      return { url: address.href, body: { msgtype: 'text', text: { content: text(HARMLESS) } } };
+      return { url: address.href, body: { msgtype: 'text', text: { content: text(NO_MENTIONS) } } };
     }
     case 'feishu': {
       const timestamp = String(Math.floor(nowMs / 1000));
       const signed = secret === undefined ? {} : { timestamp, sign: hmac(`${timestamp}\n${secret}`, '') };
-      return { url, body: { ...signed, msg_type: 'text', content: { text: text(HARMLESS) } } };
+      return { url, body: { ...signed, msg_type: 'text', content: { text: text(NO_MENTIONS) } } };
     }
     case 'wecom':
-      return { url, body: { msgtype: 'text', text: { content: text(HARMLESS) } } };
+      return { url, body: { msgtype: 'text', text: { content: text(NO_MENTIONS) } } };
   }
 }
 
 /** Some receivers respond with status 200 and an error code. @returns the error, or undefined on success */
-export function rejection(kind: Receiver['kind'], answer: string): string | undefined {
+export function rejection(kind: Receiver['kind'], response: string): string | undefined {
   if (kind !== 'dingtalk' && kind !== 'feishu' && kind !== 'wecom') return undefined;
   let reply: Record<string, unknown>;
   try {
-    reply = Object(JSON.parse(answer)) as Record<string, unknown>;
+    reply = Object(JSON.parse(response)) as Record<string, unknown>;
   } catch {
     return 'the response is not JSON';
   }
   const code = reply['errcode'] ?? reply['code'] ?? reply['StatusCode'];
-  const sentence = reply['errmsg'] ?? reply['msg'] ?? reply['StatusMessage'];
-  return code !== undefined && Number(code) === 0 ? undefined : `code ${oneLine(String(code))}: ${oneLine(String(sentence))}`.slice(0, 300);
+  const detail = reply['errmsg'] ?? reply['msg'] ?? reply['StatusMessage'];
+  return code !== undefined && Number(code) === 0 ? undefined : `code ${oneLine(String(code))}: ${oneLine(String(detail))}`.slice(0, 300);
 }
 
 /** Formats one line per notice, as many as fit after escaping. */
@@ -77,14 +77,15 @@ function textOf(notices: readonly Notice[], escape: Escape): string {
       `[etcd-warden ${resolved ? 'resolved' : severity}] ${subject}${text} (${code})${next === undefined ? '' : `. Next: ${next}`}`,
     );
   });
-  let whole = '';
+  let result = '';
   for (const [index, plain] of lines.entries()) {
     const more = `and ${lines.length - index} more`;
     const line = escaped(plain, escape);
-    if (Buffer.byteLength(`${whole}\n${line}\n${more}`) > LONGEST_TEXT) return whole === '' ? cut(plain, escape) : `${whole}\n${more}`;
-    whole = whole === '' ? line : `${whole}\n${line}`;
+    if (Buffer.byteLength(`${result}\n${line}\n${more}`) > MAX_TEXT_BYTES)
+      return result === '' ? truncate(plain, escape) : `${result}\n${more}`;
+    result = result === '' ? line : `${result}\n${line}`;
   }
-  return whole;
+  return result;
 }
 
 function nextOf({ resolved, steps: [first] = [] }: Notice): string | undefined {
@@ -96,16 +97,16 @@ function escaped(text: string, escape: Escape): string {
 }
 
 /** Truncates a line, but never inside a character or its escape sequence. */
-function cut(line: string, escape: Escape): string {
-  let whole = '';
+function truncate(line: string, escape: Escape): string {
+  let result = '';
   let bytes = 0;
   for (const character of line) {
     const next = escape[character] ?? character;
     bytes += Buffer.byteLength(next);
-    if (bytes > LONGEST_TEXT - 10) break;
-    whole += next;
+    if (bytes > MAX_TEXT_BYTES - 10) break;
+    result += next;
   }
-  return `${whole} ...`;
+  return `${result} ...`;
 }
 
 /** Removes line breaks, control characters and characters that reverse the reading direction. */
@@ -127,7 +128,7 @@ function alert(notice: Notice, nowMs: number): Record<string, unknown> {
     labels: { alertname: `EtcdWarden${name}`, severity, ...(cluster === undefined ? {} : { cluster }) },
     annotations: { summary: oneLine(text), ...(next === undefined ? {} : { next: oneLine(next) }) },
     startsAt: new Date(sinceMs).toISOString(),
-    endsAt: new Date(resolved ? nowMs : nowMs + ALERT_LASTS_MS).toISOString(),
+    endsAt: new Date(resolved ? nowMs : nowMs + ALERT_TTL_MS).toISOString(),
   };
 }
 

@@ -7,11 +7,11 @@ import type { Config, Receiver, Secret } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
-import { ALERT_LASTS_MS } from './messages.ts';
+import { ALERT_TTL_MS } from './messages.ts';
 import type { send } from './send.ts';
 import type { Condition, Notice } from './types.ts';
 
-export interface MessengerPorts {
+export interface NotifierPorts {
   readonly clock: { now(): number; monotonicMs(): number };
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -21,11 +21,11 @@ export interface MessengerPorts {
 }
 
 /** Chat bots accept 20 messages per minute. */
-const PAUSE_MS = 10_000;
+const MIN_SEND_INTERVAL_MS = 10_000;
 const FIRST_RETRY_MS = 30_000;
-const LONGEST_RETRY_MS = 60 * 60_000;
+const MAX_RETRY_MS = 60 * 60_000;
 /** Problems that often clear automatically must last this many times longer before they are reported. */
-const PATIENCE = 60;
+const TRANSIENT_DELAY_FACTOR = 60;
 
 /** Times are monotonic, except `sinceMs`. */
 interface Problem {
@@ -47,13 +47,13 @@ interface ReceiverState {
   busy: boolean;
 }
 
-export class Messenger {
-  readonly #ports: MessengerPorts;
+export class Notifier {
+  readonly #ports: NotifierPorts;
   readonly #problems = new Map<string, Problem>();
   #receivers = new Map<string, ReceiverState>();
   #config: Config['notify'];
 
-  constructor(config: Config['notify'], ports: MessengerPorts) {
+  constructor(config: Config['notify'], ports: NotifierPorts) {
     this.#ports = ports;
     this.#config = config;
     this.configure(config);
@@ -68,7 +68,7 @@ export class Messenger {
     const before = this.#receivers;
     this.#receivers = new Map();
     for (const receiver of config.receivers) {
-      const [address, secret] = [valueOf(receiver.url), valueOf(receiver.secret)];
+      const [address, secret] = [tryReadSecret(receiver.url), tryReadSecret(receiver.secret)];
       const known = before.get(receiver.kind);
       const state =
         known !== undefined && known.address === address
@@ -82,10 +82,10 @@ export class Messenger {
     }
   }
 
-  /** @param ours whether this daemon is active for a cluster. Problems of other clusters are dropped, not reported as resolved. */
-  update(conditions: readonly Condition[], ours: (cluster: string) => boolean): void {
+  /** @param isActiveFor whether this daemon is active for a cluster. Problems of other clusters are dropped, not reported as resolved. */
+  update(conditions: readonly Condition[], isActiveFor: (cluster: string) => boolean): void {
     const atMs = this.#ports.clock.monotonicMs();
-    const isOurs = ({ cluster }: Condition): boolean => cluster === undefined || ours(cluster);
+    const isOurs = ({ cluster }: Condition): boolean => cluster === undefined || isActiveFor(cluster);
     const current = byKey(conditions.filter(isOurs));
     for (const [key, condition] of current) {
       const problem = this.#problems.get(key);
@@ -108,12 +108,12 @@ export class Messenger {
 
   #due({ receiver, sent }: ReceiverState, atMs: number): Map<string, Notice> {
     const { afterMs, repeatMs } = this.#config;
-    const everyMs = receiver.kind === 'alertmanager' ? ALERT_LASTS_MS / 3 : repeatMs;
+    const everyMs = receiver.kind === 'alertmanager' ? ALERT_TTL_MS / 3 : repeatMs;
     const due = new Map<string, Notice>();
     for (const [key, { condition, sinceMs, beganMs, endedMs }] of this.#problems) {
       const sentMs = sent.get(key);
       const resolved = endedMs !== undefined;
-      const waitMs = condition.patient === true ? PATIENCE * afterMs : afterMs;
+      const waitMs = condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs;
       const isDue = resolved
         ? sentMs !== undefined && atMs - endedMs >= afterMs
         : sentMs === undefined
@@ -137,11 +137,11 @@ export class Messenger {
         else sent.set(key, atMs);
       }
       state.failures = 0;
-      state.notBeforeMs = clock.monotonicMs() + PAUSE_MS;
+      state.notBeforeMs = clock.monotonicMs() + MIN_SEND_INTERVAL_MS;
       metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'ok' });
     } catch (error) {
       if (signal.aborted) return;
-      const inMs = Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** state.failures);
+      const inMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** state.failures);
       state.failures += 1;
       state.notBeforeMs = clock.monotonicMs() + inMs;
       metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'failed' });
@@ -153,7 +153,7 @@ export class Messenger {
 }
 
 /** Returns undefined if there is no secret or it cannot be read now. Sending reports the read error. */
-function valueOf(secret: Secret | undefined): string | undefined {
+function tryReadSecret(secret: Secret | undefined): string | undefined {
   try {
     return secret?.read();
   } catch {

@@ -2,9 +2,9 @@
 import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../proxy.ts';
-import { TRUST_EACH, trustMachine } from '../trust.ts';
+import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../trust.ts';
 
-export interface Outgoing {
+export interface OutgoingRequest {
   readonly url: string;
   /** If undefined, a GET request is sent. */
   readonly body: unknown;
@@ -21,19 +21,19 @@ const MAX_REPLY_LENGTH = 64 * 1024;
 const MAX_REDIRECTS = 3;
 
 /** @throws WardenError `failed`, `timeout`, and the signal's reason */
-export async function post(message: Outgoing, signal: AbortSignal): Promise<Reply> {
-  const late = AbortSignal.timeout(TIMEOUT_MS);
-  const both = AbortSignal.any([signal, late]);
+export async function post(message: OutgoingRequest, signal: AbortSignal): Promise<Reply> {
+  const deadline = AbortSignal.timeout(TIMEOUT_MS);
+  const both = AbortSignal.any([signal, deadline]);
   const first = new URL(message.url);
   let at = first;
   for (let redirects = 0; ; redirects++) {
     let reply: Reply & { readonly location: string | undefined };
     try {
       // oxlint-disable-next-line no-await-in-loop
-      reply = await once(at, message, both);
+      reply = await requestOnce(at, message, both);
     } catch (error) {
       signal.throwIfAborted();
-      if (late.aborted) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
+      if (deadline.aborted) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
       throw new WardenError('failed', `${first.host} is unreachable: ${(error as NodeJS.ErrnoException).code ?? asError(error).name}`);
     }
     if (reply.status < 300 || reply.status > 399) return reply;
@@ -50,12 +50,16 @@ export async function post(message: Outgoing, signal: AbortSignal): Promise<Repl
 }
 
 /** Avoids `fetch`, because its connection pool would stay in the daemon's memory. */
-async function once(url: URL, { body, token }: Outgoing, signal: AbortSignal): Promise<Reply & { readonly location: string | undefined }> {
+async function requestOnce(
+  url: URL,
+  { body, token }: OutgoingRequest,
+  signal: AbortSignal,
+): Promise<Reply & { readonly location: string | undefined }> {
   const secure = url.protocol === 'https:';
-  if (secure) trustMachine();
+  if (secure) trustSystemCas();
   const { request, Agent } = secure ? await import('node:https') : await import('node:http');
   const text = body === undefined ? undefined : JSON.stringify(body);
-  const agent = new Agent({ ...TRUST_EACH, proxyEnv: proxyEnvFor(url.href, process.env) });
+  const agent = new Agent({ ...ALLOW_PARTIAL_CHAIN, proxyEnv: proxyEnvFor(url.href, process.env) });
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const outgoing = request(url, {
     agent,
@@ -70,12 +74,12 @@ async function once(url: URL, { body, token }: Outgoing, signal: AbortSignal): P
   outgoing.end(text);
   try {
     const response = await promise;
-    let answer = '';
+    let responseBody = '';
     for await (const chunk of response.setEncoding('utf8')) {
-      answer += chunk as string;
-      if (answer.length > MAX_REPLY_LENGTH) break;
+      responseBody += chunk as string;
+      if (responseBody.length > MAX_REPLY_LENGTH) break;
     }
-    return { status: response.statusCode ?? 0, body: answer, location: response.headers.location };
+    return { status: response.statusCode ?? 0, body: responseBody, location: response.headers.location };
   } finally {
     outgoing.destroy();
     agent.destroy();

@@ -10,11 +10,11 @@ export async function send({ kind, url, secret }: Receiver, notices: readonly No
   const { status, body } = await post(messageFor(kind, notices, { ...keys, nowMs }), signal);
   if (status < 200 || status > 299) throw new WardenError('failed', `${kind}: ${new URL(keys.url).host} responded with status ${status}`);
   const why = rejection(kind, body);
-  if (why !== undefined) throw new WardenError('failed', `${kind} rejected the notification: ${without(why, keys)}`);
+  if (why !== undefined) throw new WardenError('failed', `${kind} rejected the notification: ${redact(why, keys)}`);
 }
 
 /** Redacts secrets from a receiver's response, which may quote the key that it rejects. */
-function without(text: string, { url, secret }: { url: string; secret: string | undefined }): string {
+function redact(text: string, { url, secret }: { url: string; secret: string | undefined }): string {
   const { pathname, searchParams } = new URL(url);
   const keys = [secret ?? '', ...pathname.split('/'), ...searchParams.values()].filter((key) => key.length >= 8);
   return keys.reduce((left, key) => left.replaceAll(key, '***'), text);

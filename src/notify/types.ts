@@ -11,7 +11,7 @@ export interface Condition {
   /** What to do now, in this order. */
   readonly steps?: readonly Step[] | undefined;
   /** The problem often clears automatically, so it must last longer before a notification is sent. */
-  readonly patient?: true;
+  readonly transient?: true;
 }
 
 export interface Notice extends Condition {

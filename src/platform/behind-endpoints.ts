@@ -9,12 +9,12 @@ import type { EtcdProcess } from './etcd-processes.ts';
 import { valueOf } from './settings.ts';
 
 const DEFAULT_URL = 'http://localhost:2379';
-const LOOKUP_MS = 2_000;
-const EVERY_ADDRESS: ReadonlySet<string> = new Set(['', '0.0.0.0', '[::]']);
+const DNS_LOOKUP_TIMEOUT_MS = 2_000;
+const WILDCARD_ADDRESSES: ReadonlySet<string> = new Set(['', '0.0.0.0', '[::]']);
 
-/** The port alone proves nothing: see {@link behindEndpoints}. */
+/** The port alone proves nothing: see {@link findProcessesBehindEndpoints}. */
 export function hasPortOf(process: EtcdProcess, endpoints: readonly string[]): boolean {
-  const ports = [...listened(process), ...urlsIn(valueOf(process, 'advertise-client-urls'))].map(portOf);
+  const ports = [...listenUrlsOf(process), ...urlsIn(valueOf(process, 'advertise-client-urls'))].map(portOf);
   return endpoints.some((endpoint) => ports.includes(portOf(endpoint)));
 }
 
@@ -23,21 +23,21 @@ export function hasPortOf(process: EtcdProcess, endpoints: readonly string[]): b
  * address. A forwarded port proves nothing.
  * @param root the /proc directory that `processes` were read from
  */
-export async function behindEndpoints(
+export async function findProcessesBehindEndpoints(
   processes: readonly EtcdProcess[],
   endpoints: readonly string[],
   root: string,
 ): Promise<ReadonlySet<EtcdProcess>> {
-  const here = await networkOf(join(root, 'self'));
-  const networks = await Promise.all(processes.map(({ folder }) => networkOf(folder)));
+  const here = await readNetwork(join(root, 'self'));
+  const networks = await Promise.all(processes.map(({ directory }) => readNetwork(directory)));
   const found = new Set<EtcdProcess>();
   for (const endpoint of endpoints)
-    for (const host of await addressesOf(hostOf(endpoint))) {
+    for (const host of await resolveAddresses(hostOf(endpoint))) {
       const isHere = isLoopback(host) || here.addresses.has(host);
       const serving = processes.filter((process, index) => {
         const { id, addresses } = networks[index]!;
         if (isHere ? id !== here.id : !addresses.has(host)) return false;
-        return listened(process).some((url) => portOf(url) === portOf(endpoint) && listensAt(hostOf(url), host));
+        return listenUrlsOf(process).some((url) => portOf(url) === portOf(endpoint) && listensAt(hostOf(url), host));
       });
       // Separate network namespaces can have the same address.
       if (serving.length === 1) found.add(serving[0]!);
@@ -45,7 +45,7 @@ export async function behindEndpoints(
   return found;
 }
 
-function listened(process: EtcdProcess): string[] {
+function listenUrlsOf(process: EtcdProcess): string[] {
   return urlsIn(valueOf(process, 'listen-client-urls') || DEFAULT_URL);
 }
 
@@ -54,7 +54,7 @@ function urlsIn(list = ''): string[] {
 }
 
 function listensAt(host: string, address: string): boolean {
-  return EVERY_ADDRESS.has(host) || host === address || (host === 'localhost' && (address === '127.0.0.1' || address === '[::1]'));
+  return WILDCARD_ADDRESSES.has(host) || host === address || (host === 'localhost' && (address === '127.0.0.1' || address === '[::1]'));
 }
 
 function isLoopback(address: string): boolean {
@@ -67,24 +67,24 @@ interface Network {
 }
 
 /** Every user may read these files, but not the namespace link. Each network namespace has its own files. */
-async function networkOf(process: string): Promise<Network> {
+async function readNetwork(process: string): Promise<Network> {
   const read = (name: string): Promise<string> => readFile(join(process, 'net', name), 'utf8').catch(() => '');
-  const four = (await read('fib_trie')).matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
-  const six = (await read('if_inet6')).matchAll(/^[\da-f]{32}/gm);
+  const ipv4 = (await read('fib_trie')).matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
+  const ipv6 = (await read('if_inet6')).matchAll(/^[\da-f]{32}/gm);
   const addresses = [
-    ...Array.from(four, ([, address]) => address!),
-    ...Array.from(six, ([digits]) => `[${digits.match(/.{4}/g)!.join(':')}]`),
+    ...Array.from(ipv4, ([, address]) => address!),
+    ...Array.from(ipv6, ([digits]) => `[${digits.match(/.{4}/g)!.join(':')}]`),
   ];
   const file = await stat(join(process, 'net', 'dev')).catch(() => undefined);
   return { id: file?.ino, addresses: new Set(addresses.map(hostOf)) };
 }
 
-async function addressesOf(host: string): Promise<readonly string[]> {
+async function resolveAddresses(host: string): Promise<readonly string[]> {
   if (/^\[|^[\d.]+$/.test(host)) return [host];
   if (host === 'localhost') return ['127.0.0.1', '[::1]'];
-  const { promise: late, resolve } = Promise.withResolvers<undefined>();
-  const timer = setTimeout(() => resolve(undefined), LOOKUP_MS);
-  const found = await Promise.race([lookup(host, { all: true }).catch(() => undefined), late]);
+  const { promise: timedOut, resolve } = Promise.withResolvers<undefined>();
+  const timer = setTimeout(() => resolve(undefined), DNS_LOOKUP_TIMEOUT_MS);
+  const found = await Promise.race([lookup(host, { all: true }).catch(() => undefined), timedOut]);
   clearTimeout(timer);
   return found?.map(({ address, family }) => hostOf(family === 6 ? `[${address}]` : address)) ?? [];
 }

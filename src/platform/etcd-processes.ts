@@ -8,33 +8,33 @@ import { configFileOf, givenSettings, type UsedSettings, withConfigFile } from '
 
 export interface EtcdProcess extends UsedSettings {
   /** The process's directory in /proc. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** @param root replaces /proc in tests */
-export async function* etcdProcesses(root = '/proc'): AsyncGenerator<EtcdProcess> {
+export async function* listEtcdProcesses(root = '/proc'): AsyncGenerator<EtcdProcess> {
   // This directory exists only on Linux.
   for (const pid of await readdir(root).catch((): string[] => [])) {
     if (!/^\d+$/.test(pid)) continue;
-    const folder = join(root, pid);
-    const used = await settingsOf(folder);
-    if (used !== undefined) yield { folder, ...used };
+    const directory = join(root, pid);
+    const used = await readProcessSettings(directory);
+    if (used !== undefined) yield { directory, ...used };
   }
 }
 
-async function settingsOf(process: string): Promise<UsedSettings | undefined> {
+async function readProcessSettings(process: string): Promise<UsedSettings | undefined> {
   // A process can exit at any time.
-  const words = ((await text(join(process, 'cmdline'))) ?? '').split('\0').slice(0, -1);
-  if (!/(^|\/)etcd$/.test(words[0] ?? '')) return undefined;
+  const argv = ((await tryReadText(join(process, 'cmdline'))) ?? '').split('\0').slice(0, -1);
+  if (!/(^|\/)etcd$/.test(argv[0] ?? '')) return undefined;
   // Restores and other tools run etcd to query its version. Such a process serves nothing and has no data.
-  if (words.slice(1).some((word) => /^--?(?:version|help|h)$/.test(word))) return undefined;
-  const environment = await text(join(process, 'environ'));
-  const given = givenSettings(words.slice(1), environment?.split('\0') ?? []);
+  if (argv.slice(1).some((arg) => /^--?(?:version|help|h)$/.test(arg))) return undefined;
+  const environment = await tryReadText(join(process, 'environ'));
+  const given = givenSettings(argv.slice(1), environment?.split('\0') ?? []);
   if (configFileOf(given) === undefined) return { settings: given, complete: environment !== undefined };
   // The process may run in a container with its own file system.
-  return withConfigFile(given, (file) => text(isAbsolute(file) ? join(process, 'root', file) : join(process, 'cwd', file)));
+  return withConfigFile(given, (file) => tryReadText(isAbsolute(file) ? join(process, 'root', file) : join(process, 'cwd', file)));
 }
 
-function text(path: string): Promise<string | undefined> {
+function tryReadText(path: string): Promise<string | undefined> {
   return readFile(path, 'utf8').catch(() => undefined);
 }

@@ -2,12 +2,12 @@
 import { realpath, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { hex } from '../etcd/ids.ts';
-import { writerOf } from '../local-data/data-dir.ts';
-import { behindEndpoints, hasPortOf } from './behind-endpoints.ts';
-import { etcdProcesses, type EtcdProcess } from './etcd-processes.ts';
+import { readWalIdentity } from '../local-data/data-dir.ts';
+import { findProcessesBehindEndpoints, hasPortOf } from './behind-endpoints.ts';
+import { listEtcdProcesses, type EtcdProcess } from './etcd-processes.ts';
 import { valueOf } from './settings.ts';
 
-export interface PlaceInUse {
+export interface DataDirInUse {
   readonly member: string;
   readonly dataDir: string;
   /** Undefined if the WAL is inside the data directory. */
@@ -33,48 +33,50 @@ export interface WantedEtcd {
  * Covers only the etcd processes that this user may inspect.
  * @param root replaces /proc in tests
  */
-export async function placesInUse({ endpoints, clusterIds = [] }: WantedEtcd, root = '/proc'): Promise<PlaceInUse[]> {
+export async function findDataDirsInUse({ endpoints, clusterIds = [] }: WantedEtcd, root = '/proc'): Promise<DataDirInUse[]> {
   const processes: EtcdProcess[] = [];
-  for await (const process of etcdProcesses(root)) if (hasPortOf(process, endpoints)) processes.push(process);
-  const found = new Map<string, PlaceInUse>();
+  for await (const process of listEtcdProcesses(root)) if (hasPortOf(process, endpoints)) processes.push(process);
+  const found = new Map<string, DataDirInUse>();
   let behind: ReadonlySet<EtcdProcess> | undefined;
   for (const process of processes) {
-    const place = await placeOf(process);
-    const cluster = clusterIds.length === 0 ? undefined : await clusterAt(place);
+    const paths = await readDataPaths(process);
+    const cluster = clusterIds.length === 0 ? undefined : await readClusterId(paths);
     const isOurs =
-      cluster === undefined ? (behind ??= await behindEndpoints(processes, endpoints, root)).has(process) : clusterIds.includes(cluster);
-    if (isOurs) found.set(place.dataDir, place);
+      cluster === undefined
+        ? (behind ??= await findProcessesBehindEndpoints(processes, endpoints, root)).has(process)
+        : clusterIds.includes(cluster);
+    if (isOurs) found.set(paths.dataDir, paths);
   }
   return [...found.values()];
 }
 
-async function placeOf(process: EtcdProcess): Promise<PlaceInUse> {
+async function readDataPaths(process: EtcdProcess): Promise<DataDirInUse> {
   const member = valueOf(process, 'name') ?? 'default';
   const walDir = valueOf(process, 'wal-dir') || undefined;
-  const folder = join(process.folder, 'root');
-  const isReadable = await stat(folder).then(
+  const directory = join(process.directory, 'root');
+  const isReadable = await stat(directory).then(
     () => true,
     () => false,
   );
   return {
     member,
-    dataDir: await dataDirOf(process, member),
-    walDir: walDir && (await absolute(walDir, process)),
-    root: isReadable ? folder : '/',
+    dataDir: await resolveDataDir(process, member),
+    walDir: walDir && (await resolveAbsolute(walDir, process)),
+    root: isReadable ? directory : '/',
   };
 }
 
-async function clusterAt({ dataDir, walDir, root }: PlaceInUse): Promise<string | undefined> {
-  const found = await writerOf({ dataDir: join(root, dataDir), walDir: walDir && join(root, walDir) }).catch(() => undefined);
+async function readClusterId({ dataDir, walDir, root }: DataDirInUse): Promise<string | undefined> {
+  const found = await readWalIdentity({ dataDir: join(root, dataDir), walDir: walDir && join(root, walDir) }).catch(() => undefined);
   return found?.kind === 'known' ? hex(found.clusterId) : undefined;
 }
 
-async function dataDirOf(process: EtcdProcess, member: string): Promise<string> {
+async function resolveDataDir(process: EtcdProcess, member: string): Promise<string> {
   const given = valueOf(process, 'data-dir');
   // The environment, which only root and the etcd user can read, may specify a different directory.
-  return given === undefined && !process.complete ? USUAL_DATA_DIR : absolute(given || `${member}.etcd`, process);
+  return given === undefined && !process.complete ? USUAL_DATA_DIR : resolveAbsolute(given || `${member}.etcd`, process);
 }
 
-async function absolute(path: string, { folder }: EtcdProcess): Promise<string> {
-  return isAbsolute(path) ? path : join(await realpath(join(folder, 'cwd')).catch(() => '/'), path);
+async function resolveAbsolute(path: string, { directory }: EtcdProcess): Promise<string> {
+  return isAbsolute(path) ? path : join(await realpath(join(directory, 'cwd')).catch(() => '/'), path);
 }

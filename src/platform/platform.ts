@@ -4,10 +4,10 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findEtcdUnit, placesIn, readText, type Places } from './systemd-unit.ts';
-import { type Platform, TABLE } from './table.ts';
+import { findEtcdUnit, etcdPathsIn, readText, type EtcdPaths } from './systemd-unit.ts';
+import { type Platform, PLATFORM_TABLE } from './table.ts';
 
-export interface DetectedPlatform extends Places {
+export interface DetectedPlatform extends EtcdPaths {
   readonly platform: Platform;
   readonly reason: string;
   /** The systemd unit name without `.service`, or `NAMESPACE/NAME` of a StatefulSet. */
@@ -26,7 +26,7 @@ const FOUND_BY_FILES = ['rke2', 'k3s', 'openshift', 'kubeadm'] as const;
 export async function detectPlatform(signal: AbortSignal, root = '/'): Promise<DetectedPlatform> {
   signal.throwIfAborted();
   for (const platform of FOUND_BY_FILES)
-    for (const path of TABLE[platform].signs) {
+    for (const path of PLATFORM_TABLE[platform].markerPaths) {
       if (!(await exists(join(root, path)))) continue;
       const reason = `/${path} exists`;
       if (platform === 'openshift')
@@ -35,12 +35,12 @@ export async function detectPlatform(signal: AbortSignal, root = '/'): Promise<D
           openshift: true,
           reason: `${reason}: this is OpenShift. Restore it with its own cluster-restore.sh, not with this plan`,
         };
-      return { platform, reason, ...(platform === 'kubeadm' ? placesIn((await readText(join(root, path))) ?? '') : {}) };
+      return { platform, reason, ...(platform === 'kubeadm' ? etcdPathsIn((await readText(join(root, path))) ?? '') : {}) };
     }
   const found = await findEtcdUnit(root);
   if (found === undefined) return { platform: 'plain', reason: 'this host has no RKE2, k3s, kubeadm or systemd unit for etcd' };
-  const { name, folder, ...places } = found;
-  return { platform: 'systemd', reason: `${name}.service is in /${folder}`, unit: name, ...places };
+  const { name, directory, ...paths } = found;
+  return { platform: 'systemd', reason: `${name}.service is in /${directory}`, unit: name, ...paths };
 }
 
 function exists(path: string): Promise<boolean> {

@@ -22,7 +22,7 @@ export interface Rancher {
 }
 
 export const RKE2: Rancher = {
-  ...placesOf('rke2'),
+  ...pathsOf('rke2'),
   product: 'RKE2',
   unit: 'rke2-server',
   port: 9345,
@@ -32,7 +32,7 @@ export const RKE2: Rancher = {
 };
 
 export const K3S: Rancher = {
-  ...placesOf('k3s'),
+  ...pathsOf('k3s'),
   product: 'k3s',
   unit: 'k3s',
   port: 6443,
@@ -41,7 +41,7 @@ export const K3S: Rancher = {
   crictl: undefined,
 };
 
-function placesOf<T extends Rancher['name']>(name: T): Pick<Rancher, 'config' | 'server'> & { readonly name: T } {
+function pathsOf<T extends Rancher['name']>(name: T): Pick<Rancher, 'config' | 'server'> & { readonly name: T } {
   return { name, config: `/etc/rancher/${name}/config.yaml`, server: `/var/lib/rancher/${name}/server` };
 }
 
@@ -50,11 +50,11 @@ function placesOf<T extends Rancher['name']>(name: T): Pick<Rancher, 'config' | 
  * earlier files, and the last value of an argument wins.
  */
 export function changeRancher({ config, unit, crictl }: Rancher, settings: readonly NewSetting[]): string[] {
-  const folder = `${config}.d`;
+  const directory = `${config}.d`;
   return [
-    `mkdir -p ${folder}`,
+    `mkdir -p ${directory}`,
     ...settings.map(
-      ({ flag, value }) => `${command('printf', String.raw`etcd-arg+:\n- %s\n`, `${flag}=${value}`)} > ${folder}/zz-etcd-${flag}.yaml`,
+      ({ flag, value }) => `${command('printf', String.raw`etcd-arg+:\n- %s\n`, `${flag}=${value}`)} > ${directory}/zz-etcd-${flag}.yaml`,
     ),
     command('systemctl', 'restart', unit),
     // The service is ready before the kubelet has restarted etcd. This command shows the age of the etcd container.

@@ -59,19 +59,19 @@ function valueFrom(source: Setting['source'], settings: readonly Setting[], name
 }
 
 /**
- * @param words the arguments of etcd
+ * @param args the arguments of etcd
  * @param environment lines of the form `NAME=value`
  */
-export function givenSettings(words: readonly string[], environment: Iterable<string>): Setting[] {
-  return [...settingsInWords(words), ...settingsInVariables(environment)];
+export function givenSettings(args: readonly string[], environment: Iterable<string>): Setting[] {
+  return [...settingsInArgs(args), ...settingsInVariables(environment)];
 }
 
 /** Accepts `--flag value`, `--flag=value` and `--flag`, with one or two dashes, as Go's flag package does. */
-function settingsInWords(words: readonly string[]): Setting[] {
-  return words.flatMap((word, index): Setting[] => {
-    const [, name, value] = /^--?([a-z][^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+function settingsInArgs(args: readonly string[]): Setting[] {
+  return args.flatMap((arg, index): Setting[] => {
+    const [, name, value] = /^--?([a-z][^=]*)(?:=(.*))?$/s.exec(arg) ?? [];
     if (name === undefined) return [];
-    const next = words[index + 1] ?? '-';
+    const next = args[index + 1] ?? '-';
     return [{ name, value: value ?? (next.startsWith('-') ? 'true' : next), source: 'flag' }];
   });
 }

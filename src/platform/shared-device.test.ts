@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeNetwork, fakeProcess, type FakeProcess } from '../../test/support/fake-proc.ts';
-import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
-import { dataDirBeside, sharedDeviceWarning } from './shared-device.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { findDataDirOnSameDevice, sharedDeviceWarning } from './shared-device.ts';
 
 describe('a device shared with etcd', () => {
   test('is reported with both directories', async () => {
-    const folder = join(tmpdir(), 'not', 'yet', 'made');
-    expect(await sharedDeviceWarning(folder, tmpdir(), { endpoints: [] })).toContain(
+    const directory = join(tmpdir(), 'not', 'yet', 'made');
+    expect(await sharedDeviceWarning(directory, tmpdir(), { endpoints: [] })).toContain(
       `the same device as etcd's data directory ${tmpdir()}`,
     );
   });
@@ -24,16 +24,16 @@ describe('a device shared with etcd', () => {
   test('is detected when etcd gets its data directory from an environment variable, as packages start it', async () => {
     // Start a process named etcd whose environment has a directory on this device and a port that no real etcd on this host uses.
     const url = 'http://127.0.0.1:1';
-    const folder = mkdtempSync(join(tmpdir(), 'packaged-'));
-    copyFileSync('/bin/sleep', join(folder, 'etcd'));
-    const etcd = spawn(join(folder, 'etcd'), ['60'], { env: { ETCD_DATA_DIR: folder, ETCD_LISTEN_CLIENT_URLS: url } });
+    const directory = mkdtempSync(join(tmpdir(), 'packaged-'));
+    copyFileSync('/bin/sleep', join(directory, 'etcd'));
+    const etcd = spawn(join(directory, 'etcd'), ['60'], { env: { ETCD_DATA_DIR: directory, ETCD_LISTEN_CLIENT_URLS: url } });
     await once(etcd, 'spawn');
     try {
-      expect(await dataDirBeside(folder, undefined, { endpoints: [url] })).toBe(folder);
+      expect(await findDataDirOnSameDevice(directory, undefined, { endpoints: [url] })).toBe(directory);
     } finally {
       etcd.kill('SIGKILL');
       await once(etcd, 'exit');
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 
@@ -44,41 +44,41 @@ describe('a device shared with etcd', () => {
   describe('is detected', () => {
     let proc: string;
     beforeEach(() => {
-      proc = temporaryFolder('proc');
+      proc = temporaryDirectory('proc');
       fakeNetwork(proc, []);
     });
-    afterEach(() => removeFolder(proc));
+    afterEach(() => removeDirectory(proc));
 
     const dataDir = tmpdir();
-    const beside = (folder: string): Promise<string | undefined> =>
-      dataDirBeside(folder, undefined, { endpoints: ['https://127.0.0.1:2379'] }, proc);
+    const findOnSameDevice = (directory: string): Promise<string | undefined> =>
+      findDataDirOnSameDevice(directory, undefined, { endpoints: ['https://127.0.0.1:2379'] }, proc);
 
     test.each<[string, FakeProcess]>([
-      ['from the command line', { words: ['etcd', '--name', 'x', '-data-dir=/proc', '--data-dir', dataDir] }],
+      ['from the command line', { argv: ['etcd', '--name', 'x', '-data-dir=/proc', '--data-dir', dataDir] }],
       [
         'from the configuration file, which may be JSON',
         {
-          words: ['etcd', '--config-file=/etcd.json', '--data-dir=/proc'],
+          argv: ['etcd', '--config-file=/etcd.json', '--data-dir=/proc'],
           files: { 'etcd.json': JSON.stringify({ 'data-dir': dataDir }) },
         },
       ],
       [
         'by one of the ports that it serves',
-        { words: ['etcd', '--listen-client-urls=http://[::]:2381,https://0.0.0.0:2379', '--data-dir', dataDir] },
+        { argv: ['etcd', '--listen-client-urls=http://[::]:2381,https://0.0.0.0:2379', '--data-dir', dataDir] },
       ],
     ])('%s', async (_, process) => {
       fakeProcess(proc, 17, process);
-      expect(await beside(proc)).toBe(dataDir);
+      expect(await findOnSameDevice(proc)).toBe(dataDir);
     });
 
     test('when etcd uses its default data directory, under its working directory', async () => {
-      fakeProcess(proc, 17, { words: ['etcd', '--name=m1'], environment: [] });
-      expect(await beside(proc)).toMatch(/\/17\/files\/m1\.etcd$/);
+      fakeProcess(proc, 17, { argv: ['etcd', '--name=m1'], environment: [] });
+      expect(await findOnSameDevice(proc)).toMatch(/\/17\/files\/m1\.etcd$/);
     });
 
     test('but not for an etcd on other ports', async () => {
-      fakeProcess(proc, 17, { words: ['etcd', '--listen-client-urls', 'http://127.0.0.1:12379', '--data-dir', dataDir] });
-      expect(await beside(proc)).toBeUndefined();
+      fakeProcess(proc, 17, { argv: ['etcd', '--listen-client-urls', 'http://127.0.0.1:12379', '--data-dir', dataDir] });
+      expect(await findOnSameDevice(proc)).toBeUndefined();
     });
   });
 });

@@ -4,18 +4,18 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { placesInUse, type WantedEtcd } from './places-in-use.ts';
+import { findDataDirsInUse, type WantedEtcd } from './places-in-use.ts';
 
 export async function sharedDeviceWarning(
-  folder: string,
+  directory: string,
   configured: string | undefined,
   wanted: WantedEtcd,
   maxRate = 0,
 ): Promise<string | undefined> {
-  const dataDir = await dataDirBeside(folder, configured, wanted);
+  const dataDir = await findDataDirOnSameDevice(directory, configured, wanted);
   return dataDir === undefined
     ? undefined
-    : `${folder} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or limit the speed with --max-rate (backup.maxRate in the configuration)'}`;
+    : `${directory} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or limit the speed with --max-rate (backup.maxRate in the configuration)'}`;
 }
 
 /**
@@ -23,21 +23,21 @@ export async function sharedDeviceWarning(
  * @param root replaces /proc in tests
  * @returns the data directory of an etcd on the same device as `folder`
  */
-export async function dataDirBeside(
-  folder: string,
+export async function findDataDirOnSameDevice(
+  directory: string,
   configured: string | undefined,
   wanted: WantedEtcd,
   root?: string,
 ): Promise<string | undefined> {
-  const device = await deviceOf(folder);
+  const device = await readDevice(directory);
   if (device === undefined) return undefined;
-  for (const place of configured === undefined ? await placesInUse(wanted, root) : [{ dataDir: configured, root: '/' }])
-    if ((await deviceOf(join(place.root, place.dataDir))) === device) return place.dataDir;
+  for (const paths of configured === undefined ? await findDataDirsInUse(wanted, root) : [{ dataDir: configured, root: '/' }])
+    if ((await readDevice(join(paths.root, paths.dataDir))) === device) return paths.dataDir;
   return undefined;
 }
 
 /** Uses the nearest existing ancestor, because the store directory may not have been created yet. */
-async function deviceOf(path: string): Promise<number | undefined> {
+async function readDevice(path: string): Promise<number | undefined> {
   for (let at = resolve(path); ; at = dirname(at)) {
     try {
       return (await stat(at)).dev;

@@ -32,10 +32,10 @@ function changeOf({ flag, value }: NewSetting, unit: string, files: readonly Set
   if (asVariable !== undefined && asVariable.kind !== 'environment') return inPlace(asVariable, `(${variable}="?)${VALUE}`, value);
   const environment = asVariable ?? files.findLast(({ kind }) => kind === 'environment');
   if (environment !== undefined) return withLine(environment, `${variable}=`, `${variable}=${value}`);
-  const folder = `/etc/systemd/system/${unit}.service.d`;
+  const directory = `/etc/systemd/system/${unit}.service.d`;
   return [
-    `mkdir -p ${folder}`,
-    `${command('printf', String.raw`[Service]\nEnvironment=%s\n`, `${variable}=${value}`)} > ${folder}/${flag}.conf`,
+    `mkdir -p ${directory}`,
+    `${command('printf', String.raw`[Service]\nEnvironment=%s\n`, `${variable}=${value}`)} > ${directory}/${flag}.conf`,
   ];
 }
 
@@ -50,6 +50,6 @@ function inPlace({ kind, path }: SettingsFile, pattern: string, value: string): 
 }
 
 /** Replaces the line with this prefix, or appends it. The second expression adds a missing newline to the last line. */
-function withLine({ path }: SettingsFile, beginning: string, line: string): string[] {
-  return [command('sed', '-i', '-e', `/^${beginning}/d`, '-e', '$a\\', `/${path}`), `${command('echo', line)} >> ${command(`/${path}`)}`];
+function withLine({ path }: SettingsFile, prefix: string, line: string): string[] {
+  return [command('sed', '-i', '-e', `/^${prefix}/d`, '-e', '$a\\', `/${path}`), `${command('echo', line)} >> ${command(`/${path}`)}`];
 }

@@ -3,13 +3,13 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type PlatformName, TABLE } from './table.ts';
+import { type PlatformName, PLATFORM_TABLE } from './table.ts';
 
 const SETTINGS = [{ flag: 'quota-backend-bytes', value: '4294967296' }];
 
 test('every command of every platform is valid shell syntax', () => {
-  const lines = Object.entries(TABLE).flatMap(([name, row]) => {
-    const machine = { platform: name as PlatformName, unit: 'etcd', files: [] };
+  const lines = Object.entries(PLATFORM_TABLE).flatMap(([name, row]) => {
+    const host = { platform: name as PlatformName, unit: 'etcd', files: [] };
     return [
       ...row.stop('etcd').commands,
       ...row.start('etcd'),
@@ -17,8 +17,8 @@ test('every command of every platform is valid shell syntax', () => {
       ...row.restart('etcd'),
       row.log('etcd') ?? '',
       row.etcdctl?.('member', 'list') ?? '',
-      ...(row.change?.(SETTINGS, machine) ?? []),
-      ...(row.changeAll?.([SETTINGS], machine) ?? []).flatMap(({ commands }) => commands),
+      ...(row.change?.(SETTINGS, host) ?? []),
+      ...(row.changeAll?.([SETTINGS], host) ?? []).flatMap(({ commands }) => commands),
       ...(row.keepChange?.commands ?? []),
     ];
   });
@@ -28,12 +28,12 @@ test('every command of every platform is valid shell syntax', () => {
 
 test('a kubeadm etcd is started again after an abandoned restore', () => {
   const root = mkdtempSync(join(tmpdir(), 'warden-table-'));
-  const folders = ['manifests', 'manifests.before-restore'].map((name) => join(root, name));
-  for (const folder of folders) mkdirSync(folder);
-  writeFileSync(join(folders[1]!, 'etcd.yaml'), '');
-  const [first = ''] = TABLE.kubeadm.revive('');
+  const directories = ['manifests', 'manifests.before-restore'].map((name) => join(root, name));
+  for (const directory of directories) mkdirSync(directory);
+  writeFileSync(join(directories[1]!, 'etcd.yaml'), '');
+  const [first = ''] = PLATFORM_TABLE.kubeadm.revive('');
   // On the second run, the manifest is already in place.
   for (let time = 0; time < 2; time += 1) execFileSync('sh', ['-c', first.replaceAll('/etc/kubernetes', root)]);
-  expect(folders.map((folder) => existsSync(join(folder, 'etcd.yaml')))).toEqual([true, false]);
+  expect(directories.map((directory) => existsSync(join(directory, 'etcd.yaml')))).toEqual([true, false]);
   rmSync(root, { recursive: true });
 });

@@ -17,7 +17,7 @@ export type Platform = (typeof PLATFORMS)[number] | 'statefulset';
 export type PlatformName = Platform | 'openshift';
 
 /** A host that runs a member. */
-export interface Machine {
+export interface MemberHost {
   readonly platform: PlatformName;
   /** The etcd systemd unit without `.service`, or `NAMESPACE/NAME` of a StatefulSet. */
   readonly unit?: string;
@@ -33,7 +33,7 @@ interface Certificates {
 
 export interface PlatformRow {
   /** Any of these paths, relative to the root, identifies a host of this platform. */
-  readonly signs: readonly string[];
+  readonly markerPaths: readonly string[];
   /** Set if restores and member replacements must follow the platform's own procedure. */
   readonly rancher?: Rancher;
   /** On `plain`, only the user knows how etcd is started. */
@@ -46,9 +46,9 @@ export interface PlatformRow {
   /** Prints the last hour of the etcd log, or the entire log. */
   readonly log: (unit: string) => string | undefined;
   /** The commands to run on the host of one member. They end with an etcd restart. */
-  readonly change?: (settings: readonly NewSetting[], machine: Machine) => readonly string[];
+  readonly change?: (settings: readonly NewSetting[], host: MemberHost) => readonly string[];
   /** Set if the platform reconfigures and restarts all members itself. */
-  readonly changeAll?: (rounds: readonly (readonly NewSetting[])[], machine: Machine) => Step[];
+  readonly changeAll?: (rounds: readonly (readonly NewSetting[])[], host: MemberHost) => Step[];
   /** The step that persists the change, run once after all members were changed. */
   readonly keepChange?: Step;
   /** Text that precedes the instruction to continue only when all members respond. */
@@ -56,7 +56,7 @@ export interface PlatformRow {
   /** The client certificates on a member's host. */
   readonly certificates?: Certificates;
   /** Builds an `etcdctl` command with these certificates. etcd images include etcdctl, but their hosts usually do not. */
-  readonly etcdctl?: (...words: readonly string[]) => string;
+  readonly etcdctl?: (...args: readonly string[]) => string;
   readonly install: (release: string) => string;
   /** What etcd needs besides its data. Snapshots do not contain these files. */
   readonly files: readonly { readonly what: string; readonly where: string }[];
@@ -69,10 +69,10 @@ function etcdFiles(certificates: string, settings: string): PlatformRow['files']
   ];
 }
 
-function localEtcdctl({ ca, cert, key }: Certificates, crictl: string | undefined): (...words: readonly string[]) => string {
+function localEtcdctl({ ca, cert, key }: Certificates, crictl: string | undefined): (...args: readonly string[]) => string {
   const inPod = crictl === undefined ? '' : `${crictl} exec $(${crictl} ps -q --name '^etcd$') `;
   const flags = ['--endpoints=https://127.0.0.1:2379', `--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`];
-  return (...words) => `${inPod}${command('etcdctl', ...flags, ...words)}`;
+  return (...args) => `${inPod}${command('etcdctl', ...flags, ...args)}`;
 }
 
 const MANIFEST = 'etc/kubernetes/manifests/etcd.yaml';
@@ -99,7 +99,7 @@ function rancherRow(rancher: Rancher): PlatformRow {
   const pki = `${server}/tls/etcd`;
   const certificates = { ca: `${pki}/server-ca.crt`, cert: `${pki}/server-client.crt`, key: `${pki}/server-client.key` };
   return {
-    signs: [`etc/rancher/${name}`, server.slice(1), `etc/systemd/system/${unit}.service`],
+    markerPaths: [`etc/rancher/${name}`, server.slice(1), `etc/systemd/system/${unit}.service`],
     rancher,
     stop: () => ({ commands: [command('systemctl', 'stop', unit), ...(kill === undefined ? [] : [kill])] }),
     start: () => [command('systemctl', 'start', unit)],
@@ -120,7 +120,7 @@ function rancherRow(rancher: Rancher): PlatformRow {
 
 /** This row also supplies the defaults for the other rows. */
 const PLAIN: PlatformRow = {
-  signs: [],
+  markerPaths: [],
   stop: () => ({
     commands: [],
     notes: ['stop etcd in your usual way; `pgrep -ax etcd` prints nothing once all etcd processes have stopped'],
@@ -136,7 +136,7 @@ const PLAIN: PlatformRow = {
   ),
 };
 
-export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
+export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
   plain: PLAIN,
   systemd: {
     ...PLAIN,
@@ -149,7 +149,7 @@ export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     change: changeUnit,
   },
   kubeadm: {
-    signs: [
+    markerPaths: [
       MANIFEST,
       // Restores and replacements keep the manifest here while etcd is stopped.
       `${PARKED.slice(1)}/etcd.yaml`,
@@ -178,7 +178,7 @@ export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
   k3s: rancherRow(K3S),
   openshift: {
     ...PLAIN,
-    signs: ['etc/kubernetes/static-pod-resources'],
+    markerPaths: ['etc/kubernetes/static-pod-resources'],
     changeAll: () => [
       {
         title:

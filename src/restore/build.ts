@@ -11,11 +11,11 @@ import { hex } from '../etcd/ids.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_SCHEMA, type RestoreRecord } from '../format/restore-record.ts';
 import { toolName } from '../version.ts';
 import { cannotBuild, chooseBuilder, type ChosenBuilder } from './builder/choose.ts';
-import { buildByTool } from './builder/etcdutl.ts';
+import { buildWithEtcdutl } from './builder/etcdutl.ts';
 import { buildDatabase } from './database/build.ts';
-import { checkPlaces, checkUnchanged } from './directory/check.ts';
+import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
-import { findPlace, type Place } from './directory/place.ts';
+import { resolveLocation, type TargetLocation } from './directory/place.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
 import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
 import { usageError } from './errors.ts';
@@ -30,11 +30,11 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
   const { signal, logger } = context;
   requireMembers(request);
   const preferred = await chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms: false }, signal);
-  const places = await clearPlaces(request, context);
-  const chosen = await checkRoom(places, preferred, request, signal);
+  const locations = await prepareLocations(request, context);
+  const chosen = await checkDiskSpace(locations, preferred, request, signal);
   const stagings: Staging[] = [];
   try {
-    for (const place of places) stagings.push(await openStaging(place));
+    for (const location of locations) stagings.push(await openStaging(location));
     const { database, builder } = await buildFirst(request, chosen, stagings[0]!, context);
     crashPoint('restore-database');
     await copyDatabase(stagings, database.bytes, context);
@@ -46,20 +46,20 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     const record = recordOf(request, database, context.now());
     crashPoint('restore-built');
     signal.throwIfAborted();
-    await checkUnchanged(places, signal);
+    await checkUnchanged(locations, signal);
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
     crashPoint('restore-published');
     return {
       database,
       builder,
       record,
-      targets: targets.map((target, index) => ({ ...target, kept: published[index]!.kept, record: places[index]!.recordPath })),
+      targets: targets.map((target, index) => ({ ...target, kept: published[index]!.kept, record: locations[index]!.recordPath })),
     };
   } finally {
     for (const staging of stagings)
       // A failure here does not change the result. The next restore to the same path removes the staging directory.
       await removeStaging(staging).catch((error: unknown) => {
-        logger.warn({ err: error, path: staging.folder }, 'could not remove the staging directory of the restore');
+        logger.warn({ err: error, path: staging.directory }, 'could not remove the staging directory of the restore');
       });
   }
 }
@@ -79,71 +79,76 @@ function requireMembers({ targets, cluster }: BuildRequest): void {
 }
 
 /** Resolves the directories of all targets, and removes the files that a killed restore left there. */
-async function clearPlaces({ targets }: BuildRequest, { logger }: RestoreContext): Promise<readonly Place[]> {
-  const places: Place[] = [];
+async function prepareLocations({ targets }: BuildRequest, { logger }: RestoreContext): Promise<readonly TargetLocation[]> {
+  const locations: TargetLocation[] = [];
   for (const target of targets) {
-    const place = await findPlace(target);
-    const leftovers = await findLeftovers(place);
-    await removeLeftovers(place, leftovers);
+    const location = await resolveLocation(target);
+    const leftovers = await findLeftovers(location);
+    await removeLeftovers(location, leftovers);
     const removed = [...leftovers.staging, ...(leftovers.data === undefined ? [] : [leftovers.data])];
     if (removed.length > 0) logger.info({ paths: removed }, 'removed the files of a restore that was killed');
-    places.push(leftovers.blocked ? await findPlace(target) : place);
+    locations.push(leftovers.blocked ? await resolveLocation(target) : location);
   }
-  return places;
+  return locations;
 }
 
 /** etcdutl needs twice the space, because it reads a plain snapshot file. Without that space, the native builder is used. */
-async function checkRoom(
-  places: readonly Place[],
+async function checkDiskSpace(
+  locations: readonly TargetLocation[],
   preferred: ChosenBuilder,
   { source, replace, owner, builder }: BuildRequest,
   signal: AbortSignal,
 ): Promise<ChosenBuilder> {
   const options = { neededBytes: source.databaseBytes, replace, owner, signal };
   try {
-    await checkPlaces(places, { ...options, plainFile: preferred.name === 'etcdutl' });
+    await checkLocations(locations, { ...options, plainFile: preferred.name === 'etcdutl' });
     return preferred;
   } catch (error) {
     const full = error instanceof WardenError && error.code === 'disk-full';
     if (!full || preferred.name === 'native' || builder === 'etcdutl') throw error;
-    await checkPlaces(places, options);
-    return { name: 'native', reason: 'not enough disk space for the plain snapshot file that etcdutl reads', program: undefined };
+    await checkLocations(locations, options);
+    return { name: 'native', reason: 'not enough disk space for the plain snapshot file that etcdutl reads', binary: undefined };
   }
 }
 
 async function buildFirst(
   request: BuildRequest,
-  { name, reason, program }: ChosenBuilder,
+  { name, reason, binary }: ChosenBuilder,
   staging: Staging,
   context: RestoreContext,
 ): Promise<Pick<BuildResult, 'database' | 'builder'>> {
-  const built = program === undefined ? reason : await tryTool(request, program, staging, context);
+  const built = binary === undefined ? reason : await tryEtcdutl(request, binary, staging, context);
   if (typeof built !== 'string') return { database: built, builder: { name, reason } };
-  if (program !== undefined) context.logger.info({ reason: built }, 'building the database without etcdutl');
+  if (binary !== undefined) context.logger.info({ reason: built }, 'building the database without etcdutl');
   const database = await buildDatabase({ ...request, path: staging.database }, context);
   return { database, builder: { name: 'native', reason: built } };
 }
 
 /** @returns the reason if the native builder must take over. If the user requested etcdutl, throws instead */
-async function tryTool(request: BuildRequest, program: string, staging: Staging, context: RestoreContext): Promise<BuiltDatabase | string> {
+async function tryEtcdutl(
+  request: BuildRequest,
+  binary: string,
+  staging: Staging,
+  context: RestoreContext,
+): Promise<BuiltDatabase | string> {
   const required = request.builder === 'etcdutl';
   try {
-    const built = await buildByTool(request, program, staging, context);
+    const built = await buildWithEtcdutl(request, binary, staging, context);
     if (required && typeof built === 'string') throw cannotBuild(built);
     return built;
   } catch (error) {
     // Fall back only if etcdutl itself failed: a damaged backup would also fail with the native builder.
-    const ofTool = error instanceof WardenError && (error.code === 'failed' || error.code === 'timeout');
-    if (required || !ofTool || context.signal.aborted) throw error;
+    const isToolError = error instanceof WardenError && (error.code === 'failed' || error.code === 'timeout');
+    if (required || !isToolError || context.signal.aborted) throw error;
     return error.message;
   }
 }
 
 /** All members start from the same bytes. File systems with reflinks share them, so the copies initially use no space. */
 async function copyDatabase([first, ...others]: readonly Staging[], bytes: number, { signal, progress }: RestoreContext): Promise<void> {
-  for (const { database, place } of others) {
+  for (const { database, location } of others) {
     signal.throwIfAborted();
-    progress({ step: 'copy', subject: place.target.member, totalBytes: bytes });
+    progress({ step: 'copy', subject: location.target.member, totalBytes: bytes });
     try {
       await copyFile(first!.database, database, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
     } catch (error) {

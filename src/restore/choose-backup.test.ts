@@ -2,27 +2,29 @@ import { describe, expect, test } from 'vitest';
 import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups.ts';
 import { LINEAGE_TWO, type ManifestFields } from '../../test/support/manifests.ts';
 import { memoryStore } from '../../test/support/memory-store.ts';
-import { ours } from '../../test/support/signing-keys.ts';
+import { trustedSigner } from '../../test/support/signing-keys.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import type { Check, Manifest } from '../format/types.ts';
-import { chooseBackup, offerOlder, type BackupSelector, type ChosenBackup } from './choose-backup.ts';
+import { chooseBackup, olderBackupsHint, type BackupSelector, type ChosenBackup } from './choose-backup.ts';
 
 const { signal } = new AbortController();
 const NOW = new Date('2026-11-22T20:30:00.000Z');
 const at = (hour: number): string => `2026-11-22T${String(hour).padStart(2, '0')}:00:02.000Z`;
 
-interface World {
+interface Fixture {
   readonly catalog: Catalog;
   readonly backups: readonly Manifest[];
   choose(selector: BackupSelector): ChosenBackup;
 }
 
 /** Seeds one backup per argument, oldest first, each with its check result if given. */
-async function world(...all: readonly (ManifestFields & { readonly check?: Partial<Check> & Pick<Check, 'kind'> })[]): Promise<World> {
+async function createFixture(
+  ...all: readonly (ManifestFields & { readonly check?: Partial<Check> & Pick<Check, 'kind'> })[]
+): Promise<Fixture> {
   const store = memoryStore('local');
   const backups = all.map(({ check, ...fields }) => {
     const manifest = seedBackup([store], fields);
@@ -40,15 +42,20 @@ const ten = { time: at(10), compactRevision: '950', revision: '1000' };
 
 describe('choosing the backup to restore', () => {
   test('--latest and `latest` choose the newest verified backup, and explain why newer backups are not used', async () => {
-    const { choose, backups } = await world(eight, nine, { ...ten, check: failed }, { time: at(11), suspect: 'CORRUPT was active' });
-    for (const wish of [{ latest: true }, { reference: 'latest' }]) {
-      const chosen = choose(wish);
+    const { choose, backups } = await createFixture(
+      eight,
+      nine,
+      { ...ten, check: failed },
+      { time: at(11), suspect: 'CORRUPT was active' },
+    );
+    for (const selector of [{ latest: true }, { reference: 'latest' }]) {
+      const chosen = choose(selector);
       expect(chosen.backup.id).toBe(backups[1]!.id);
       expect(chosen.notes).toEqual([
         `${backups[2]!.id} is newer, but its verification failed: page 7 is torn`,
         `${backups[3]!.id} is newer, but it is suspect: CORRUPT was active`,
       ]);
-      expect(offerOlder(chosen.older)).toBe(
+      expect(olderBackupsHint(chosen.older)).toBe(
         `rerun the command with the ID of an older backup instead of --latest or this ID: ${backups[0]!.id} (${at(8)}, revision 800)`,
       );
     }
@@ -67,11 +74,11 @@ describe('choosing the backup to restore', () => {
   test('newer backups without a trusted signature are reported, because the key may have been missing for days', async () => {
     const store = memoryStore('local');
     const signed = seedBackup([store], eight);
-    store.objects.set(keyOfManifest(signed), { body: encodeManifest(signed, ours), modified: NOW });
+    store.objects.set(keyOfManifest(signed), { body: encodeManifest(signed, trustedSigner), modified: NOW });
     const { id } = seedBackup([store], ten);
-    const catalog = await readCatalog([store], 'prod', { signal, trust: { keys: new Set([ours.publicKey]), except: [] } });
-    for (const wish of [{ latest: true }, { at: '2026-11-22T11:00' }])
-      expect(chooseBackup(catalog, wish, NOW)).toMatchObject({
+    const catalog = await readCatalog([store], 'prod', { signal, trust: { keys: new Set([trustedSigner.publicKey]), except: [] } });
+    for (const selector of [{ latest: true }, { at: '2026-11-22T11:00' }])
+      expect(chooseBackup(catalog, selector, NOW)).toMatchObject({
         backup: { id: signed.id },
         notes: expect.arrayContaining([expect.stringContaining(`${id} is newer, but no trusted key has signed it`)]),
       });
@@ -79,14 +86,14 @@ describe('choosing the backup to restore', () => {
   });
 
   test('an empty store fails with nothing-found for every kind of selector', async () => {
-    const { choose } = await world();
-    for (const wish of [{ latest: true }, { reference: 'latest' }, { at: '2026-11-22' }, { revision: 5n }, { reference: '20261122' }])
-      expect(() => choose(wish)).toThrow(expect.objectContaining({ code: 'nothing-found' }));
+    const { choose } = await createFixture();
+    for (const selector of [{ latest: true }, { reference: 'latest' }, { at: '2026-11-22' }, { revision: 5n }, { reference: '20261122' }])
+      expect(() => choose(selector)).toThrow(expect.objectContaining({ code: 'nothing-found' }));
   });
 
   test('without a verified backup, the error names the newest complete backup', async () => {
-    const { choose, backups } = await world(eight, { ...nine, check: failed });
-    const { choose: alone } = await world({ ...nine, check: failed });
+    const { choose, backups } = await createFixture(eight, { ...nine, check: failed });
+    const { choose: alone } = await createFixture({ ...nine, check: failed });
     expect(choose({ latest: true }).backup.id).toBe(backups[0]!.id);
     expect(() => alone({ latest: true })).toThrow(
       expect.objectContaining({
@@ -97,7 +104,7 @@ describe('choosing the backup to restore', () => {
   });
 
   test('an imported backup is used only when its ID is specified', async () => {
-    const { choose, backups } = await world(eight, { ...nine, lineage: IMPORTED_LINEAGE });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: IMPORTED_LINEAGE });
     expect(choose({ latest: true }).backup.id).toBe(backups[0]!.id);
     expect(choose({ at: '2026-11-22T12:00' }).backup.id).toBe(backups[0]!.id);
     const named = choose({ reference: backups[1]!.id });
@@ -108,20 +115,20 @@ describe('choosing the backup to restore', () => {
   });
 
   test('a note reports that the backup is from an earlier generation', async () => {
-    const { choose, backups } = await world(eight, { ...nine, lineage: LINEAGE_TWO });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: LINEAGE_TWO });
     expect(choose({ reference: backups[0]!.id }).notes).toEqual([
       `${backups[0]!.id} is from an earlier generation of this cluster than the newest backup, ${backups[1]!.id}`,
     ]);
   });
 
   test('exactly one selector is required', async () => {
-    const { choose } = await world(eight);
-    for (const wish of [{}, { reference: '2026', latest: true }, { latest: true, at: '2026-11-22' }])
-      expect(() => choose(wish)).toThrow(expect.objectContaining({ code: 'usage' }));
+    const { choose } = await createFixture(eight);
+    for (const selector of [{}, { reference: '2026', latest: true }, { latest: true, at: '2026-11-22' }])
+      expect(() => choose(selector)).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 
   test('a note names stores that cannot be read', async () => {
-    const { catalog } = await world(eight);
+    const { catalog } = await createFixture(eight);
     const unreachable = [{ store: 's3', error: new WardenError('store-unavailable', 'no route') }];
     expect(chooseBackup({ ...catalog, unreachable }, { latest: true }, NOW).notes).toEqual([
       'store s3 may contain newer backups, but cannot be read: no route',
@@ -134,7 +141,7 @@ describe('choosing the backup to restore', () => {
 
 describe('choosing by time', () => {
   test('picks the newest backup that is not after the time, and reports the gap', async () => {
-    const { choose, backups } = await world(eight, nine, ten);
+    const { choose, backups } = await createFixture(eight, nine, ten);
     const chosen = choose({ at: '2026-11-22T09:40' });
     expect(chosen.backup.id).toBe(backups[1]!.id);
     expect(chosen.asked).toEqual({ time: '2026-11-22T09:40:00.000Z', gapMs: 39 * 60_000 + 58_000 });
@@ -143,14 +150,14 @@ describe('choosing by time', () => {
   });
 
   test('a backup that started a few seconds later may contain the damage, so it is only mentioned in a note', async () => {
-    const { choose, backups } = await world(eight, nine);
+    const { choose, backups } = await createFixture(eight, nine);
     const chosen = choose({ at: '2026-11-22T09:00' });
     expect(chosen.backup.id).toBe(backups[0]!.id);
     expect(chosen.notes[1]).toBe(`${backups[1]!.id} was started 2s after 2026-11-22T09:00:00.000Z: specify its ID to use it`);
   });
 
   test('a time given instead of an ID selects the backup that was scheduled for that time', async () => {
-    const { choose, backups } = await world(eight, nine);
+    const { choose, backups } = await createFixture(eight, nine);
     expect(choose({ reference: '2026-11-22T09:00' })).toMatchObject({
       backup: { id: backups[1]!.id },
       asked: { gapMs: 0 },
@@ -159,7 +166,7 @@ describe('choosing by time', () => {
   });
 
   test('a note offers a later backup that contains the history in between', async () => {
-    const { choose, backups } = await world(eight, nine, ten);
+    const { choose, backups } = await createFixture(eight, nine, ten);
     expect(choose({ at: '2026-11-22T08:30' }).notes[1]).toBe(
       `${backups[1]!.id} contains every revision from 800 to 900: \`etcd-warden restore ${backups[1]!.id} --revision N\` restores one of them`,
     );
@@ -168,7 +175,7 @@ describe('choosing by time', () => {
   });
 
   test('for a time before the first backup, the error reports when that backup was taken', async () => {
-    const { choose, backups } = await world(eight);
+    const { choose, backups } = await createFixture(eight);
     expect(() => choose({ at: '2026-11-22T07:59' })).toThrow(
       expect.objectContaining({
         code: 'nothing-found',
@@ -179,7 +186,7 @@ describe('choosing by time', () => {
   });
 
   test('a day that is not over means now', async () => {
-    const { choose } = await world(eight);
+    const { choose } = await createFixture(eight);
     expect(choose({ at: '2026-11-22' })).toMatchObject({
       asked: { time: NOW.toISOString() },
       notes: [expect.stringContaining('was started')],
@@ -187,14 +194,14 @@ describe('choosing by time', () => {
   });
 
   test('an invalid time is a usage error', async () => {
-    const { choose } = await world(eight);
+    const { choose } = await createFixture(eight);
     expect(() => choose({ at: 'yesterday' })).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 });
 
 describe('choosing by revision', () => {
   test('picks the newest verified backup that contains the revision', async () => {
-    const { choose, backups } = await world(eight, nine, ten);
+    const { choose, backups } = await createFixture(eight, nine, ten);
     expect(choose({ revision: 700n })).toMatchObject({ backup: { id: backups[1]!.id }, revision: 700n });
     expect(choose({ revision: 500n }).backup.id).toBe(backups[1]!.id);
     expect(choose({ revision: 499n }).backup.id).toBe(backups[0]!.id);
@@ -202,12 +209,12 @@ describe('choosing by revision', () => {
   });
 
   test("a backup's last revision is the same as no revision, so that both create the same cluster", async () => {
-    const { choose } = await world(eight);
+    const { choose } = await createFixture(eight);
     expect(choose({ revision: 800n }).revision).toBeUndefined();
   });
 
   test('a revision that no backup contains is refused, and the hint lists the available ranges', async () => {
-    const { choose, backups } = await world(eight, nine, ten);
+    const { choose, backups } = await createFixture(eight, nine, ten);
     expect(() => choose({ revision: 99n })).toThrow(
       expect.objectContaining({ code: 'revision-compacted', hint: 'the verified backups contain revisions 100 to 900, 950 to 1000' }),
     );
@@ -219,7 +226,7 @@ describe('choosing by revision', () => {
   });
 
   test('a revision that only a suspect backup contains is refused, and the hint names that backup', async () => {
-    const { choose, backups } = await world({ ...eight, suspect: 'CORRUPT was active' }, ten);
+    const { choose, backups } = await createFixture({ ...eight, suspect: 'CORRUPT was active' }, ten);
     expect(() => choose({ revision: 200n })).toThrow(
       expect.objectContaining({
         hint: `${backups[0]!.id} contains it, but it is suspect: CORRUPT was active: etcd-warden restore ${backups[0]!.id} --revision 200`,
@@ -228,14 +235,14 @@ describe('choosing by revision', () => {
   });
 
   test('a revision that two generations contain is taken from the newer generation, and a note names the other backup', async () => {
-    const { choose, backups } = await world(eight, { ...nine, lineage: LINEAGE_TWO });
+    const { choose, backups } = await createFixture(eight, { ...nine, lineage: LINEAGE_TWO });
     const chosen = choose({ revision: 700n });
     expect(chosen.backup.id).toBe(backups[1]!.id);
     expect(chosen.notes[0]).toContain(`revision 700 is also in ${backups[0]!.id}`);
   });
 
   test('a history that was never compacted reaches back to the empty key space', async () => {
-    const { choose, backups } = await world({ time: at(8), compactRevision: '0', revision: '5' });
+    const { choose, backups } = await createFixture({ time: at(8), compactRevision: '0', revision: '5' });
     expect(choose({ revision: 1n })).toMatchObject({ backup: { id: backups[0]!.id }, revision: 1n });
   });
 });

@@ -1,5 +1,5 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
-import { findBackup, latestMs, periodOf, type Period, unsignedBackups, whereToLook } from '../catalog/find.ts';
+import { findBackup, latestMs, periodOf, type Period, unsignedBackups, notFoundHint } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/window.ts';
 import { formatDuration } from '../config/units.ts';
@@ -30,35 +30,35 @@ export interface ChosenBackup {
 
 const HOUR_MS = 3_600_000;
 
-const SHOWN = 3;
+const MAX_LISTED = 3;
 
 /**
  * An imported, suspect or unverified backup is chosen only if the user specifies its ID.
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
-  requireOne(selector);
+  requireOneSelector(selector);
   const { reference, revision } = selector;
   const time = selector.at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
   if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined });
   if (selector.latest === true || reference === 'latest') {
     if (catalog.backups.length === 0) throw noBackup(catalog);
-    const chosen = explain(catalog, newestFit(catalog, catalog.backups, 'exists'), revision, catalog.backups);
-    return { ...chosen, notes: [...newerUnsigned(catalog, chosen.backup), ...chosen.notes] };
+    const chosen = explainChoice(catalog, newestEligible(catalog, catalog.backups, 'exists'), revision, catalog.backups);
+    return { ...chosen, notes: [...newerUnsignedNotes(catalog, chosen.backup), ...chosen.notes] };
   }
   if (reference === undefined) return chooseByRevision(catalog, revision!);
   const backup = findBackup(catalog, reference);
-  const chosen = explain(catalog, backup, revision);
+  const chosen = explainChoice(catalog, backup, revision);
   const defect = defectOf(backup);
   return defect === undefined
     ? chosen
     : { ...chosen, notes: [`${backup.id} is used because you specified it, although ${defect}`, ...chosen.notes] };
 }
 
-function requireOne({ reference, latest, at, revision }: BackupSelector): void {
-  const ways = [reference !== undefined, latest === true, at !== undefined].filter(Boolean).length;
-  if (ways > 1) throw usageError('the backup is specified in more than one way', 'give only one of ID, --latest and --at');
-  if (ways === 0 && revision === undefined)
+function requireOneSelector({ reference, latest, at, revision }: BackupSelector): void {
+  const selectorCount = [reference !== undefined, latest === true, at !== undefined].filter(Boolean).length;
+  if (selectorCount > 1) throw usageError('the backup is specified in more than one way', 'give only one of ID, --latest and --at');
+  if (selectorCount === 0 && revision === undefined)
     throw usageError(
       'no backup was specified',
       'give --latest, an ID from `etcd-warden list`, --at TIME, --revision N, or a file such as ./snapshot.db',
@@ -76,7 +76,7 @@ function defectOf(backup: Backup): string | undefined {
   return isComplete(backup) ? 'it was never verified' : 'no store has a complete copy of it';
 }
 
-export function isFit(backup: Backup): boolean {
+export function isEligible(backup: Backup): boolean {
   return defectOf(backup) === undefined;
 }
 
@@ -85,14 +85,14 @@ function isComplete({ copies }: Backup): boolean {
   return copies.some(({ manifest, data }) => manifest === 'present' && data === 'present');
 }
 
-function newestFit(catalog: Catalog, among: readonly Backup[], condition: string): Backup {
-  const found = among.findLast(isFit);
+function newestEligible(catalog: Catalog, candidates: readonly Backup[], condition: string): Backup {
+  const found = candidates.findLast(isEligible);
   if (found !== undefined) return found;
-  const complete = among.findLast(isComplete);
+  const complete = candidates.findLast(isComplete);
   throw new WardenError('nothing-found', `no verified backup of ${catalog.cluster} ${condition}`, {
     hint:
       complete === undefined
-        ? whereToLook(catalog)
+        ? notFoundHint(catalog)
         : `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its ID, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
   });
 }
@@ -107,7 +107,7 @@ function requirePeriod(time: string): Period {
 }
 
 /** A date means the end of that day, or now if the day is not over. A minute or second means its start. */
-export function askedMs(time: string, now: Date): number {
+export function requestedTimeMs(time: string, now: Date): number {
   const { fromMs, untilMs } = requirePeriod(time);
   return Math.min(untilMs - fromMs > HOUR_MS ? untilMs - 1 : fromMs, now.getTime());
 }
@@ -121,8 +121,8 @@ interface TimeOptions {
 
 function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: TimeOptions): ChosenBackup {
   const period = requirePeriod(time);
-  const meantMs = askedMs(time, now);
-  const untilMs = named ? period.untilMs : meantMs + 1;
+  const requestedMs = requestedTimeMs(time, now);
+  const untilMs = named ? period.untilMs : requestedMs + 1;
   const own = catalog.backups.filter((backup) => !isImported(backup));
   const [first] = own;
   if (first === undefined) throw noBackup(catalog);
@@ -135,39 +135,39 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
         hint: `that backup also contains the older data, except what was changed or deleted before it was taken: ${command('etcd-warden', 'restore', first.id)}`,
       },
     );
-  const backup = newestFit(catalog, before, `is as old as ${time}`);
-  const gapMs = Math.max(0, meantMs - backup.asOfMs);
-  const asked = new Date(meantMs).toISOString();
-  const chosen = explain(catalog, backup, revision, before);
+  const backup = newestEligible(catalog, before, `is as old as ${time}`);
+  const gapMs = Math.max(0, requestedMs - backup.asOfMs);
+  const requested = new Date(requestedMs).toISOString();
+  const chosen = explainChoice(catalog, backup, revision, before);
   return {
     ...chosen,
     notes: [
       ...own
-        .filter((other) => other.doubt !== undefined && isFit(other) && (other === backup || !before.includes(other)))
-        .slice(-SHOWN)
+        .filter((other) => other.doubt !== undefined && isEligible(other) && (other === backup || !before.includes(other)))
+        .slice(-MAX_LISTED)
         .map(
           (other) =>
             `the time of ${other.id} is uncertain (see \`etcd-warden list\`)${other === backup ? '' : ': specify its ID to use it'}`,
         ),
-      backup.asOfMs > meantMs
-        ? `${backup.id} was started ${seconds(backup.asOfMs - meantMs)} after ${asked}, and contains the changes up to its start`
-        : `${backup.id} was started ${seconds(gapMs)} before ${asked}, and lacks all changes since then`,
+      backup.asOfMs > requestedMs
+        ? `${backup.id} was started ${seconds(backup.asOfMs - requestedMs)} after ${requested}, and contains the changes up to its start`
+        : `${backup.id} was started ${seconds(gapMs)} before ${requested}, and lacks all changes since then`,
       ...own
-        .filter((other) => other.doubt === undefined && other.timeMs >= untilMs && other.timeMs < period.untilMs && isFit(other))
-        .map((other) => `${other.id} was started ${seconds(other.timeMs - meantMs)} after ${asked}: specify its ID to use it`),
-      ...laterHistory(own, backup, untilMs),
-      ...newerUnsigned(catalog, backup, untilMs),
+        .filter((other) => other.doubt === undefined && other.timeMs >= untilMs && other.timeMs < period.untilMs && isEligible(other))
+        .map((other) => `${other.id} was started ${seconds(other.timeMs - requestedMs)} after ${requested}: specify its ID to use it`),
+      ...laterHistoryNotes(own, backup, untilMs),
+      ...newerUnsignedNotes(catalog, backup, untilMs),
       ...chosen.notes,
     ],
-    asked: { time: asked, gapMs },
+    asked: { time: requested, gapMs },
   };
 }
 
 /** The signing key may have been unreadable for days. In that case the newest data is in unsigned backups. */
-function newerUnsigned(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>, untilMs = Infinity): string[] {
+function newerUnsignedNotes(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>, untilMs = Infinity): string[] {
   const newer = unsignedBackups(catalog).filter((id) => timeOfId(id)! > timeMs && timeOfId(id)! < untilMs);
   return newer
-    .slice(-SHOWN)
+    .slice(-MAX_LISTED)
     .map((id) => `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID with --accept-unsigned`);
 }
 
@@ -176,12 +176,12 @@ function seconds(ms: number): string {
 }
 
 /** A later backup may contain every revision since the chosen backup. The user can then restore any state in between. */
-function laterHistory(own: readonly Backup[], { manifest }: Backup, untilMs: number): string[] {
+function laterHistoryNotes(own: readonly Backup[], { manifest }: Backup, untilMs: number): string[] {
   const next = own.find(
     (other) =>
       other.asOfMs >= untilMs &&
       other.manifest.lineage === manifest.lineage &&
-      isFit(other) &&
+      isEligible(other) &&
       // After the clock was set back, a backup with a later timestamp can contain older data.
       BigInt(other.manifest.revision) > BigInt(manifest.revision) &&
       firstRevision(other.manifest) <= BigInt(manifest.revision),
@@ -193,30 +193,30 @@ function laterHistory(own: readonly Backup[], { manifest }: Backup, untilMs: num
 }
 
 function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
-  const fit = catalog.backups.filter(isFit);
-  const backup = fit.findLast((each) => holds(each, revision));
+  const eligible = catalog.backups.filter(isEligible);
+  const backup = eligible.findLast((each) => containsRevision(each, revision));
   if (backup === undefined) {
-    const newest = fit.at(-1) ?? newestFit(catalog, catalog.backups, 'exists');
-    const unfit = catalog.backups.findLast((each) => isComplete(each) && holds(each, revision));
+    const newest = eligible.at(-1) ?? newestEligible(catalog, catalog.backups, 'exists');
+    const ineligible = catalog.backups.findLast((each) => isComplete(each) && containsRevision(each, revision));
     throw new WardenError(
       revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted',
       `no verified backup of ${catalog.cluster} contains revision ${revision}`,
       {
         hint:
-          unfit === undefined
-            ? `the verified backups contain revisions ${rangesOf(fit)}`
-            : `${unfit.id} contains it, but ${defectOf(unfit)}: ${command('etcd-warden', 'restore', unfit.id, '--revision', String(revision))}`,
+          ineligible === undefined
+            ? `the verified backups contain revisions ${rangesOf(eligible)}`
+            : `${ineligible.id} contains it, but ${defectOf(ineligible)}: ${command('etcd-warden', 'restore', ineligible.id, '--revision', String(revision))}`,
       },
     );
   }
-  const other = fit.findLast((each) => each.manifest.lineage !== backup.manifest.lineage && holds(each, revision));
-  const chosen = explain(catalog, backup, revision);
+  const other = eligible.findLast((each) => each.manifest.lineage !== backup.manifest.lineage && containsRevision(each, revision));
+  const chosen = explainChoice(catalog, backup, revision);
   if (other === undefined) return chosen;
   const note = `revision ${revision} is also in ${other.id}, from a different generation of this cluster: specify its ID to restore that backup`;
   return { ...chosen, notes: [note, ...chosen.notes] };
 }
 
-function holds(backup: Backup, revision: bigint): boolean {
+function containsRevision(backup: Backup, revision: bigint): boolean {
   return firstRevision(backup.manifest) <= revision && revision <= BigInt(backup.manifest.revision);
 }
 
@@ -230,14 +230,19 @@ function rangesOf(backups: readonly Backup[]): string {
     if (last === undefined || from > last.to + 1n) ranges.push({ from, to });
     else if (to > last.to) last.to = to;
   }
-  const text = ranges.slice(-2 * SHOWN).map(({ from, to }) => (from === to ? String(from) : `${from} to ${to}`));
+  const text = ranges.slice(-2 * MAX_LISTED).map(({ from, to }) => (from === to ? String(from) : `${from} to ${to}`));
   return `${ranges.length > text.length ? 'among others ' : ''}${text.join(', ')}`;
 }
 
 /** @param candidates the backups that the choice was made from; empty if the user specified the backup */
-export function explain(catalog: Catalog, backup: Backup, revision: bigint | undefined, candidates: readonly Backup[] = []): ChosenBackup {
+export function explainChoice(
+  catalog: Catalog,
+  backup: Backup,
+  revision: bigint | undefined,
+  candidates: readonly Backup[] = [],
+): ChosenBackup {
   const { manifest, id } = backup;
-  if (revision !== undefined && !holds(backup, revision)) {
+  if (revision !== undefined && !containsRevision(backup, revision)) {
     const hint = `${id} contains revisions ${firstRevision(backup.manifest)} to ${manifest.revision}; to search all backups, give only the revision: ${command('etcd-warden', 'restore', '--revision', String(revision))}`;
     if (revision < firstRevision(backup.manifest))
       throw new WardenError('revision-compacted', `revision ${revision} is compacted in ${id}`, { hint });
@@ -251,22 +256,22 @@ export function explain(catalog: Catalog, backup: Backup, revision: bigint | und
     backup,
     revision: revision === BigInt(manifest.revision) ? undefined : revision,
     notes: [
-      ...otherCluster(catalog, backup),
+      ...otherClusterNotes(catalog, backup),
       ...(backup.difference === undefined ? [] : [backup.difference.remark]),
-      ...skipped.slice(-SHOWN).map((each) => `${each.id} is newer, but ${defectOf(each)}`),
+      ...skipped.slice(-MAX_LISTED).map((each) => `${each.id} is newer, but ${defectOf(each)}`),
       ...(otherGeneration ? [`${id} is from an earlier generation of this cluster than the newest backup, ${newest.id}`] : []),
       ...catalog.unreachable.map(({ store, error }) => `store ${store} may contain newer backups, but cannot be read: ${error.message}`),
     ],
-    older: own.filter((each) => each.asOfMs < backup.asOfMs && isFit(each)).toReversed(),
+    older: own.filter((each) => each.asOfMs < backup.asOfMs && isEligible(each)).toReversed(),
     asked: undefined,
   };
 }
 
 /** After a cluster rebuild, the newest backup is the right choice. But it may also have been copied to this store by mistake. */
-function otherCluster({ backups, generations }: Catalog, { id, manifest }: Backup): string[] {
+function otherClusterNotes({ backups, generations }: Catalog, { id, manifest }: Backup): string[] {
   if (generations.find(({ lineage }) => lineage === manifest.lineage)?.accepted !== false) return [];
   const accepted = new Set(generations.filter((each) => each.accepted).map(({ lineage }) => lineage));
-  const before = backups.findLast((each) => !isImported(each) && accepted.has(each.manifest.lineage) && isFit(each));
+  const before = backups.findLast((each) => !isImported(each) && accepted.has(each.manifest.lineage) && isEligible(each));
   if (before === undefined) return [];
   return [
     `${id} MAY BE FROM A DIFFERENT CLUSTER (${manifest.clusterId}): only an operator can determine whether that cluster replaced cluster ${before.manifest.clusterId}, whose newest backup is ${before.id}`,
@@ -274,11 +279,11 @@ function otherCluster({ backups, generations }: Catalog, { id, manifest }: Backu
 }
 
 function noBackup(catalog: Catalog): WardenError {
-  return new WardenError('nothing-found', `there is no backup of ${catalog.cluster}`, { hint: whereToLook(catalog) });
+  return new WardenError('nothing-found', `there is no backup of ${catalog.cluster}`, { hint: notFoundHint(catalog) });
 }
 
-export function offerOlder(older: readonly Backup[]): string | undefined {
+export function olderBackupsHint(older: readonly Backup[]): string | undefined {
   if (older.length === 0) return undefined;
-  const backups = older.slice(0, SHOWN).map(({ id, manifest }) => `${id} (${manifest.time}, revision ${manifest.revision})`);
+  const backups = older.slice(0, MAX_LISTED).map(({ id, manifest }) => `${id} (${manifest.time}, revision ${manifest.revision})`);
   return `rerun the command with the ID of an older backup instead of --latest or this ID: ${backups.join(', ')}`;
 }

@@ -9,7 +9,7 @@ import { findEarlierRestore, type EarlierRestoreOptions } from './earlier-restor
 const { signal } = new AbortController();
 const restore = sampleRestore();
 const { clusterId } = restore;
-const usual: EarlierRestoreOptions = {
+const defaults: EarlierRestoreOptions = {
   clusterId,
   attempt: 1,
   running: false,
@@ -26,27 +26,27 @@ async function catalog(...what: readonly ('restored' | 'backed-up')[]): Promise<
 }
 
 test('the first restore gets no note', async () => {
-  expect(findEarlierRestore(await catalog(), usual)).toEqual({ notes: [] });
+  expect(findEarlierRestore(await catalog(), defaults)).toEqual({ notes: [] });
 });
 
 test('an identical restore within an hour is assumed to be for another host', async () => {
-  expect(findEarlierRestore(await catalog('restored'), { ...usual, now: new Date('2026-11-22T11:40:00.000Z') })).toEqual({ notes: [] });
+  expect(findEarlierRestore(await catalog('restored'), { ...defaults, now: new Date('2026-11-22T11:40:00.000Z') })).toEqual({ notes: [] });
 });
 
 test('the same restore some hours later gets a note', async () => {
-  expect(findEarlierRestore(await catalog('restored'), usual).notes).toEqual([
+  expect(findEarlierRestore(await catalog('restored'), defaults).notes).toEqual([
     expect.stringContaining(`the same restore was run at ${restore.time}. If a member of that cluster was ever started, use --attempt 2`),
   ]);
 });
 
 test('a restore is refused if its cluster has a backup, unless the cluster is running or the user gave the token', async () => {
   const all = await catalog('restored', 'backed-up');
-  const { refusal } = findEarlierRestore(all, { ...usual, attempt: 4 });
+  const { refusal } = findEarlierRestore(all, { ...defaults, attempt: 4 });
   expect(refusal).toMatchObject({
     code: 'refused',
     message: expect.stringContaining(all.backups[1]!.id),
     hint: expect.stringContaining('--attempt 5'),
   });
-  expect(findEarlierRestore(all, { ...usual, running: true })).toEqual({ notes: [] });
-  expect(findEarlierRestore(all, { ...usual, tokenGiven: true })).toEqual({ notes: [] });
+  expect(findEarlierRestore(all, { ...defaults, running: true })).toEqual({ notes: [] });
+  expect(findEarlierRestore(all, { ...defaults, tokenGiven: true })).toEqual({ notes: [] });
 });

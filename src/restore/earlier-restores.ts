@@ -19,7 +19,7 @@ export interface EarlierRestoreOptions {
 }
 
 /** Hosts are restored one after another. Within this window, an identical restore is assumed to be for another host. */
-const ONE_RESTORE_MS = 3_600_000;
+const SAME_RESTORE_WINDOW_MS = 3_600_000;
 
 export function findEarlierRestore(
   { backups, acceptances, everyRestore = acceptances }: Pick<Catalog, 'backups' | 'acceptances' | 'everyRestore'>,
@@ -29,10 +29,10 @@ export function findEarlierRestore(
   const hint = `use --attempt ${attempt + 1} on every host to create a cluster with different IDs`;
   const backup = backups.findLast(({ manifest }) => manifest.clusterId === clusterId);
   if (backup !== undefined) {
-    const sentence = `this restore creates cluster ${clusterId}, which has already run: ${backup.id} is a backup of it`;
-    return { notes: [], refusal: refused(sentence, hint) };
+    const message = `this restore creates cluster ${clusterId}, which has already run: ${backup.id} is a backup of it`;
+    return { notes: [], refusal: refused(message, hint) };
   }
   const [first] = everyRestore.flatMap(({ restore }) => (restore?.clusterId === clusterId ? [restore.time] : [])).toSorted();
-  if (first === undefined || now.getTime() - Date.parse(first) < ONE_RESTORE_MS) return { notes: [] };
+  if (first === undefined || now.getTime() - Date.parse(first) < SAME_RESTORE_WINDOW_MS) return { notes: [] };
   return { notes: [`the same restore was run at ${first}. If a member of that cluster was ever started, ${hint}`] };
 }

@@ -3,12 +3,12 @@ import { usageError, WardenError } from '../errors.ts';
 
 export { usageError } from '../errors.ts';
 
-export function refused(sentence: string, hint: string): WardenError {
-  return new WardenError('refused', sentence, { hint });
+export function refused(message: string, hint: string): WardenError {
+  return new WardenError('refused', message, { hint });
 }
 
 /** A plan prints the text in command lines that operators run, so the text must not be able to add a line. */
-export function refuseControls(text: string, what: string): void {
+export function refuseControlCharacters(text: string, what: string): void {
   if (!/[\p{Cc}\u2028\u2029]/u.test(text)) return;
   throw usageError(
     `${what} ${JSON.stringify(text)} contains control characters, which could inject a line into a plan`,

@@ -1,25 +1,25 @@
 /** For a backup in an archive storage class, finds the newest backup that can be read without waiting. */
-import { isWhole } from '../catalog/copies.ts';
+import { hasCompleteCopy } from '../catalog/copies.ts';
 import type { Backup } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { dataKey } from '../format/keys.ts';
 import type { Store } from '../store/types.ts';
 
 /** Each backup that is probed costs a request. */
-const MOST_TRIED = 100;
+const MAX_PROBED_BACKUPS = 100;
 
 /**
  * @param older newest first
  * @returns the same error with the ID of a readable backup in its hint, or unchanged if none is readable
  */
-export async function withReadable(
+export async function suggestReadableBackup(
   error: WardenError,
   older: readonly Backup[],
   stores: readonly Store[],
   signal: AbortSignal,
 ): Promise<WardenError> {
-  for (const { id, manifest, ...backup } of older.slice(0, MOST_TRIED)) {
-    const holders = stores.filter(({ name }) => isWhole({ ...backup, id, manifest }, name));
+  for (const { id, manifest, ...backup } of older.slice(0, MAX_PROBED_BACKUPS)) {
+    const holders = stores.filter(({ name }) => hasCompleteCopy({ ...backup, id, manifest }, name));
     const key = dataKey(backup.cluster, id, manifest.stored.encryption);
     for (const store of holders) {
       if (!(await isReadable(store, key, signal))) continue;

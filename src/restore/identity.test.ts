@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { deriveToken, formatInitialCluster, newCluster, parseInitialCluster } from './identity.ts';
 import type { Content } from './types.ts';
 
-const WHOLE: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
+const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
 const THREE = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380';
 
 describe('the initial cluster', () => {
@@ -50,36 +50,36 @@ describe('the initial cluster', () => {
     ['m1=http://2001:db8::1:2380', /not a valid peer URL/],
     ['m1=http://a:2380,m2=http://a:2380', /m1 and m2 have the same peer URL/],
     ['m1=http://a:2380,m1=HTTP://a:2380', /m1 has the peer URL .* twice/],
-  ])('refuses %j', (text, sentence) => {
-    expect(() => parseInitialCluster(text)).toThrow(sentence);
+  ])('refuses %j', (text, message) => {
+    expect(() => parseInitialCluster(text)).toThrow(message);
   });
 });
 
 describe('the token', () => {
-  const of = (part: Partial<Parameters<typeof deriveToken>[0]> = {}): string =>
-    deriveToken({ identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: WHOLE, ...part });
+  const tokenFor = (part: Partial<Parameters<typeof deriveToken>[0]> = {}): string =>
+    deriveToken({ identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, ...part });
 
   test('is the same on every host, regardless of the order of the members', () => {
-    expect(of({ initialCluster: parseInitialCluster(THREE.split(',').toReversed().join(',')) })).toBe(of());
+    expect(tokenFor({ initialCluster: parseInitialCluster(THREE.split(',').toReversed().join(',')) })).toBe(tokenFor());
   });
 
   test('differs for every backup, set of members, attempt and content', () => {
     const tokens = [
-      of(),
-      of({ identity: 'other' }),
-      of({ attempt: 2 }),
-      of({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') }),
-      of({ content: { ...WHOLE, bump: 'none' } }),
-      of({ content: { ...WHOLE, bump: { by: 5n } } }),
-      of({ content: { ...WHOLE, revision: 7n } }),
-      of({ content: { ...WHOLE, only: [Buffer.from('a')] } }),
-      of({ content: { ...WHOLE, without: [Buffer.from('a')] } }),
+      tokenFor(),
+      tokenFor({ identity: 'other' }),
+      tokenFor({ attempt: 2 }),
+      tokenFor({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') }),
+      tokenFor({ content: { ...FULL_CONTENT, bump: 'none' } }),
+      tokenFor({ content: { ...FULL_CONTENT, bump: { by: 5n } } }),
+      tokenFor({ content: { ...FULL_CONTENT, revision: 7n } }),
+      tokenFor({ content: { ...FULL_CONTENT, only: [Buffer.from('a')] } }),
+      tokenFor({ content: { ...FULL_CONTENT, without: [Buffer.from('a')] } }),
     ];
     expect(new Set(tokens).size).toBe(tokens.length);
   });
 
   test('does not depend on whether the database is defragmented', () => {
-    expect(of({ content: { ...WHOLE, defragmented: true } })).toBe(of());
+    expect(tokenFor({ content: { ...FULL_CONTENT, defragmented: true } })).toBe(tokenFor());
   });
 });
 

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import { byBytes, parsePeerUrl } from '../etcd/peer-urls.ts';
 import type { NewMember } from '../etcd/types.ts';
-import { refuseControls, usageError } from './errors.ts';
+import { refuseControlCharacters, usageError } from './errors.ts';
 import type { Content, NewCluster } from './types.ts';
 
 /** Sorted peer URLs by member name. */
@@ -40,7 +40,7 @@ export function parseInitialCluster(text: string): InitialCluster {
         `${JSON.stringify(part)} in the initial cluster is not NAME=URL`,
         'use the form m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380',
       );
-    refuseControls(name, 'the member name');
+    refuseControlCharacters(name, 'the member name');
     members.set(name, [...(members.get(name) ?? []), parsePeerUrl(part.slice(at + 1), name)]);
   }
   const owners = new Map<string, string>();

@@ -4,18 +4,18 @@ import { WardenError } from '../errors.ts';
 import { provesDamage } from '../verify/verify.ts';
 import { ChangesError } from './changes/errors.ts';
 import type { Substitute } from './changes/choose.ts';
-import { offerOlder } from './choose-backup.ts';
+import { olderBackupsHint } from './choose-backup.ts';
 
 /**
  * @param older from {@link ChosenBackup}
  * @param substitute an older backup plus the change log, which loses less data than an older backup alone
  * @returns the error unchanged, unless it proves damage and an alternative exists
  */
-export function withOlder(error: unknown, older: readonly Backup[], substitute?: Substitute): unknown {
-  const offer =
+export function withFallbackHint(error: unknown, older: readonly Backup[], substitute?: Substitute): unknown {
+  const hint =
     substitute === undefined
-      ? offerOlder(older)
+      ? olderBackupsHint(older)
       : `rerun the command with \`${substitute.id} --revision ${substitute.revision}\` instead of --latest, --at or this ID: this restores an older backup and replays the change log on top of it`;
-  if (!(error instanceof WardenError) || error instanceof ChangesError || !provesDamage(error.code) || offer === undefined) return error;
-  return new WardenError(error.code, error.message, { hint: offer, cause: error });
+  if (!(error instanceof WardenError) || error instanceof ChangesError || !provesDamage(error.code) || hint === undefined) return error;
+  return new WardenError(error.code, error.message, { hint, cause: error });
 }

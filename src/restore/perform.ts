@@ -9,7 +9,7 @@ import { displayKey } from '../inspect/display/text.ts';
 import { command } from '../quote.ts';
 import type { Store } from '../store/types.ts';
 import { buildMembers } from './build.ts';
-import { withOlder } from './older.ts';
+import { withFallbackHint } from './older.ts';
 import type { PreparedRestore } from './prepare.ts';
 import type { BuildResult, NewCluster } from './types.ts';
 
@@ -25,22 +25,28 @@ export async function performRestore(prepared: PreparedRestore, stores: readonly
   const [refusal] = prepared.refusals;
   if (refusal !== undefined) throw refusal;
   const built = await buildMembers(prepared.request, context).catch((error: unknown) => {
-    throw withOlder(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
+    throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);
   const unmatched = (built.database.unmatched ?? []).map((prefix) => `no key in the backup starts with ${displayKey(prefix)}`);
   const skipped = (built.database.source.skipped ?? []).map(
-    (sentence) => `${sentence}. \`${command('etcd-warden', 'verify', prepared.request.source.name)}\` checks it`,
+    (message) => `${message}. \`${command('etcd-warden', 'verify', prepared.request.source.name)}\` checks it`,
   );
   return {
     built,
     announced,
-    warnings: [...skipped, ...(built.database.source.doubts ?? []), ...unmatched, ...warnings, ...localWarnings(prepared.request.cluster)],
+    warnings: [
+      ...skipped,
+      ...(built.database.source.doubts ?? []),
+      ...unmatched,
+      ...warnings,
+      ...localPeerUrlWarnings(prepared.request.cluster),
+    ],
   };
 }
 
 /** Without a peer URL the member gets etcd's default, which is then stored in the database. */
-function localWarnings({ members }: NewCluster): string[] {
+function localPeerUrlWarnings({ members }: NewCluster): string[] {
   const [only, another] = members;
   if (only === undefined || another !== undefined || !areLocal(only.peerUrls)) return [];
   return [

@@ -2,49 +2,49 @@
 import { readdir } from 'node:fs/promises';
 import { TRAILER_LENGTH } from '../archive/intake.ts';
 import { type Catalog, clusterIdsOf } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { isOfThisMachine } from '../etcd/peers.ts';
+import { resolvesToThisHost } from '../etcd/peers.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { openCopies } from '../inspect/copies.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { requireKnownSchema } from '../mvcc/schema.ts';
 import { requireRevision } from '../mvcc/state.ts';
-import { placesInUse } from '../platform/places-in-use.ts';
+import { findDataDirsInUse } from '../platform/places-in-use.ts';
 import { detectPlatform, type DetectedPlatform } from '../platform/platform.ts';
-import { kubectlFor, setOfPods } from '../platform/statefulset/hosts.ts';
-import { type Platform, TABLE } from '../platform/table.ts';
+import { kubectlFor, statefulSetOfUrls } from '../platform/statefulset/hosts.ts';
+import { type Platform, PLATFORM_TABLE } from '../platform/table.ts';
 import { command } from '../quote.ts';
 import type { Store } from '../store/types.ts';
 import { databaseOf } from '../verify/read-snapshot.ts';
 import { provesDamage } from '../verify/verify.ts';
 import { chooseBuilder } from './builder/choose.ts';
-import { chooseMoment, type ChosenMoment } from './changes/choose.ts';
-import { sourceOfMoment } from './changes/source.ts';
+import { chooseRecoveryPoint, type ChosenRecoveryPoint } from './changes/choose.ts';
+import { sourceOfRecoveryPoint } from './changes/source.ts';
 import { type BackupSelector, chooseBackup } from './choose-backup.ts';
 import { checkTargets } from './directory/check.ts';
 import { parseOwner } from './directory/owner.ts';
 import { findEarlierRestore } from './earlier-restores.ts';
 import { isConfirmed } from './confirmed.ts';
-import { refuseControls, refused, usageError } from './errors.ts';
+import { refuseControlCharacters, refused, usageError } from './errors.ts';
 import { deriveToken, newCluster } from './identity.ts';
 import type { Survivor } from './from-data/plan.ts';
-import { type BaseBackup, type DataDirOrder, sourceOfDataDir } from './from-data/source.ts';
-import { withReadable } from './frozen.ts';
-import { withOlder } from './older.ts';
+import { type BaseBackup, type DataDirOptions, openDataDirSource } from './from-data/source.ts';
+import { suggestReadableBackup } from './frozen.ts';
+import { withFallbackHint } from './older.ts';
 import type { PlanTarget } from './plan/types.ts';
-import { installedEtcd } from './programs.ts';
+import { readInstalledEtcdVersion } from './programs.ts';
 import { refuseRunningCluster } from './running-members.ts';
 import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
 import { factsOf } from './sources/look.ts';
-import { soundCopy } from './sound-copy.ts';
-import { sourceOfBackup, sourceOfFile } from './source.ts';
+import { findIntactCopy } from './sound-copy.ts';
+import { sourceOfBackup, openFileSource } from './source.ts';
 import {
-  fewerThanBefore,
+  fewerMembersNotes,
   requireNamedMembers,
-  membersAsBefore,
+  membersFromBackup,
   patternOf,
   PLACEHOLDER,
   resolveMembers,
@@ -56,11 +56,11 @@ import type { BuilderChoice, BuildRequest, Content, NewCluster, RestoreSource } 
 import { chooseMinor, type ChosenMinor } from './versions.ts';
 
 /** The options of a restore, as the user gave them. */
-export interface RestoreOrder extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'builder' | 'etcdutl' | 'replace'> {
+export interface RestoreOptions extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'builder' | 'etcdutl' | 'replace'> {
   /** A file, a member's data directory, or a backup selector. */
   readonly source:
     | { readonly file: string; readonly revision: bigint | undefined }
-    | { readonly member: DataDirOrder; readonly revision: bigint | undefined }
+    | { readonly member: DataDirOptions; readonly revision: bigint | undefined }
     | BackupSelector;
   /** Read only from the store with this name. */
   readonly store: string | undefined;
@@ -69,7 +69,7 @@ export interface RestoreOrder extends Pick<BuildRequest, 'acceptSuspect' | 'atte
   /** May contain `{member}`. Undefined means the default of etcdutl or of the platform. */
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
-  readonly folder: string;
+  readonly directory: string;
   readonly content: Omit<Content, 'revision'>;
   readonly etcdVersion: string | undefined;
   readonly platform: 'auto' | Platform;
@@ -94,7 +94,7 @@ export interface RestoreInputs {
 
 export interface PreparedRestore {
   readonly request: BuildRequest;
-  readonly chosen: ChosenMoment | undefined;
+  readonly chosen: ChosenRecoveryPoint | undefined;
   /** The member whose data directory is the source. */
   readonly survivor: Survivor | undefined;
   /** Undefined when the first pages of the backup could not be read. */
@@ -106,7 +106,7 @@ export interface PreparedRestore {
   /** All members of the new cluster, including those on other hosts. */
   readonly everyTarget: readonly PlannedTarget[];
   /** False if no configured endpoint responds, so that querying the old cluster would be useless. */
-  readonly answering: boolean;
+  readonly responding: boolean;
   /** Endpoints of a running cluster that is unrelated to this restore. */
   readonly foreign: readonly string[];
   readonly notes: readonly string[];
@@ -124,18 +124,18 @@ const DNS_TIMEOUT_MS = 2_000;
  * The caller must close the result.
  * @throws WardenError for invalid options, or if there is no such backup
  */
-export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
+export async function prepareRestore(order: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
   const { signal } = context;
   const { attempt, builder, etcdutl, replace, acceptSuspect } = order;
   const { planOnly } = order.members;
   resolveMembers(order.members); // reports invalid options before anything is opened
   for (const path of ['file' in order.source ? order.source.file : undefined, order.dataDir, order.walDir])
-    if (path !== undefined) refuseControls(path, 'the path');
+    if (path !== undefined) refuseControlCharacters(path, 'the path');
   // The etcd binary takes a moment to print its version, so read the backup concurrently.
-  const installing = installedEtcd(signal);
-  installing.catch(() => undefined); // awaited below, unless another error comes first
+  const installedVersion = readInstalledEtcdVersion(signal);
+  installedVersion.catch(() => undefined); // awaited below, unless another error comes first
   const [platform, owner] = await Promise.all([
-    platformFor(order, inputs, signal),
+    resolvePlatform(order, inputs, signal),
     order.owner === undefined ? undefined : parseOwner(order.owner, signal),
   ]);
   const dataDir = order.dataDir ?? defaultDataDir(platform, planOnly);
@@ -145,17 +145,17 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
   try {
     const oldMembers = summary?.members ?? [];
     requireNamedMembers(order.members, oldMembers);
-    const asBefore = membersAsBefore(order.members, oldMembers);
-    const members = resolveMembers(asBefore ?? order.members);
+    const backupMembers = membersFromBackup(order.members, oldMembers);
+    const members = resolveMembers(backupMembers ?? order.members);
     const { inPods } = order;
     const names = inPods === undefined ? members.names : [];
-    const targets = resolveTargets(names, dataDir, walDir, order.folder);
+    const targets = resolveTargets(names, dataDir, walDir, order.directory);
     requireKnownSchema(summary?.head ?? source.backup?.manifest ?? {}, 'a data directory');
     const minor = chooseMinor({
       asked: order.etcdVersion,
       backup: source.backup?.manifest.etcdVersion,
       head: summary?.head,
-      installed: await installing,
+      installed: await installedVersion,
     });
     const content: Content = { ...order.content, revision: opened.revision };
     const { initialCluster } = members;
@@ -173,7 +173,7 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
       owner,
       acceptSuspect,
       attempt,
-      scratchFolder: scratchFolder(context.config),
+      scratchDirectory: scratchDirectory(context.config),
     };
     context.progress({ step: 'look', message: 'checking the peer URLs for running members' });
     const space = {
@@ -186,11 +186,11 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
       signal,
     };
     const alarms = (summary?.head.alarms ?? []).length > 0;
-    const [running, expected, everyTarget, room] = await Promise.all([
-      refusalOf(() => refuseRunningCluster({ cluster, targets: names, access: inputs.access, signal })),
+    const [running, expected, everyTarget, spaceCheck] = await Promise.all([
+      catchRefusal(() => refuseRunningCluster({ cluster, targets: names, access: inputs.access, signal })),
       chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms }, signal),
-      inPods ?? planTargets(members, { dataDir, walDir, folder: order.folder, oldMembers }, signal),
-      refusalOf(() => checkTargets(targets, space)),
+      inPods ?? planTargets(members, { dataDir, walDir, directory: order.directory, oldMembers }, signal),
+      catchRefusal(() => checkTargets(targets, space)),
     ]);
     const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], acceptances: [] }, {
       clusterId: hex(cluster.clusterId),
@@ -210,16 +210,16 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
       platform,
       everyTarget,
       // If the old cluster caused the refusal, it is responding.
-      answering: running.value?.answering ?? true,
+      responding: running.value?.answering ?? true,
       foreign: running.value?.foreign ?? [],
       notes: [
-        ...fewerThanBefore(members, oldMembers),
-        ...(asBefore === undefined || initialCluster.size < 2
+        ...fewerMembersNotes(members, oldMembers),
+        ...(backupMembers === undefined || initialCluster.size < 2
           ? []
           : ['the plan uses the members and addresses of the backup: to change them, use --initial-cluster']),
         ...(chosen?.notes ?? []),
         ...(planOnly && inPods === undefined ? podsNote(cluster) : []),
-        ...(planOnly && inPods === undefined && order.dataDir === undefined ? unknownPlaces(platform) : []),
+        ...(planOnly && inPods === undefined && order.dataDir === undefined ? unknownDataDirNotes(platform) : []),
         ...opened.notes,
         ...minor.notes,
         ...earlier.notes,
@@ -230,7 +230,7 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
         planOnly || order.dataDir !== undefined ? undefined : refuseRancher(platform.platform),
         running.refusal,
         earlier.refusal,
-        room.refusal,
+        spaceCheck.refusal,
       ].filter((each) => each !== undefined),
       close: () => source.close(),
     };
@@ -241,18 +241,18 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
 }
 
 /** If no configuration file gives the data directory, takes it from the etcd process that runs on this host. */
-async function platformFor(
-  { platform: given, members: { planOnly }, dataDir }: RestoreOrder,
+async function resolvePlatform(
+  { platform: given, members: { planOnly }, dataDir }: RestoreOptions,
   { access, catalog }: RestoreInputs,
   signal: AbortSignal,
 ): Promise<DetectedPlatform> {
   const found = given === 'auto' ? await detectPlatform(signal) : { platform: given, reason: 'as requested' };
   if (!planOnly || dataDir !== undefined || found.dataDir !== undefined || access === undefined) return found;
   const clusterIds = catalog === undefined ? [] : clusterIdsOf(catalog);
-  const [place, ...others] = await placesInUse({ endpoints: access.endpoints, clusterIds });
-  if (place === undefined || others.length > 0) return found;
-  const { member, walDir } = place;
-  return { ...found, dataDir: patternOf(place.dataDir, member), ...(walDir === undefined ? {} : { walDir: patternOf(walDir, member) }) };
+  const [location, ...others] = await findDataDirsInUse({ endpoints: access.endpoints, clusterIds });
+  if (location === undefined || others.length > 0) return found;
+  const { member, walDir } = location;
+  return { ...found, dataDir: patternOf(location.dataDir, member), ...(walDir === undefined ? {} : { walDir: patternOf(walDir, member) }) };
 }
 
 /**
@@ -265,14 +265,14 @@ function defaultDataDir({ platform, dataDir }: DetectedPlatform, planOnly: boole
 }
 
 function podsNote({ members }: NewCluster): string[] {
-  const pods = setOfPods(members.flatMap(({ peerUrls }) => peerUrls));
+  const pods = statefulSetOfUrls(members.flatMap(({ peerUrls }) => peerUrls));
   if (pods === undefined) return [];
   const print = kubectlFor(`${pods.namespace ?? ''}/${pods.name}`, 'get', 'statefulset', pods.name, '-o', 'yaml');
   return [`these members are pods of a StatefulSet, and this plan is for hosts: add --manifest with the output of \`${print}\``];
 }
 
 /** If etcd started from a directory other than the restored one, it would serve the old data. */
-function unknownPlaces({ platform, dataDir }: DetectedPlatform): string[] {
+function unknownDataDirNotes({ platform, dataDir }: DetectedPlatform): string[] {
   if (dataDir !== undefined || (platform !== 'systemd' && platform !== 'plain')) return [];
   return [
     "the members' data directories are unknown, so the plan uses NAME.etcd in the current directory: specify them with --data-dir, and with --wal-dir if etcd uses a separate WAL directory",
@@ -280,7 +280,7 @@ function unknownPlaces({ platform, dataDir }: DetectedPlatform): string[] {
 }
 
 /** Catches a refusal, so that all refusals can be reported together. */
-async function refusalOf<Value>(check: () => Promise<Value>): Promise<{ readonly value?: Value; readonly refusal?: WardenError }> {
+async function catchRefusal<Value>(check: () => Promise<Value>): Promise<{ readonly value?: Value; readonly refusal?: WardenError }> {
   try {
     return { value: await check() };
   } catch (error) {
@@ -292,17 +292,17 @@ async function refusalOf<Value>(check: () => Promise<Value>): Promise<{ readonly
 function refuseSuspect(source: RestoreSource, summary: SnapshotSummary | undefined): WardenError | undefined {
   const { backup, name } = source;
   const corrupt = !isConfirmed(source) && summary?.head.alarms.some(({ type }) => type === 'CORRUPT') === true;
-  const why = backup?.suspect ?? (corrupt ? 'the CORRUPT alarm of its cluster was active' : undefined);
-  if (why === undefined) return undefined;
+  const reason = backup?.suspect ?? (corrupt ? 'the CORRUPT alarm of its cluster was active' : undefined);
+  if (reason === undefined) return undefined;
   return refused(
-    `${name} is suspect: ${why}`,
+    `${name} is suspect: ${reason}`,
     'choose another backup from `etcd-warden list`, or restore this one anyway with --accept-suspect',
   );
 }
 
 /** A user who specifies a data directory wants it for a plain etcd. */
 function refuseRancher(platform: Platform): WardenError | undefined {
-  if (TABLE[platform].rancher === undefined) return undefined;
+  if (PLATFORM_TABLE[platform].rancher === undefined) return undefined;
   return refused(
     `${platform} restores a backup with its own cluster-reset, not from a data directory`,
     '`--plan` prints the steps; --data-dir creates a directory anyway, for a plain etcd',
@@ -314,12 +314,12 @@ interface OpenedSource extends Pick<PreparedRestore, 'chosen' | 'notes' | 'summa
   readonly revision: bigint | undefined;
 }
 
-async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
+async function openSource(order: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
   const { stores, catalog, identities } = inputs;
   if ('file' in order.source) {
     const { file, revision } = order.source;
     const { skipHashCheck } = order;
-    const source = await sourceOfFile(file, identities, context, { skipHashCheck });
+    const source = await openFileSource(file, identities, context, { skipHashCheck });
     const { summary } = source;
     try {
       if (revision !== undefined) requireRevision(summary.head, revision);
@@ -337,7 +337,7 @@ async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: J
   if ('member' in order.source) {
     const { member } = order.source;
     const base = member.onto === undefined ? undefined : await openBase(member.onto, inputs, context);
-    const source = await sourceOfDataDir(member, context, base);
+    const source = await openDataDirSource(member, context, base);
     const { summary, notes, directory, usedBy, noEtcd } = source;
     const survivor = { name: factsOf(directory).name, usedBy, noEtcd };
     return { source, chosen: undefined, summary, revision: order.source.revision, notes, survivor };
@@ -348,17 +348,22 @@ async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: J
   const warnings = skipHashCheck
     ? ['--skip-hash-check applies only to files. The hashes of a stored backup are always checked, because another copy may be intact']
     : [];
-  const reading = { stores: changeStores, identities, signal: context.signal, note: (sentence: string) => void warnings.push(sentence) };
-  const commandFor = (...words: readonly string[]): string => command('etcd-warden', 'restore', ...words);
-  const among = store === undefined ? catalog : onStore(catalog, store);
-  const chosen = await chooseMoment(among, order.source, { ...reading, now: context.now(), command: commandFor, ask: inputs.ask });
+  const readOptions = { stores: changeStores, identities, signal: context.signal, note: (message: string) => void warnings.push(message) };
+  const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'restore', ...args);
+  const candidates = store === undefined ? catalog : onStore(catalog, store);
+  const chosen = await chooseRecoveryPoint(candidates, order.source, {
+    ...readOptions,
+    now: context.now(),
+    command: commandFor,
+    ask: inputs.ask,
+  });
   const { backup, moment } = chosen;
   const { summary, notes } = await summarizeBackup(chosen, { store, planOnly: order.members.planOnly }, inputs, context);
   const kubernetes = summary?.kubernetes;
   const source =
     moment === undefined
       ? sourceOfBackup(backup, stores, identities, context, { store, kubernetes })
-      : sourceOfMoment(moment, { stores, changeStores, identities, store }, context, kubernetes);
+      : sourceOfRecoveryPoint(moment, { stores, changeStores, identities, store }, context, kubernetes);
   return { source, chosen, summary, revision: chosen.revision, notes: [...warnings, ...notes] };
 }
 
@@ -371,8 +376,8 @@ export async function openBase(
   const { catalog, stores, identities } = inputs;
   if (catalog === undefined) throw usageError('no store was specified', 'specify the store of the backup with --from');
   const chosen = chooseBackup(catalog, { reference }, context.now());
-  const reading = { store: undefined, planOnly: false };
-  const { summary } = await summarizeBackup(chosen, reading, inputs, context);
+  const readOptions = { store: undefined, planOnly: false };
+  const { summary } = await summarizeBackup(chosen, readOptions, inputs, context);
   if (summary === undefined)
     throw refused(`the first pages of ${chosen.backup.id} cannot be read now`, 'specify a different backup with --onto');
   return { source: sourceOfBackup(chosen.backup, stores, identities, context, { kubernetes: summary.kubernetes }), summary };
@@ -390,16 +395,17 @@ function onStore(catalog: Catalog, store: string): Catalog {
  * @throws WardenError if all copies are damaged: a plan for them would stop a cluster for nothing
  */
 async function summarizeBackup(
-  { backup, older, substitute }: Pick<ChosenMoment, 'backup' | 'older' | 'substitute'>,
-  order: { readonly store: string | undefined; readonly planOnly: boolean },
+  { backup, older, substitute }: Pick<ChosenRecoveryPoint, 'backup' | 'older' | 'substitute'>,
+  selection: { readonly store: string | undefined; readonly planOnly: boolean },
   { stores, identities, catalog }: Pick<RestoreInputs, 'stores' | 'identities' | 'catalog'>,
   context: JobContext,
 ): Promise<Pick<OpenedSource, 'summary' | 'notes'>> {
   const { signal } = context;
   const notes: string[] = [];
-  const note = (sentence: string): void => void notes.push(sentence);
+  const note = (message: string): void => void notes.push(message);
   try {
-    const store = catalog?.trust === undefined ? order.store : await soundCopy(backup, { stores, store: order.store }, context, note);
+    const store =
+      catalog?.trust === undefined ? selection.store : await findIntactCopy(backup, { stores, store: selection.store }, context, note);
     const snapshot = await openCopies(backup, { stores, identities, signal, store, note });
     try {
       const database = databaseOf(snapshot.file, { databaseBytes: snapshot.file.size - TRAILER_LENGTH });
@@ -410,12 +416,12 @@ async function summarizeBackup(
   } catch (error) {
     signal.throwIfAborted();
     if (!(error instanceof WardenError) || error.code === 'key-missing' || error.code === 'nothing-found') throw error;
-    if (provesDamage(error.code)) throw withOlder(error, older, substitute);
+    if (provesDamage(error.code)) throw withFallbackHint(error, older, substitute);
     if (error.code === 'object-frozen') {
-      const among = stores.filter(({ name }) => order.store === undefined || name === order.store);
-      const frozen = await withReadable(error, older, among, signal);
-      if (!order.planOnly) throw frozen;
-      return { summary: undefined, notes: [...notes, `${frozen.message}${frozen.hint === undefined ? '' : `: ${frozen.hint}`}`] };
+      const candidates = stores.filter(({ name }) => selection.store === undefined || name === selection.store);
+      const archived = await suggestReadableBackup(error, older, candidates, signal);
+      if (!selection.planOnly) throw archived;
+      return { summary: undefined, notes: [...notes, `${archived.message}${archived.hint === undefined ? '' : `: ${archived.hint}`}`] };
     }
     return { summary: undefined, notes: [...notes, `cannot read the first pages of ${backup.id}: ${error.message}`] };
   }
@@ -430,9 +436,9 @@ async function planTargets(
   {
     dataDir,
     walDir,
-    folder,
+    directory,
     oldMembers,
-  }: Pick<RestoreOrder, 'walDir' | 'folder'> & {
+  }: Pick<RestoreOptions, 'walDir' | 'directory'> & {
     readonly dataDir: string;
     readonly oldMembers: readonly StoredMember[];
   },
@@ -440,8 +446,8 @@ async function planTargets(
 ): Promise<PlannedTarget[]> {
   return Promise.all(
     [...initialCluster].map(async ([member, urls]) => {
-      const target = resolveTargets([member], dataDir, walDir, folder)[0]!;
-      const here = names.includes(member) || (await isOfThisMachine(urls[0]!, { signal, patienceMs: DNS_TIMEOUT_MS }));
+      const target = resolveTargets([member], dataDir, walDir, directory)[0]!;
+      const here = names.includes(member) || (await resolvesToThisHost(urls[0]!, { signal, timeoutMs: DNS_TIMEOUT_MS }));
       const entries = here ? await readdir(target.dataDir).catch(() => []) : undefined;
       // If the peer URLs have changed, the old client URLs are no longer valid either.
       const clientUrls = oldMembers.find(({ name, peerUrls }) => name === member && sameUrls(peerUrls, urls))?.clientUrls;

@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
-import { findEtcd, quietEnvironment } from './programs.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { findEtcd, minimalEnvironment } from './programs.ts';
 
 const signal = new AbortController().signal;
 
@@ -10,14 +10,14 @@ test.each([
   ['etcd Version: 3.6.16', { version: '3.6.16', minor: '3.6' }],
   ['etcd Version: 3.3.9', /is etcd 3\.3\.9, and only 3\.4, .* are supported/],
   ['hello', /is not a working etcd/],
-])('findEtcd evaluates a binary that prints %j', async (says, expected) => {
-  const folder = temporaryFolder('program');
-  const path = join(folder, 'etcd');
-  writeFileSync(path, `#!/bin/sh\necho '${says}'\n`, { mode: 0o755 });
+])('findEtcd evaluates a binary that prints %j', async (output, expected) => {
+  const directory = temporaryDirectory('program');
+  const path = join(directory, 'etcd');
+  writeFileSync(path, `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
   const found = await findEtcd(path, signal);
   if (expected instanceof RegExp) expect(found).toMatch(expected);
   else expect(found).toEqual({ path, ...expected });
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 test('a missing binary is reported, and an aborted search rejects', async () => {
@@ -26,5 +26,5 @@ test('a missing binary is reported, and an aborted search rejects', async () => 
 });
 
 test('etcd binaries get only three environment variables', () => {
-  expect(Object.keys(quietEnvironment())).toEqual(['PATH', 'LANG', 'ETCDCTL_API']);
+  expect(Object.keys(minimalEnvironment())).toEqual(['PATH', 'LANG', 'ETCDCTL_API']);
 });

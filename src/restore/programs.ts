@@ -2,14 +2,14 @@
 import { execFile } from 'node:child_process';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
-export interface EtcdProgram {
+export interface EtcdBinary {
   readonly path: string;
   /** The version as the binary prints it, such as `3.6.16`. */
   readonly version: string;
   readonly minor: EtcdMinor;
 }
 
-const TIMEOUT_MS = 10_000;
+const VERSION_TIMEOUT_MS = 10_000;
 const ETCD_VERSION = /^etcd Version: (\d+\.\d+\.\d+\S*)/m;
 const TOOL_VERSION = /^etcd(?:utl|ctl) version: (\d+\.\d+\.\d+)/m;
 
@@ -17,14 +17,14 @@ const TOOL_VERSION = /^etcd(?:utl|ctl) version: (\d+\.\d+\.\d+)/m;
  * Passes on nothing else from our environment: the etcd binaries treat ETCD_*, ETCDUTL_* and ETCDCTL_* environment
  * variables as flags, and need no credentials. Without ETCDCTL_API, some builds of etcdctl 3.4 use the v2 API.
  */
-export function quietEnvironment(): NodeJS.ProcessEnv {
+export function minimalEnvironment(): NodeJS.ProcessEnv {
   return { PATH: process.env['PATH'], LANG: 'C', ETCDCTL_API: '3' };
 }
 
 /** @returns the version of the etcd on the PATH; undefined when there is none */
-export async function installedEtcd(signal: AbortSignal): Promise<string | undefined> {
-  const answer = await ask('etcd', '--version', signal);
-  return typeof answer === 'string' ? ETCD_VERSION.exec(answer)?.[1] : undefined;
+export async function readInstalledEtcdVersion(signal: AbortSignal): Promise<string | undefined> {
+  const output = await runVersionCommand('etcd', '--version', signal);
+  return typeof output === 'string' ? ETCD_VERSION.exec(output)?.[1] : undefined;
 }
 
 /**
@@ -32,10 +32,10 @@ export async function installedEtcd(signal: AbortSignal): Promise<string | undef
  * @param configured a path or name; undefined means `etcd` on the PATH
  * @returns the binary, or the reason why none is usable
  */
-export async function findEtcd(configured: string | undefined, signal: AbortSignal): Promise<EtcdProgram | string> {
+export async function findEtcd(configured: string | undefined, signal: AbortSignal): Promise<EtcdBinary | string> {
   const path = configured ?? 'etcd';
-  const answer = await ask(path, '--version', signal);
-  const version = typeof answer === 'string' ? ETCD_VERSION.exec(answer)?.[1] : undefined;
+  const output = await runVersionCommand(path, '--version', signal);
+  const version = typeof output === 'string' ? ETCD_VERSION.exec(output)?.[1] : undefined;
   if (version === undefined) return configured === undefined ? 'there is no etcd on the PATH' : `${configured} is not a working etcd`;
   const minor = minorOf(version);
   return minor === undefined ? `${path} is etcd ${version}, and only ${ETCD_MINORS.join(', ')} are supported` : { path, version, minor };
@@ -49,13 +49,13 @@ export function restoreTool(minor: EtcdMinor): 'etcdctl' | 'etcdutl' {
  * @param path the path or name of etcdutl or etcdctl
  * @returns the binary, or the reason why it cannot be used
  */
-export async function findRestoreTool(path: string, minor: EtcdMinor, signal: AbortSignal): Promise<EtcdProgram | string> {
-  const answer = await ask(path, 'version', signal);
-  if (typeof answer !== 'string') {
-    if (answer.code === 'ENOENT') return path.includes('/') ? `${path} does not exist` : `there is no ${path} on the PATH`;
-    return `${path} cannot be run: ${answer.message.split('\n')[0]}`;
+export async function findRestoreTool(path: string, minor: EtcdMinor, signal: AbortSignal): Promise<EtcdBinary | string> {
+  const output = await runVersionCommand(path, 'version', signal);
+  if (typeof output !== 'string') {
+    if (output.code === 'ENOENT') return path.includes('/') ? `${path} does not exist` : `there is no ${path} on the PATH`;
+    return `${path} cannot be run: ${output.message.split('\n')[0]}`;
   }
-  const version = TOOL_VERSION.exec(answer)?.[1];
+  const version = TOOL_VERSION.exec(output)?.[1];
   if (version === undefined) return `${path} does not print its version in the format of etcdutl`;
   if (minorOf(version) !== minor) return `${path} is from etcd ${version}, but the data directory is for etcd ${minor}`;
   return { path, version, minor };
@@ -65,11 +65,11 @@ function minorOf(version: string): EtcdMinor | undefined {
   return ETCD_MINORS.find((minor) => version.startsWith(`${minor}.`));
 }
 
-async function ask(path: string, argument: string, signal: AbortSignal): Promise<string | (Error & { code?: unknown })> {
-  const options = { env: quietEnvironment(), timeout: TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 64 * 1024, signal } as const;
-  const answer = await new Promise<string | Error>((resolve) => {
+async function runVersionCommand(path: string, argument: string, signal: AbortSignal): Promise<string | (Error & { code?: unknown })> {
+  const options = { env: minimalEnvironment(), timeout: VERSION_TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 64 * 1024, signal } as const;
+  const output = await new Promise<string | Error>((resolve) => {
     execFile(path, [argument], options, (error, stdout) => resolve(error ?? stdout));
   });
   signal.throwIfAborted();
-  return answer;
+  return output;
 }

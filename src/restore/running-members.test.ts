@@ -6,24 +6,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer as createTcp, type AddressInfo, type Server } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
-import { createAuthority } from '../../test/support/certificates.ts';
+import { createCa } from '../../test/support/certificates.ts';
 import { newCluster, parseInitialCluster } from './identity.ts';
-import { askPeers, isOfThisMachine, type EndpointSight, type PeerSight } from '../etcd/peers.ts';
-import { findRunningMembers, judgeRunningMembers, refuseRunningCluster } from './running-members.ts';
+import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/peers.ts';
+import { findRunningMembers, evaluateRunningMembers, refuseRunningCluster } from './running-members.ts';
 
 const { signal } = new AbortController();
-const limits = { signal, patienceMs: 100 };
+const limits = { signal, timeoutMs: 100 };
 const THREE = newCluster(parseInitialCluster('m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380'), 'restore-1');
 const OTHER = 0xabcn;
 
-const peer = (index: number, clusterId?: bigint): PeerSight => ({
+const peer = (index: number, clusterId?: bigint): PeerObservation => ({
   member: `m${index}`,
   url: `http://10.0.0.${index}:2380`,
   clusterId,
   started: [],
   ...(clusterId === undefined ? { why: 'connection closed' } : {}),
 });
-const endpoint = (index: number, clusterId: bigint): EndpointSight => ({
+const endpoint = (index: number, clusterId: bigint): EndpointObservation => ({
   endpoint: `http://10.0.0.${index}:2379`,
   clusterId,
   peerUrls: [`http://10.0.0.${index}:2380`],
@@ -31,18 +31,18 @@ const endpoint = (index: number, clusterId: bigint): EndpointSight => ({
 });
 
 describe('evaluating what runs at the addresses of the new cluster', () => {
-  const judge = (
-    peers: readonly PeerSight[],
-    endpoints: readonly EndpointSight[] = [],
+  const evaluate = (
+    peers: readonly PeerObservation[],
+    endpoints: readonly EndpointObservation[] = [],
     ownUrls: readonly string[] = [],
-  ): ReturnType<typeof judgeRunningMembers> => judgeRunningMembers(THREE, ['m3'], { peers, endpoints, ownUrls });
+  ): ReturnType<typeof evaluateRunningMembers> => evaluateRunningMembers(THREE, ['m3'], { peers, endpoints, ownUrls });
 
   test('there is no note if nothing responds, as after a disaster', () => {
-    expect(judge([])).toEqual({ foreign: [], notes: [] });
+    expect(evaluate([])).toEqual({ foreign: [], notes: [] });
   });
 
   test('a quorum of a different cluster causes a refusal that suggests `member replace`', () => {
-    const { refusal } = judge([peer(1, OTHER), peer(2, OTHER)]);
+    const { refusal } = evaluate([peer(1, OTHER), peer(2, OTHER)]);
     expect(refusal).toMatchObject({
       code: 'refused',
       message: `2 of 3 members are already running: m1 at http://10.0.0.1:2380 in cluster abc, m2 at http://10.0.0.2:2380 in cluster abc; this restore would create cluster ${THREE.clusterId.toString(16)}`,
@@ -51,27 +51,30 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
   });
 
   test('a quorum is detected through the client endpoints when the peers require a certificate', () => {
-    expect(judge([peer(1), peer(2)], [endpoint(1, OTHER), endpoint(2, OTHER)]).refusal?.code).toBe('refused');
+    expect(evaluate([peer(1), peer(2)], [endpoint(1, OTHER), endpoint(2, OTHER)]).refusal?.code).toBe('refused');
     // A member that responds at both its peer URL and its client endpoint counts once.
-    expect(judge([peer(1, OTHER)], [endpoint(1, OTHER)]).refusal).toBeUndefined();
+    expect(evaluate([peer(1, OTHER)], [endpoint(1, OTHER)]).refusal).toBeUndefined();
   });
 
   test('less than a quorum gets a note', () => {
-    expect(judge([peer(1, OTHER)])).toEqual({
+    expect(evaluate([peer(1, OTHER)])).toEqual({
       foreign: [],
       notes: ['m1 at http://10.0.0.1:2380 in cluster abc is still running: stop it before you start a member of the new cluster'],
     });
   });
 
   test('members of the same restore that already run on other hosts get no note', () => {
-    expect(judge([peer(1, THREE.clusterId), peer(2, THREE.clusterId)], [endpoint(1, THREE.clusterId)])).toEqual({ foreign: [], notes: [] });
+    expect(evaluate([peer(1, THREE.clusterId), peer(2, THREE.clusterId)], [endpoint(1, THREE.clusterId)])).toEqual({
+      foreign: [],
+      notes: [],
+    });
   });
 
   test('a member that already ran in the new cluster is refused, because it would lose acknowledged writes', () => {
     const started = ['http://10.0.0.1:2380', 'http://10.0.0.3:2380'];
     for (const { refusal } of [
-      judge([{ ...peer(1, THREE.clusterId), started }]),
-      judge([], [{ ...endpoint(1, THREE.clusterId), started }]),
+      evaluate([{ ...peer(1, THREE.clusterId), started }]),
+      evaluate([], [{ ...endpoint(1, THREE.clusterId), started }]),
     ])
       expect(refusal).toMatchObject({
         code: 'refused',
@@ -79,12 +82,12 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
         hint: expect.stringContaining('`etcd-warden member replace m3`'),
       });
     // Having run in a different cluster does not matter, and in the new cluster m3 has not been started yet.
-    expect(judge([{ ...peer(1, OTHER), started }]).refusal).toBeUndefined();
-    expect(judge([{ ...peer(1, THREE.clusterId), started: started.slice(0, 1) }]).refusal).toBeUndefined();
+    expect(evaluate([{ ...peer(1, OTHER), started }]).refusal).toBeUndefined();
+    expect(evaluate([{ ...peer(1, THREE.clusterId), started: started.slice(0, 1) }]).refusal).toBeUndefined();
   });
 
   test('an unknown process and a different cluster get notes', () => {
-    expect(judge([peer(2)], [endpoint(9, OTHER)])).toEqual({
+    expect(evaluate([peer(2)], [endpoint(9, OTHER)])).toEqual({
       foreign: ['http://10.0.0.9:2379'],
       notes: [
         'a process is listening at http://10.0.0.2:2380, the peer URL of m2, but does not report a cluster ID: connection closed',
@@ -97,16 +100,16 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
     [undefined, 'a process is listening on this host at http://10.0.0.3:2380, the peer URL of m3'],
     [OTHER, 'a member of cluster abc is listening on this host'],
     [THREE.clusterId, 'the same restore was already run and the member was started'],
-  ])("the restore is refused if a process listens at the target's peer URL on this host (%#)", (clusterId, sentence) => {
-    expect(judge([peer(3, clusterId)], [], ['http://10.0.0.3:2380']).refusal).toMatchObject({
+  ])("the restore is refused if a process listens at the target's peer URL on this host (%#)", (clusterId, message) => {
+    expect(evaluate([peer(3, clusterId)], [], ['http://10.0.0.3:2380']).refusal).toMatchObject({
       code: 'refused',
-      message: expect.stringContaining(sentence),
+      message: expect.stringContaining(message),
     });
   });
 
   test('the member of a single-member cluster cannot be replaced, only stopped', () => {
     const one = newCluster(parseInitialCluster('m1=http://10.0.0.1:2380'), 'restore-1');
-    expect(judgeRunningMembers(one, ['m1'], { peers: [peer(1, OTHER)], endpoints: [], ownUrls: [] }).refusal).toMatchObject({
+    expect(evaluateRunningMembers(one, ['m1'], { peers: [peer(1, OTHER)], endpoints: [], ownUrls: [] }).refusal).toMatchObject({
       message: expect.stringMatching(/^the member is already running: m1/),
       hint: expect.stringContaining('stop that etcd first'),
     });
@@ -117,40 +120,40 @@ describe('probing', () => {
   const servers: Server[] = [];
   afterAll(() => servers.forEach((server) => server.close()));
 
-  async function listening(server: Server): Promise<string> {
+  async function listen(server: Server): Promise<string> {
     servers.push(server);
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  function etcdLike(clusterId: string, list: unknown = []): Server {
+  function fakePeer(clusterId: string, list: unknown = []): Server {
     return createHttp((request, response) => {
       if (request.url === '/members') response.setHeader('X-Etcd-Cluster-ID', clusterId);
       response.end(typeof list === 'string' ? list : JSON.stringify(list));
     });
   }
 
-  async function ask(url: string, patienceMs = 10_000): Promise<PeerSight | undefined> {
-    const [sight] = await askPeers([{ name: 'm1', peerUrls: [url], id: 1n }], undefined, { signal, patienceMs });
-    return sight;
+  async function probe(url: string, timeoutMs = 10_000): Promise<PeerObservation | undefined> {
+    const [observation] = await probePeers([{ name: 'm1', peerUrls: [url], id: 1n }], undefined, { signal, timeoutMs });
+    return observation;
   }
 
   test('a member reports its cluster ID', async () => {
-    const url = `http://${await listening(etcdLike('cdf818194e3a8c32'))}`;
-    expect(await ask(url)).toEqual({ member: 'm1', url, clusterId: 0xcdf818194e3a8c32n, started: [] });
+    const url = `http://${await listen(fakePeer('cdf818194e3a8c32'))}`;
+    expect(await probe(url)).toEqual({ member: 'm1', url, clusterId: 0xcdf818194e3a8c32n, started: [] });
   });
 
   test('a process counts as listening even if it is not etcd, closes the connection, never responds or does not speak TLS', async () => {
-    const strange = await listening(createHttp((_, response) => response.writeHead(418).end()));
-    expect(await ask(`http://${strange}`)).toMatchObject({
+    const notEtcd = await listen(createHttp((_, response) => response.writeHead(418).end()));
+    expect(await probe(`http://${notEtcd}`)).toMatchObject({
       clusterId: undefined,
       why: 'HTTP status 418, not a response from an etcd member',
     });
-    expect(await ask(`https://${strange}`)).toMatchObject({ clusterId: undefined });
-    const hanging = await listening(createTcp((socket) => socket.destroy()));
-    expect(await ask(`http://${hanging}`)).toMatchObject({ clusterId: undefined });
-    const silent = await listening(createTcp((socket) => socket.on('error', () => undefined).resume()));
-    expect(await ask(`http://${silent}`, 100)).toMatchObject({ why: 'no response within 100 ms' });
+    expect(await probe(`https://${notEtcd}`)).toMatchObject({ clusterId: undefined });
+    const hanging = await listen(createTcp((socket) => socket.destroy()));
+    expect(await probe(`http://${hanging}`)).toMatchObject({ clusterId: undefined });
+    const unresponsive = await listen(createTcp((socket) => socket.on('error', () => undefined).resume()));
+    expect(await probe(`http://${unresponsive}`, 100)).toMatchObject({ why: 'no response within 100 ms' });
   });
 
   test('members that have published their client URLs count as started', async () => {
@@ -161,44 +164,44 @@ describe('probing', () => {
       { clientURLs: ['http://e:2'] },
       null,
     ];
-    expect((await ask(`http://${await listening(etcdLike('abc', list))}`))?.started).toEqual(['http://a:1', 'http://b:1']);
-    for (const odd of ['{"no":"list"}', 'no JSON', 'x'.repeat(200_000)])
-      expect(await ask(`http://${await listening(etcdLike('abc', odd))}`)).toMatchObject({ clusterId: 0xabcn, started: [] });
+    expect((await probe(`http://${await listen(fakePeer('abc', list))}`))?.started).toEqual(['http://a:1', 'http://b:1']);
+    for (const malformed of ['{"no":"list"}', 'no JSON', 'x'.repeat(200_000)])
+      expect(await probe(`http://${await listen(fakePeer('abc', malformed))}`)).toMatchObject({ clusterId: 0xabcn, started: [] });
   });
 
   test('a peer port that requires a certificate gets our certificate if the files exist, and the server certificate is not verified', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'live-'));
+    const directory = mkdtempSync(join(tmpdir(), 'live-'));
     try {
-      const authority = createAuthority();
-      const { certificate: cert, key } = authority.issue({ commonName: 'm1', names: ['elsewhere.example'] });
-      const server = createHttps({ cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: true }, (_, response) => {
+      const ca = createCa();
+      const { certificate: cert, key } = ca.issue({ commonName: 'm1', names: ['elsewhere.example'] });
+      const server = createHttps({ cert, key, ca: ca.certificate, requestCert: true, rejectUnauthorized: true }, (_, response) => {
         response.setHeader('X-Etcd-Cluster-ID', 'abc').end('[]');
       });
-      const url = `https://${await listening(server)}`;
-      const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
+      const url = `https://${await listen(server)}`;
+      const [certFile, keyFile] = [join(directory, 'cert.pem'), join(directory, 'key.pem')];
       const members = [{ name: 'm1', peerUrls: [url], id: 1n }];
       // The files were lost with the cluster, or do not exist yet.
       for (const tls of [undefined, { certFile, keyFile }]) {
-        const [sight] = await askPeers(members, tls, { signal, patienceMs: 10_000 });
-        expect(sight).toMatchObject({ url, clusterId: undefined, why: expect.stringMatching(/./) });
+        const [observation] = await probePeers(members, tls, { signal, timeoutMs: 10_000 });
+        expect(observation).toMatchObject({ url, clusterId: undefined, why: expect.stringMatching(/./) });
       }
       writeFileSync(certFile, cert);
       writeFileSync(keyFile, key);
-      expect(await askPeers(members, { certFile, keyFile }, { signal, patienceMs: 10_000 })).toMatchObject([{ clusterId: 0xabcn }]);
+      expect(await probePeers(members, { certFile, keyFile }, { signal, timeoutMs: 10_000 })).toMatchObject([{ clusterId: 0xabcn }]);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 
   test('a closed port yields no result, without waiting', async () => {
-    const server = etcdLike('1');
-    const address = await listening(server);
+    const server = fakePeer('1');
+    const address = await listen(server);
     await new Promise((resolve) => server.close(resolve));
-    expect(await ask(`http://${address}`)).toBeUndefined();
+    expect(await probe(`http://${address}`)).toBeUndefined();
   });
 
   test('a running single-member cluster on this host blocks the restore, and an aborted caller does not wait', async () => {
-    const address = await listening(etcdLike('abc'));
+    const address = await listen(fakePeer('abc'));
     const cluster = newCluster(parseInitialCluster(`m1=http://${address}`), 'restore-1');
     const access = {
       name: 'x',
@@ -222,9 +225,9 @@ describe('probing', () => {
   });
 
   test('URLs of this host are recognized', async () => {
-    expect(await isOfThisMachine('http://localhost:2380', limits)).toBe(true);
-    expect(await isOfThisMachine('http://[::1]:2380', limits)).toBe(true);
-    expect(await isOfThisMachine('http://192.0.2.77:2380', limits)).toBe(false);
-    expect(await isOfThisMachine('http://no-such-host.invalid:2380', limits)).toBe(false);
+    expect(await resolvesToThisHost('http://localhost:2380', limits)).toBe(true);
+    expect(await resolvesToThisHost('http://[::1]:2380', limits)).toBe(true);
+    expect(await resolvesToThisHost('http://192.0.2.77:2380', limits)).toBe(false);
+    expect(await resolvesToThisHost('http://no-such-host.invalid:2380', limits)).toBe(false);
   });
 });

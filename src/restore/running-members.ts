@@ -8,7 +8,14 @@
  */
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { askEndpoints, askPeers, isOfThisMachine, listens, type EndpointSight, type PeerSight } from '../etcd/peers.ts';
+import {
+  probeEndpoints,
+  probePeers,
+  resolvesToThisHost,
+  isListening,
+  type EndpointObservation,
+  type PeerObservation,
+} from '../etcd/peers.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { command } from '../quote.ts';
 import { refused } from './errors.ts';
@@ -24,8 +31,8 @@ export interface RunningOptions {
 }
 
 export interface RunningMembers {
-  readonly peers: readonly PeerSight[];
-  readonly endpoints: readonly EndpointSight[];
+  readonly peers: readonly PeerObservation[];
+  readonly endpoints: readonly EndpointObservation[];
   /** The peer URLs of the targets that belong to this host. */
   readonly ownUrls: readonly string[];
   /** A process is listening at one of the endpoints. It is not necessarily etcd. */
@@ -33,33 +40,33 @@ export interface RunningMembers {
 }
 
 /** The timeout is short because the old cluster is usually down and no member responds. */
-const TIMEOUT_MS = 2_500;
+const PROBE_TIMEOUT_MS = 2_500;
 
 /** @returns notes for the user, whether a member of the same new cluster is already running, and whether a process listens at a configured endpoint */
 export async function refuseRunningCluster(
   options: RunningOptions,
-): Promise<Pick<Judgement, 'notes' | 'foreign'> & { readonly running: boolean; readonly answering: boolean }> {
+): Promise<Pick<RunningMembersVerdict, 'notes' | 'foreign'> & { readonly running: boolean; readonly answering: boolean }> {
   const found = await findRunningMembers(options);
-  const { notes, foreign, refusal } = judgeRunningMembers(options.cluster, options.targets, found);
+  const { notes, foreign, refusal } = evaluateRunningMembers(options.cluster, options.targets, found);
   if (refusal !== undefined) throw refusal;
   const running = [...found.peers, ...found.endpoints].some(({ clusterId }) => clusterId === options.cluster.clusterId);
   return { notes, foreign, running, answering: found.listening === true };
 }
 
 export async function findRunningMembers({ cluster, targets, access, signal }: RunningOptions): Promise<RunningMembers> {
-  const limits = { signal, patienceMs: TIMEOUT_MS };
+  const limits = { signal, timeoutMs: PROBE_TIMEOUT_MS };
   const urls = cluster.members.filter(({ name }) => targets.includes(name)).flatMap(({ peerUrls }) => peerUrls);
   const [peers, endpoints, own, listening] = await Promise.all([
-    askPeers(cluster.members, access?.tls, limits),
-    access === undefined ? [] : askEndpoints(access, limits),
-    Promise.all(urls.map((url) => isOfThisMachine(url, limits))),
-    Promise.all((access?.endpoints ?? []).map((endpoint) => listens(endpoint, limits).catch(() => false))),
+    probePeers(cluster.members, access?.tls, limits),
+    access === undefined ? [] : probeEndpoints(access, limits),
+    Promise.all(urls.map((url) => resolvesToThisHost(url, limits))),
+    Promise.all((access?.endpoints ?? []).map((endpoint) => isListening(endpoint, limits).catch(() => false))),
   ]);
   signal.throwIfAborted();
   return { peers, endpoints, ownUrls: urls.filter((_, index) => own[index]), listening: listening.includes(true) };
 }
 
-export interface Judgement {
+export interface RunningMembersVerdict {
   readonly refusal?: WardenError;
   readonly notes: readonly string[];
   /** Endpoints of a cluster that uses none of the peer URLs. */
@@ -67,31 +74,31 @@ export interface Judgement {
 }
 
 /** Decides whether the running members prevent the restore. Pure. */
-export function judgeRunningMembers(
+export function evaluateRunningMembers(
   cluster: NewCluster,
   targets: readonly string[],
   { peers, endpoints, ownUrls }: RunningMembers,
-): Judgement {
-  const refuse = (sentence: string, hint: string): Judgement => ({ refusal: refused(sentence, hint), notes: [], foreign: [] });
+): RunningMembersVerdict {
+  const refuse = (message: string, hint: string): RunningMembersVerdict => ({ refusal: refused(message, hint), notes: [], foreign: [] });
   const newId = hex(cluster.clusterId);
   const others = new Map<string, { readonly clusterId: bigint; readonly at: string }>();
   for (const { member, url, clusterId } of peers)
     if (clusterId !== undefined && clusterId !== cluster.clusterId) others.set(member, { clusterId, at: url });
-  const strangers: EndpointSight[] = [];
-  for (const sight of endpoints) {
-    if (sight.clusterId === cluster.clusterId) continue;
-    const member = cluster.members.find(({ peerUrls }) => peerUrls.some((url) => sight.peerUrls.includes(url)));
-    if (member === undefined) strangers.push(sight);
-    else if (!others.has(member.name)) others.set(member.name, { clusterId: sight.clusterId, at: sight.endpoint });
+  const foreignEndpoints: EndpointObservation[] = [];
+  for (const observation of endpoints) {
+    if (observation.clusterId === cluster.clusterId) continue;
+    const member = cluster.members.find(({ peerUrls }) => peerUrls.some((url) => observation.peerUrls.includes(url)));
+    if (member === undefined) foreignEndpoints.push(observation);
+    else if (!others.has(member.name)) others.set(member.name, { clusterId: observation.clusterId, at: observation.endpoint });
   }
-  const named = [...others].map(([name, { clusterId, at }]) => `${name} at ${at} in cluster ${hex(clusterId)}`);
+  const descriptions = [...others].map(([name, { clusterId, at }]) => `${name} at ${at} in cluster ${hex(clusterId)}`);
   const count = cluster.members.length;
   if (others.size >= Math.floor(count / 2) + 1) {
-    const which = count === 1 ? 'the member is already running' : `${others.size} of ${count} members are already running`;
+    const summary = count === 1 ? 'the member is already running' : `${others.size} of ${count} members are already running`;
     const replace =
       targets.map((name) => `\`${command('etcd-warden', 'member', 'replace', name)}\``).join(', ') || '`etcd-warden member replace NAME`';
     return refuse(
-      `${which}: ${named.join(', ')}; this restore would create cluster ${newId}`,
+      `${summary}: ${descriptions.join(', ')}; this restore would create cluster ${newId}`,
       count === 1
         ? 'to replace its data with the backup, stop that etcd first'
         : `to repair a single broken member, use ${replace}; to roll back to the backup, stop etcd on all members first`,
@@ -99,10 +106,10 @@ export function judgeRunningMembers(
   }
   const busy = peers.find(({ url }) => ownUrls.includes(url));
   if (busy !== undefined) {
-    const who = busy.clusterId === undefined ? 'a process' : `a member of cluster ${hex(busy.clusterId)}`;
+    const listener = busy.clusterId === undefined ? 'a process' : `a member of cluster ${hex(busy.clusterId)}`;
     const restored = busy.clusterId === cluster.clusterId ? '; the same restore was already run and the member was started' : '';
     return refuse(
-      `${who} is listening on this host at ${busy.url}, the peer URL of ${busy.member}${restored}`,
+      `${listener} is listening on this host at ${busy.url}, the peer URL of ${busy.member}${restored}`,
       'stop that etcd first: its data directory is in use',
     );
   }
@@ -113,15 +120,15 @@ export function judgeRunningMembers(
       `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To create a different cluster, use a different --attempt`,
     );
   return {
-    foreign: strangers.map(({ endpoint }) => endpoint),
+    foreign: foreignEndpoints.map(({ endpoint }) => endpoint),
     notes: [
-      ...named.map((each) => `${each} is still running: stop it before you start a member of the new cluster`),
+      ...descriptions.map((each) => `${each} is still running: stop it before you start a member of the new cluster`),
       ...peers
         .filter(({ clusterId }) => clusterId === undefined)
         .map(
           ({ member, url, why }) => `a process is listening at ${url}, the peer URL of ${member}, but does not report a cluster ID: ${why}`,
         ),
-      ...strangers.map(
+      ...foreignEndpoints.map(
         ({ endpoint, clusterId }) =>
           `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
       ),
@@ -136,8 +143,8 @@ export function judgeRunningMembers(
 function startedBefore(
   { clusterId, members }: NewCluster,
   targets: readonly string[],
-  sights: readonly Pick<PeerSight, 'clusterId' | 'started'>[],
+  observations: readonly Pick<PeerObservation, 'clusterId' | 'started'>[],
 ): string | undefined {
-  const started = sights.filter((sight) => sight.clusterId === clusterId).flatMap((sight) => sight.started);
+  const started = observations.filter((observation) => observation.clusterId === clusterId).flatMap((observation) => observation.started);
   return members.find(({ name, peerUrls }) => targets.includes(name) && peerUrls.some((url) => started.includes(url)))?.name;
 }

@@ -14,7 +14,7 @@ function records(keys: readonly string[]): (readonly [Buffer, Buffer])[] {
   });
 }
 
-async function look(keys: readonly string[], more: BucketContents = {}): Promise<SnapshotSummary & { readonly reads: number }> {
+async function summarize(keys: readonly string[], more: BucketContents = {}): Promise<SnapshotSummary & { readonly reads: number }> {
   const { bytes } = boltFile({ meta: [], alarm: [], ...more, key: records(keys) }, { fanout: 4, inlineBytes: 0 });
   let reads = 0;
   const file: RandomAccess = {
@@ -30,23 +30,23 @@ async function look(keys: readonly string[], more: BucketContents = {}): Promise
 const plain = Array.from({ length: 120 }, (_, index) => `/app/${index}`);
 
 test('a few pages show whether a Kubernetes API server wrote the snapshot, wherever its keys are', async () => {
-  expect((await look(plain)).kubernetes).toBe(false);
-  expect((await look([])).kubernetes).toBe(false);
-  expect((await look(['/registry/pods/default/a', ...plain])).kubernetes).toBe(true);
-  expect((await look([...plain, 'compact_rev_key'])).kubernetes).toBe(true);
-  expect((await look(plain.map((key, index) => (index > 50 && index < 80 ? `/registry${key}` : key)))).kubernetes).toBe(true);
-  expect((await look(['/registrypods', 'compact_rev_key2'])).kubernetes).toBe(false);
+  expect((await summarize(plain)).kubernetes).toBe(false);
+  expect((await summarize([])).kubernetes).toBe(false);
+  expect((await summarize(['/registry/pods/default/a', ...plain])).kubernetes).toBe(true);
+  expect((await summarize([...plain, 'compact_rev_key'])).kubernetes).toBe(true);
+  expect((await summarize(plain.map((key, index) => (index > 50 && index < 80 ? `/registry${key}` : key)))).kubernetes).toBe(true);
+  expect((await summarize(['/registrypods', 'compact_rev_key2'])).kubernetes).toBe(false);
 });
 
 test('the summary does not read the entire file', async () => {
-  const few = (await look(plain)).reads;
-  const many = (await look(Array.from({ length: 900 }, (_, index) => `/app/${index}`))).reads;
+  const few = (await summarize(plain)).reads;
+  const many = (await summarize(Array.from({ length: 900 }, (_, index) => `/app/${index}`))).reads;
   expect(many).toBeLessThan(few * 2);
 });
 
 test('the summary includes the alarms, the authentication state and the revision', async () => {
-  const { head, auth } = await look(plain, { auth: [['authEnabled', Buffer.from([1])]], alarm: [[encode([1, 7n], [2, 2n]), '']] });
+  const { head, auth } = await summarize(plain, { auth: [['authEnabled', Buffer.from([1])]], alarm: [[encode([1, 7n], [2, 2n]), '']] });
   expect(head).toMatchObject({ revision: 121n, alarms: [{ type: 'CORRUPT' }] });
   expect(auth).toBe(true);
-  expect((await look(plain, { auth: [['authEnabled', Buffer.from([0])]] })).auth).toBe(false);
+  expect((await summarize(plain, { auth: [['authEnabled', Buffer.from([0])]] })).auth).toBe(false);
 });

@@ -5,8 +5,8 @@ import { isAuthEnabled } from '../mvcc/auth.ts';
 import { readHead, type Head } from '../mvcc/head.ts';
 import { keyOf } from '../mvcc/key-value.ts';
 import { isKubernetesKey } from '../mvcc/kubernetes.ts';
-import { membersOf, type StoredMember } from '../mvcc/members.ts';
-import { recordsOf } from '../mvcc/records.ts';
+import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
+import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
 import type { RecordSource } from '../mvcc/source.ts';
 
@@ -28,9 +28,9 @@ export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal)
   const head = await readHead(db, signal);
   return {
     head,
-    kubernetes: await sampleHasKubernetes(await recordsOf(db, signal), head.revision, signal),
+    kubernetes: await sampleHasKubernetes(await openRecords(db, signal), head.revision, signal),
     auth: await isAuthEnabled(db, signal),
-    members: (await membersOf(db, signal)).members,
+    members: (await readStoredMembers(db, signal)).members,
   };
 }
 

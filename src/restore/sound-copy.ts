@@ -17,11 +17,11 @@ import type { Store } from '../store/types.ts';
  * @returns the name of the store with the intact copy
  * @throws WardenError `verification-failed`, or the error of the last store
  */
-export async function soundCopy(
+export async function findIntactCopy(
   backup: Backup,
   from: { readonly stores: readonly Store[]; readonly store: string | undefined },
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
-  note: (sentence: string) => void,
+  note: (message: string) => void,
 ): Promise<string> {
   const { id, cluster, manifest } = backup;
   const { bytes: totalBytes, sha256, encryption } = manifest.stored;

@@ -6,7 +6,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { keyOfData } from '../../test/support/backups.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { sealedSnapshot, seedSnapshot, type SealedSnapshot } from '../../test/support/sealed-snapshot.ts';
+import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../test/support/sealed-snapshot.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { Config } from '../config/types.ts';
@@ -15,23 +15,23 @@ import type { Manifest } from '../format/types.ts';
 import type { DatabaseSink } from './types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import type { ProgressEvent } from '../context.ts';
-import { sourceOfBackup, sourceOfFile } from './source.ts';
+import { sourceOfBackup, openFileSource } from './source.ts';
 
 const { signal } = new AbortController();
-let folder = '';
+let directory = '';
 let events: ProgressEvent[];
-let snapshot: SealedSnapshot;
+let snapshot: EncodedSnapshot;
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'restore-source-'));
-  snapshot = await sealedSnapshot();
+  directory = mkdtempSync(join(tmpdir(), 'restore-source-'));
+  snapshot = await encodedSnapshot();
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 beforeEach(() => void (events = []));
 
 const context = {
   config: {
     get stateDir() {
-      return folder;
+      return directory;
     },
   } as Config,
   signal,
@@ -115,7 +115,7 @@ describe('a backup', () => {
 
   test("has its stored bytes checked against the manifest if the members' proof exists, and its plain bytes otherwise", async () => {
     const { stores, manifest, backup } = await seeded('local');
-    const pour = (changed: Partial<Manifest>, proof = backup.proof): Promise<unknown> =>
+    const read = (changed: Partial<Manifest>, proof = backup.proof): Promise<unknown> =>
       sourceOfBackup({ ...backup, proof, manifest: { ...manifest, ...changed } }, stores, undefined, context).readInto(sink(), signal);
     const other = '0'.repeat(64);
     const [wrongStored, wrongPlain] = [{ stored: { ...manifest.stored, sha256: other } }, { plain: { ...manifest.plain, sha256: other } }];
@@ -123,19 +123,19 @@ describe('a backup', () => {
       code: 'verification-failed',
       message: expect.stringMatching(`^no copy of ${manifest.id} can be read: local: ${what}`) as string,
     });
-    await expect(pour(wrongStored)).rejects.toMatchObject(refusal(`stored bytes of .*SHA-256 .*${other} was written`));
-    await expect(pour({ plain: { ...manifest.plain, bytes: manifest.plain.bytes + 1 } })).rejects.toMatchObject(
+    await expect(read(wrongStored)).rejects.toMatchObject(refusal(`stored bytes of .*SHA-256 .*${other} was written`));
+    await expect(read({ plain: { ...manifest.plain, bytes: manifest.plain.bytes + 1 } })).rejects.toMatchObject(
       refusal('content of .* were written'),
     );
-    await expect(pour(wrongPlain)).resolves.toBeDefined();
+    await expect(read(wrongPlain)).resolves.toBeDefined();
     // The plain bytes are checked if there is no proof, or if the proof is not comparable.
     const later = { ...backup.proof!, revision: String(BigInt(manifest.revision) + 1n) };
-    await expect(pour(wrongPlain, later)).rejects.toMatchObject(refusal(`content of .*SHA-256 .*${other} was written`));
+    await expect(read(wrongPlain, later)).rejects.toMatchObject(refusal(`content of .*SHA-256 .*${other} was written`));
     const unproved = { ...backup, proof: undefined, manifest: { ...manifest, ...wrongPlain } };
     await expect(sourceOfBackup(unproved, stores, undefined, context).readInto(sink(), signal)).rejects.toMatchObject(
       refusal('content of'),
     );
-    await expect(pour(wrongStored, later)).resolves.toBeDefined();
+    await expect(read(wrongStored, later)).resolves.toBeDefined();
   });
 
   test('fails with the error of the last copy if all copies are bad, and is read only from the specified store', async () => {
@@ -159,13 +159,13 @@ describe('a backup', () => {
       throw full;
     });
     await expect(sourceOfBackup(backup, stores, undefined, context).readInto(into, signal)).rejects.toBe(full);
-    const atOnce: DatabaseSink = {
+    const throwingSink: DatabaseSink = {
       write: () => {
         throw full;
       },
       restart: () => Promise.reject(new Error('restart must not be called')),
     };
-    await expect(sourceOfBackup(backup, stores, undefined, context).readInto(atOnce, signal)).rejects.toBe(full);
+    await expect(sourceOfBackup(backup, stores, undefined, context).readInto(throwingSink, signal)).rejects.toBe(full);
   });
 
   test('that is longer than its manifest states delivers no excess bytes before it is rejected', async () => {
@@ -188,7 +188,7 @@ describe('a backup', () => {
   test('is not read from another store if the decryption key is wrong or missing', async () => {
     const identity = await generateIdentity();
     const stores = [memoryStore('local'), memoryStore('second')];
-    seedSnapshot(stores, await sealedSnapshot({ recipients: [await identityToRecipient(identity)] }));
+    seedSnapshot(stores, await encodedSnapshot({ recipients: [await identityToRecipient(identity)] }));
     const { backups } = await readCatalog(stores, 'prod', { signal });
     for (const identities of [undefined, [await generateIdentity()]]) {
       const source = sourceOfBackup(backups[0]!, stores, identities, context);
@@ -204,7 +204,7 @@ describe('a backup', () => {
 
 describe('a file', () => {
   function write(name: string, bytes: Buffer): string {
-    const path = join(folder, name);
+    const path = join(directory, name);
     writeFileSync(path, bytes);
     return path;
   }
@@ -216,7 +216,7 @@ describe('a file', () => {
       ['b.db', database(), false],
       ['c.db.zst', snapshot.stored, true],
     ] as const) {
-      const source = await sourceOfFile(write(name, bytes), undefined, context);
+      const source = await openFileSource(write(name, bytes), undefined, context);
       expect(source).toMatchObject({
         identity: sha256(database()),
         databaseBytes: database().length,
@@ -238,13 +238,13 @@ describe('a file', () => {
   test('that was damaged after it was written is detected, with and without a trailer', async () => {
     const torn = Buffer.from(snapshot.plain);
     torn[torn.length - 1]! ^= 1;
-    const source = await sourceOfFile(write('torn.db', torn), undefined, context);
+    const source = await openFileSource(write('torn.db', torn), undefined, context);
     await expect(source.readInto(sink(), signal)).rejects.toMatchObject({ code: 'snapshot-hash-mismatch' });
     await source.close();
     // As with etcdutl, the user can skip the check. The identity is the hash of the data, so it is the same on every host.
     const bad = Buffer.concat([snapshot.plain, Buffer.from('\n')]);
     for (const bytes of [torn, bad, snapshot.plain.subarray(0, -7)]) {
-      const skipped = await sourceOfFile(write('skipped.db', bytes), undefined, context, { skipHashCheck: true });
+      const skipped = await openFileSource(write('skipped.db', bytes), undefined, context, { skipHashCheck: true });
       expect(skipped).toMatchObject({ trailer: false, identity: sha256(database()) });
       const into = sink();
       expect(await skipped.readInto(into, signal)).toMatchObject({ compared: false });
@@ -252,13 +252,13 @@ describe('a file', () => {
       await skipped.close();
     }
     const path = write('live.db', database());
-    const live = await sourceOfFile(path, undefined, context);
+    const live = await openFileSource(path, undefined, context);
     const changed = Buffer.from(database());
     changed[changed.length - 1]! ^= 1;
     writeFileSync(path, changed);
     await expect(live.readInto(sink(), signal)).rejects.toMatchObject({ code: 'changed-meanwhile' });
     await live.close();
-    await expect(sourceOfFile(write('cut.db', snapshot.plain.subarray(0, -7)), undefined, context)).rejects.toMatchObject({
+    await expect(openFileSource(write('cut.db', snapshot.plain.subarray(0, -7)), undefined, context)).rejects.toMatchObject({
       code: 'snapshot-wrong-length',
     });
   });

@@ -1,9 +1,9 @@
 /** Reads the database of a backup or a snapshot file sequentially, and checks it against the recorded hashes. */
-import { type ContentOptions, hashPlain, hashSealed } from '../archive/decode.ts';
+import { type ContentOptions, hashPlain, hashStoredAndDecode } from '../archive/decode.ts';
 import { TRAILER_LENGTH } from '../archive/intake.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import { type Backup, hadSoundContent } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { type Backup, hadVerifiedContent } from '../catalog/types.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/keys.ts';
@@ -13,7 +13,7 @@ import { openSnapshotFile } from '../inspect/file.ts';
 import { command } from '../quote.ts';
 import type { Store } from '../store/types.ts';
 import { databaseOf, hasTrailer, readSnapshot } from '../verify/read-snapshot.ts';
-import { comparePlain, compareSealed } from '../verify/reread.ts';
+import { comparePlain, compareDecoded } from '../verify/reread.ts';
 import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
 import type { DatabaseRead, DatabaseSink, RestoreSource } from './types.ts';
 
@@ -102,10 +102,10 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
   const key = dataKey(cluster, id, manifest.stored.encryption);
   const databaseBytes = manifest.plain.bytes - TRAILER_LENGTH;
   const message = `reading ${id} from ${store.name}`;
-  const refused = (cause: unknown): never => {
+  const throwSinkError = (cause: unknown): never => {
     throw new SinkError('the sink failed', { cause });
   };
-  let at = 0;
+  let offset = 0;
   const options: ContentOptions = {
     signal,
     identities,
@@ -113,43 +113,43 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
     ahead: sink.ahead,
     onProgress: (bytes) => context.progress({ step: 'read', message, bytes, totalBytes: manifest.stored.bytes, subject: store.name }),
     onPlain(block) {
-      const rest = databaseBytes - at;
-      at += block.length;
+      const rest = databaseBytes - offset;
+      offset += block.length;
       // Omits the trailer. The final comparison detects a copy that is too long.
       if (rest <= 0) return;
       try {
-        return sink.write(block.length > rest ? block.subarray(0, rest) : block)?.catch(refused);
+        return sink.write(block.length > rest ? block.subarray(0, rest) : block)?.catch(throwSinkError);
       } catch (error) {
-        refused(error);
+        throwSinkError(error);
       }
     },
   };
   // The members' HashKV or an earlier verification proves the content, so only the stored bytes are hashed
   // (docs/decisions/restore-and-members.md).
-  if (isProvable(backup) || hadSoundContent(backup)) compareSealed(key, manifest, await hashSealed(store, key, options));
+  if (isProvable(backup) || hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, options));
   else comparePlain(key, manifest, await hashPlain(store, key, options));
   return { databaseBytes, databaseSha256: manifest.plain.databaseSha256, compared: true, store: store.name };
 }
 
 /** Reads only a few pages. Without a valid trailer it reads the entire file, because the token of the new cluster needs the hash. */
-export async function sourceOfFile(
+export async function openFileSource(
   path: string,
   identities: readonly string[] | undefined,
   context: SourceContext,
   options: { readonly skipHashCheck?: boolean } = {},
 ): Promise<FileSource> {
   const { signal, progress, config } = context;
-  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchFolder: scratchFolder(config) });
+  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config) });
   try {
     const { file } = snapshot;
     const { length } = await openBolt(file, signal);
-    const whole =
+    const fullRead =
       options.skipHashCheck === true || !hasTrailer(file.size, length, path)
         ? await readSnapshot(file, path, () => undefined, context, options)
         : undefined;
-    const trailer = whole?.trailer ?? true;
+    const trailer = fullRead?.trailer ?? true;
     const summary = await summarizeSnapshot(databaseOf(file, { databaseBytes: length }), signal);
-    const hash = whole?.databaseSha256 ?? (await file.read(length, TRAILER_LENGTH, signal));
+    const hash = fullRead?.databaseSha256 ?? (await file.read(length, TRAILER_LENGTH, signal));
     const identity = hash.toString('hex');
     return {
       name: path,
@@ -162,8 +162,8 @@ export async function sourceOfFile(
       summary,
       trailer,
       close: () => snapshot.close(),
-      async readInto(sink, own) {
-        const plain = await readSnapshot(file, path, (block) => sink.write(block), { ...context, signal: own }, options);
+      async readInto(sink, readSignal) {
+        const plain = await readSnapshot(file, path, (block) => sink.write(block), { ...context, signal: readSignal }, options);
         const databaseSha256 = plain.databaseSha256.toString('hex');
         if (databaseSha256 !== identity)
           throw new WardenError('changed-meanwhile', `${path} changed while it was being read`, {

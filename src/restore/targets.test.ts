@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import type { StoredMember } from '../mvcc/members.ts';
-import { membersAsBefore, requireNamedMembers, resolveMembers, resolveTargets, type MemberOptions } from './targets.ts';
+import { membersFromBackup, requireNamedMembers, resolveMembers, resolveTargets, type MemberOptions } from './targets.ts';
 
 const THREE = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://[2001:db8::3]:2380';
-const members = (wish: Partial<MemberOptions>): ReturnType<typeof resolveMembers> =>
-  resolveMembers({ initialCluster: undefined, members: [], advertised: undefined, planOnly: false, ...wish });
+const members = (memberOptions: Partial<MemberOptions>): ReturnType<typeof resolveMembers> =>
+  resolveMembers({ initialCluster: undefined, members: [], advertised: undefined, planOnly: false, ...memberOptions });
 
 describe('the members of the backup', () => {
-  const wish: MemberOptions = { initialCluster: undefined, members: [], advertised: undefined, planOnly: true };
+  const memberOptions: MemberOptions = { initialCluster: undefined, members: [], advertised: undefined, planOnly: true };
   const stored = (name: string, isLearner = false): StoredMember => ({
     id: 1n,
     name,
@@ -17,24 +17,24 @@ describe('the members of the backup', () => {
   });
 
   test('are used for a plan that specifies no members, in natural sort order and without learners', () => {
-    const asBefore = membersAsBefore(wish, [stored('m10'), stored('m2'), stored('m3', true)]);
-    expect(asBefore?.initialCluster).toBe('m2=http://m2:2380,m10=http://m10:2380');
+    const fromBackup = membersFromBackup(memberOptions, [stored('m10'), stored('m2'), stored('m3', true)]);
+    expect(fromBackup?.initialCluster).toBe('m2=http://m2:2380,m10=http://m10:2380');
   });
 
   test('are not used if members are specified, or if a name is unusable or duplicated', () => {
-    expect(membersAsBefore({ ...wish, initialCluster: THREE }, [stored('m1')])).toBeUndefined();
-    expect(membersAsBefore({ ...wish, planOnly: false }, [stored('m1')])).toBeUndefined();
+    expect(membersFromBackup({ ...memberOptions, initialCluster: THREE }, [stored('m1')])).toBeUndefined();
+    expect(membersFromBackup({ ...memberOptions, planOnly: false }, [stored('m1')])).toBeUndefined();
     for (const names of [[], [''], ['a=b'], ['m1', 'm1']])
       expect(
-        membersAsBefore(
-          wish,
+        membersFromBackup(
+          memberOptions,
           names.map((name) => stored(name)),
         ),
       ).toBeUndefined();
   });
 
   test('must be listed again for --member all, which would otherwise create a single new member', () => {
-    const all = { ...wish, planOnly: false, members: ['all'] };
+    const all = { ...memberOptions, planOnly: false, members: ['all'] };
     const three = ['m1', 'm2', 'm3'].map((name) => stored(name));
     const hint = 'to keep the previous addresses, use: --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380';
     expect(() => requireNamedMembers(all, three)).toThrow(expect.objectContaining({ code: 'usage', hint }));

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { parsePeerUrls } from '../etcd/peer-urls.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { command } from '../quote.ts';
-import { refuseControls, usageError } from './errors.ts';
+import { refuseControlCharacters, usageError } from './errors.ts';
 import { parseInitialCluster, type InitialCluster } from './identity.ts';
 import type { BuildTarget } from './types.ts';
 
@@ -28,27 +28,27 @@ export interface ResolvedMembers {
  * hosts.
  * @returns undefined if the user specified the members, or the members of the backup cannot be used
  */
-export function membersAsBefore(options: MemberOptions, before: readonly StoredMember[]): MemberOptions | undefined {
+export function membersFromBackup(options: MemberOptions, oldMembers: readonly StoredMember[]): MemberOptions | undefined {
   if (!options.planOnly || options.initialCluster !== undefined || options.advertised !== undefined) return undefined;
-  for (const { name } of votersIn(before)) refuseControls(name, 'in the backup, the member name');
-  const initialCluster = initialClusterBefore(before);
+  for (const { name } of votersIn(oldMembers)) refuseControlCharacters(name, 'in the backup, the member name');
+  const initialCluster = previousInitialCluster(oldMembers);
   return initialCluster === undefined ? undefined : { ...options, initialCluster };
 }
 
-function initialClusterBefore(before: readonly StoredMember[]): string | undefined {
-  const voters = votersIn(before);
+function previousInitialCluster(oldMembers: readonly StoredMember[]): string | undefined {
+  const voters = votersIn(oldMembers);
   const usable = voters.length > 0 && voters.every(({ name, peerUrls }) => name !== '' && !/[=,]/.test(name) && peerUrls.length > 0);
   if (!usable || new Set(voters.map(({ name }) => name)).size < voters.length) return undefined;
   return voters.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
 }
 
 /** Without `--initial-cluster`, `all` would be a single new member, although the user expects the members of the backup. */
-export function requireNamedMembers({ initialCluster, members, planOnly }: MemberOptions, before: readonly StoredMember[]): void {
-  const voters = votersIn(before).length;
+export function requireNamedMembers({ initialCluster, members, planOnly }: MemberOptions, oldMembers: readonly StoredMember[]): void {
+  const voters = votersIn(oldMembers).length;
   if (initialCluster !== undefined || planOnly || voters < 2 || !members.includes('all')) return;
   throw usageError(
     `--member all needs --initial-cluster: the backup is from a cluster of ${voters} members, and their new addresses are unknown`,
-    `to keep the previous addresses, use: ${command('--initial-cluster', initialClusterBefore(before) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
+    `to keep the previous addresses, use: ${command('--initial-cluster', previousInitialCluster(oldMembers) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
   );
 }
 
@@ -58,8 +58,8 @@ function votersIn(members: readonly StoredMember[]): StoredMember[] {
 }
 
 /** Warns when a cluster of several members would come back with only one, which is rarely intended. */
-export function fewerThanBefore({ initialCluster }: ResolvedMembers, before: readonly StoredMember[]): string[] {
-  const voters = votersIn(before);
+export function fewerMembersNotes({ initialCluster }: ResolvedMembers, oldMembers: readonly StoredMember[]): string[] {
+  const voters = votersIn(oldMembers);
   if (initialCluster.size > 1 || voters.length < 2) return [];
   return [
     `the old cluster had ${voters.length} members (${voters.map(({ name }) => name || 'an unnamed member').join(', ')}), but the new cluster has only one: to restore all members, list them with --initial-cluster`,
@@ -73,12 +73,12 @@ export const PLACEHOLDER = '{member}';
  * product, not the member.
  */
 export function patternOf(path: string, member: string): string {
-  const folder = basename(path);
-  const isNamed = member !== 'etcd' && [member, `${member}.etcd`, `etcd-${member}`].includes(folder);
+  const directory = basename(path);
+  const isNamed = member !== 'etcd' && [member, `${member}.etcd`, `etcd-${member}`].includes(directory);
   return isNamed
     ? join(
         dirname(path),
-        folder.replace(member, () => PLACEHOLDER),
+        directory.replace(member, () => PLACEHOLDER),
       )
     : path;
 }
@@ -125,27 +125,27 @@ function requireAdvertised(initialCluster: InitialCluster, names: readonly strin
       '--initial-advertise-peer-urls cannot be used for several members',
       'omit it: --initial-cluster already contains the peer URLs',
     );
-  const [said, listed] = [parsePeerUrls(advertised, name).join(','), initialCluster.get(name)?.join(',')];
-  if (said !== listed)
+  const [advertisedUrls, listed] = [parsePeerUrls(advertised, name).join(','), initialCluster.get(name)?.join(',')];
+  if (advertisedUrls !== listed)
     throw usageError(
-      `member ${name} has the peer URLs ${listed} in --initial-cluster, but ${said} in --initial-advertise-peer-urls`,
+      `member ${name} has the peer URLs ${listed} in --initial-cluster, but ${advertisedUrls} in --initial-advertise-peer-urls`,
       'give the same URLs in both: the member IDs are computed from them',
     );
 }
 
 /** @param dataDir may contain `{member}` */
-export function resolveTargets(names: readonly string[], dataDir: string, walDir: string | undefined, folder: string): BuildTarget[] {
-  const place = (pattern: string, member: string): string => {
-    if (pattern.includes(PLACEHOLDER)) refuseOtherFolder(member, pattern);
+export function resolveTargets(names: readonly string[], dataDir: string, walDir: string | undefined, directory: string): BuildTarget[] {
+  const expandPath = (pattern: string, member: string): string => {
+    if (pattern.includes(PLACEHOLDER)) refusePathTraversal(member, pattern);
     return resolve(
-      folder,
+      directory,
       pattern.replaceAll(PLACEHOLDER, () => member),
     );
   };
   const targets = names.map((member) => ({
     member,
-    dataDir: place(dataDir, member),
-    walDir: walDir === undefined ? undefined : place(walDir, member),
+    dataDir: expandPath(dataDir, member),
+    walDir: walDir === undefined ? undefined : expandPath(walDir, member),
   }));
   const owners = new Map<string, string>();
   for (const { member, dataDir: data, walDir: wal } of targets)
@@ -166,7 +166,7 @@ export function resolveTargets(names: readonly string[], dataDir: string, walDir
 }
 
 /** A member name such as `../victim` would point the path to a different directory. */
-function refuseOtherFolder(member: string, pattern: string): void {
+function refusePathTraversal(member: string, pattern: string): void {
   if (!member.includes('/') && member !== '.' && member !== '..') return;
   throw usageError(
     `the member name ${JSON.stringify(member)} cannot be used in the path ${pattern}, because it would point to a different directory`,

@@ -40,11 +40,11 @@ export interface DatabaseSink {
   restart(): Promise<void>;
 }
 
-export interface BuiltInPlace extends PageSink {
+export interface InPlaceDatabase extends PageSink {
   access(size: number): RandomAccess;
 }
 
-export type BuiltPlace = Pick<DatabaseRead, 'databaseBytes' | 'store' | 'provedAt' | 'doubts'>;
+export type InPlaceBuildResult = Pick<DatabaseRead, 'databaseBytes' | 'store' | 'provedAt' | 'doubts'>;
 
 /** A stored backup or a snapshot file. */
 export interface RestoreSource {
@@ -64,7 +64,7 @@ export interface RestoreSource {
    */
   readInto(sink: DatabaseSink, signal: AbortSignal): Promise<DatabaseRead>;
   /** For a source that has to build its database: writes it directly to the target, in any order, without a scratch copy. */
-  readonly buildInto?: ((file: BuiltInPlace, signal: AbortSignal) => Promise<BuiltPlace>) | undefined;
+  readonly buildInto?: ((file: InPlaceDatabase, signal: AbortSignal) => Promise<InPlaceBuildResult>) | undefined;
   close(): Promise<void>;
 }
 
@@ -118,7 +118,7 @@ export interface DatabaseRequest {
   readonly minor: EtcdMinor;
   /** Restore a suspect backup, and drop a CORRUPT alarm. */
   readonly acceptSuspect: boolean;
-  readonly scratchFolder: string;
+  readonly scratchDirectory: string;
 }
 
 /** A data directory to build. All paths are absolute. */

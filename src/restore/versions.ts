@@ -18,7 +18,7 @@ export interface ChosenMinor {
 }
 
 /** Every later release can start from data of this release or newer. Each pair was tested with etcd's own tools and servers. */
-const OLDEST = ETCD_MINORS[0];
+const OLDEST_SUPPORTED = ETCD_MINORS[0];
 
 /**
  * Uses the requested release, or else the release of the backup, which needs no migration. A file shows only the
@@ -27,37 +27,40 @@ const OLDEST = ETCD_MINORS[0];
  */
 export function chooseMinor({ asked, backup, head, installed }: VersionFacts): ChosenMinor {
   const from = minorOf(backup ?? (head === undefined ? '' : releaseOf(head)));
-  const here = installed === undefined ? undefined : minorOf(installed);
+  const installedMinor = installed === undefined ? undefined : minorOf(installed);
   const unknown = 'the etcd release that wrote the data is unknown';
   if (asked !== undefined) {
     const wanted = minorOf(asked);
     if (wanted === undefined || !isKnown(wanted))
       throw usageError(`--etcd-version ${JSON.stringify(asked)} is not supported`, `give one of ${ETCD_MINORS.join(', ')}`);
-    if (from !== undefined) requireStart(from, wanted);
+    if (from !== undefined) requireCompatible(from, wanted);
     return { minor: wanted, reason: 'as requested', notes: from === undefined ? [unknown] : [] };
   }
   if (from === undefined) throw usageError(unknown, 'specify the release to restore for, such as --etcd-version 3.6');
   const written = `the data was written by etcd ${backup ?? from}`;
-  if (backup === undefined && here !== undefined && isKnown(here) && startsOn(here, from)) {
-    const notes = here === from ? [] : [`${written}: etcd ${here} will migrate it when it starts`];
-    return { minor: here, reason: `etcd ${installed} is installed on this host, and ${written}`, notes };
+  if (backup === undefined && installedMinor !== undefined && isKnown(installedMinor) && startsOn(installedMinor, from)) {
+    const notes = installedMinor === from ? [] : [`${written}: etcd ${installedMinor} will migrate it when it starts`];
+    return { minor: installedMinor, reason: `etcd ${installed} is installed on this host, and ${written}`, notes };
   }
-  if (!isKnown(from) && numberOf(from) > numberOf(OLDEST))
+  if (!isKnown(from) && numberOf(from) > numberOf(OLDEST_SUPPORTED))
     throw refused(
       `${written}, and only ${ETCD_MINORS.join(', ')} are supported`,
       'a newer version of etcd-warden may support that release',
     );
-  const minor = isKnown(from) ? from : OLDEST;
-  requireStart(from, minor);
-  const add = here !== undefined && isKnown(here) && startsOn(here, from) ? `: to start that etcd on them, add --etcd-version ${here}` : '';
+  const minor = isKnown(from) ? from : OLDEST_SUPPORTED;
+  requireCompatible(from, minor);
+  const advice =
+    installedMinor !== undefined && isKnown(installedMinor) && startsOn(installedMinor, from)
+      ? `: to start that etcd on them, add --etcd-version ${installedMinor}`
+      : '';
   const notes =
-    here === undefined || here === minor
+    installedMinor === undefined || installedMinor === minor
       ? []
-      : [`etcd ${installed} is installed on this host, but the data directories are for etcd ${minor}${add}`];
+      : [`etcd ${installed} is installed on this host, but the data directories are for etcd ${minor}${advice}`];
   return { minor, reason: written, notes };
 }
 
-function requireStart(from: string, to: string): void {
+function requireCompatible(from: string, to: string): void {
   if (startsOn(to, from)) return;
   if (numberOf(to) < numberOf(from))
     throw refused(
@@ -65,14 +68,14 @@ function requireStart(from: string, to: string): void {
       `restore it for etcd ${from} (--etcd-version ${from}); from 3.6 on, \`etcdctl downgrade\` can then downgrade the running cluster by one minor version`,
     );
   throw refused(
-    `the data was written by etcd ${from}, and etcd ${to} may not start from data older than ${OLDEST}`,
-    `restore it with the tools of etcd ${from}, start etcd ${from}, and upgrade to ${OLDEST} one minor version at a time`,
+    `the data was written by etcd ${from}, and etcd ${to} may not start from data older than ${OLDEST_SUPPORTED}`,
+    `restore it with the tools of etcd ${from}, start etcd ${from}, and upgrade to ${OLDEST_SUPPORTED} one minor version at a time`,
   );
 }
 
 function startsOn(to: string, from: string): boolean {
   const step = numberOf(to) - numberOf(from);
-  return step === 0 || step === 1 || (step > 0 && numberOf(from) >= numberOf(OLDEST));
+  return step === 0 || step === 1 || (step > 0 && numberOf(from) >= numberOf(OLDEST_SUPPORTED));
 }
 
 function isKnown(minor: string): minor is EtcdMinor {

@@ -275,13 +275,13 @@ describe('a seam', () => {
   });
 
   test('protects an older backup if the newest one is suspect', () => {
-    const doubtful = days.with(1, { ...days[1]!, suspect: true });
-    expect(decide(doubtful, { keepLast: 1 }, { seams }).kept).toEqual(['2026-11-15', '2026-11-17', '2026-11-18']);
+    const withSuspect = days.with(1, { ...days[1]!, suspect: true });
+    expect(decide(withSuspect, { keepLast: 1 }, { seams }).kept).toEqual(['2026-11-15', '2026-11-17', '2026-11-18']);
   });
 });
 
 describe('timestamps that contradict the data', () => {
-  const doubted = (time: string, afterMs: string | undefined, beforeMs: string | undefined): RetentionBackup => ({
+  const uncertain = (time: string, afterMs: string | undefined, beforeMs: string | undefined): RetentionBackup => ({
     ...backup(time),
     doubt: {
       afterMs: afterMs === undefined ? undefined : Date.parse(afterMs),
@@ -290,18 +290,18 @@ describe('timestamps that contradict the data', () => {
   });
 
   test('a backup with an uncertain time does not count toward a rule, and justifies no removal', () => {
-    const newest = doubted('2026-11-21', '2026-11-20T06:00:00Z', undefined);
+    const newest = uncertain('2026-11-21', '2026-11-20T06:00:00Z', undefined);
     expect(decide([...sixDays, newest], { keepLast: 2 }).kept).toEqual(['2026-11-19', '2026-11-20', '2026-11-21']);
   });
 
   test('such a backup is removed only if no time between its neighbors would keep it', () => {
-    const between = doubted('2026-11-17T06:00:01Z', '2026-11-17T06:00:00Z', '2026-11-18T06:00:00Z');
+    const between = uncertain('2026-11-17T06:00:01Z', '2026-11-17T06:00:00Z', '2026-11-18T06:00:00Z');
     expect(decide([...sixDays, between], { keepDaily: 3 }).removed).toContain(between.id);
     // On the 17th, it would be the fourth day.
     expect(decide([...sixDays, between], { keepDaily: 4 }).reasons[between.id]).toEqual([
       'its time is uncertain, and keepDaily may need it',
     ]);
-    const sameDay = doubted('2026-11-18T06:00:01Z', '2026-11-18T06:00:00Z', '2026-11-18T08:00:00Z');
+    const sameDay = uncertain('2026-11-18T06:00:01Z', '2026-11-18T06:00:00Z', '2026-11-18T08:00:00Z');
     expect(decide([...sixDays, backup('2026-11-18T08:00:00Z'), sameDay], { keepDaily: 9 }).removed).toContain(sameDay.id);
   });
 

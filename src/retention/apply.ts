@@ -5,7 +5,7 @@
  * Rules count each generation separately. A released generation is counted together with the later ones, so that its
  * backups expire.
  */
-import { isEmptyPolicy, isGood, reasonsByRule, reasonsForDoubted } from './rules.ts';
+import { isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
 import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.ts';
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
@@ -39,18 +39,22 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
     .map((backup): RetentionVerdict => {
       const { id } = backup;
       const { generation, wanted } = generations.get(backup.lineage)!;
-      const doubted = backup.doubt === undefined ? [] : reasonsForDoubted(backup, generation.counted, policy);
+      const uncertain = backup.doubt === undefined ? [] : reasonsForUncertainTime(backup, generation.counted, policy);
       const undated = backup.undated === true ? ['its time is unknown: only `delete` removes it'] : [];
-      const reasons = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...doubted, ...undated, ...empty];
+      const reasons = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...uncertain, ...undated, ...empty];
       if (reasons.length > 0) return { id, action: 'keep', reasons };
-      const why = [
+      const removalReasons = [
         ...(isGood(backup) ? [] : [backup.suspect ? 'suspect' : 'not verified']),
         `no rule keeps it, and ${generation.good[0]!.id} is newer and verified`,
       ];
       if (removals >= policy.maxRemovals)
-        return { id, action: 'keep', reasons: [`a later run will remove it: each run removes at most ${policy.maxRemovals}`, ...why] };
+        return {
+          id,
+          action: 'keep',
+          reasons: [`a later run will remove it: each run removes at most ${policy.maxRemovals}`, ...removalReasons],
+        };
       removals += 1;
-      return { id, action: 'remove', reasons: why, newer: generation.good[0]!.id };
+      return { id, action: 'remove', reasons: removalReasons, newer: generation.good[0]!.id };
     });
 }
 

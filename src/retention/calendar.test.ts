@@ -42,9 +42,9 @@ describe('the calendar', () => {
   });
 
   test('later times never have earlier days, weeks, months or years', () => {
-    const moment = fc.integer({ min: 0, max: Date.UTC(2100, 0) });
+    const timestamp = fc.integer({ min: 0, max: Date.UTC(2100, 0) });
     fc.assert(
-      fc.property(moment, moment, fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia'), (a, b, zone) => {
+      fc.property(timestamp, timestamp, fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia'), (a, b, zone) => {
         const [earlier, later] = [calendarNames(Math.min(a, b), zone), calendarNames(Math.max(a, b), zone)];
         for (const kind of ['day', 'week', 'month', 'year'] as const) expect(earlier[kind] <= later[kind]).toBe(true);
       }),

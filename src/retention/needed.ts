@@ -3,7 +3,7 @@
  * earlier backup and the change log after that backup.
  */
 
-export interface Base {
+export interface BaseBackup {
   readonly id: string;
   readonly revision: bigint;
   /** The first revision in the backup's own history. */
@@ -15,7 +15,7 @@ export interface Base {
 }
 
 /** A contiguous range of recorded revisions, inclusive at both ends. */
-export interface Row {
+export interface RevisionRange {
   readonly first: bigint;
   readonly last: bigint;
 }
@@ -28,24 +28,29 @@ export interface Row {
  * @param stepMs also keeps one backup per such interval, to serve as the base after the window has moved. By default,
  *   none is kept.
  */
-export function neededBases(bases: readonly Base[], rows: readonly Row[], since: bigint, stepMs = Infinity): ReadonlySet<string> {
+export function neededBases(
+  bases: readonly BaseBackup[],
+  ranges: readonly RevisionRange[],
+  since: bigint,
+  stepMs = Infinity,
+): ReadonlySet<string> {
   const needed = new Set<string>();
   const newestFirst = bases.toSorted((a, b) => (a.revision > b.revision ? -1 : a.revision < b.revision ? 1 : a.id > b.id ? -1 : 1));
-  for (const row of rows) {
-    const inRow = newestFirst.filter(({ revision }) => revision >= row.first - 1n && revision <= row.last);
-    for (let at = row.first > since ? row.first : since; at <= row.last;) {
-      const base = inRow.find(({ revision, good }) => good && revision <= at);
+  for (const range of ranges) {
+    const inRange = newestFirst.filter(({ revision }) => revision >= range.first - 1n && revision <= range.last);
+    for (let at = range.first > since ? range.first : since; at <= range.last;) {
+      const base = inRange.find(({ revision, good }) => good && revision <= at);
       if (base !== undefined) {
-        for (const { id } of stepsFrom(base, inRow, stepMs)) needed.add(id);
+        for (const { id } of stepsFrom(base, inRange, stepMs)) needed.add(id);
         break;
       }
       const other =
         newestFirst.find(({ first, revision, good }) => good && first <= at && at <= revision) ??
-        inRow.find(({ revision }) => revision <= at) ??
+        inRange.find(({ revision }) => revision <= at) ??
         newestFirst.find(({ first, revision }) => first <= at && at <= revision);
       if (other !== undefined) needed.add(other.id);
       // This backup may no longer be needed from the next verified backup onward.
-      const next = nextStart(newestFirst, inRow, at);
+      const next = nextStart(newestFirst, inRange, at);
       if (next === undefined) break;
       at = next;
     }
@@ -58,7 +63,7 @@ export function neededBases(bases: readonly Base[], rows: readonly Row[], since:
  * could keep removing all backups between the base and the newest backups. The base, and with it the entire change log,
  * would then be kept forever.
  */
-function stepsFrom(base: Base, newestFirst: readonly Base[], stepMs: number): Base[] {
+function stepsFrom(base: BaseBackup, newestFirst: readonly BaseBackup[], stepMs: number): BaseBackup[] {
   const steps = [base];
   for (let last = base; ;) {
     const { revision, timeMs } = last;
@@ -71,9 +76,9 @@ function stepsFrom(base: Base, newestFirst: readonly Base[], stepMs: number): Ba
 }
 
 /** Returns the next revision at which a different backup can be chosen. */
-function nextStart(all: readonly Base[], inRow: readonly Base[], at: bigint): bigint | undefined {
+function nextStart(all: readonly BaseBackup[], inRange: readonly BaseBackup[], at: bigint): bigint | undefined {
   let next: bigint | undefined;
-  const starts = [...inRow.map(({ revision }) => revision), ...all.flatMap(({ first, revision }) => [first, revision + 1n])];
+  const starts = [...inRange.map(({ revision }) => revision), ...all.flatMap(({ first, revision }) => [first, revision + 1n])];
   for (const start of starts) if (start > at && (next === undefined || start < next)) next = start;
   return next;
 }

@@ -126,8 +126,9 @@ describe('for all backups and policies', () => {
   test('nothing is removed before an unaccepted generation, or from an unknown generation', () => {
     holds(({ backups, generations }, kept) => {
       const lastClosed = generations.findLastIndex(({ accepted }) => !accepted);
-      const frozen = new Set(generations.slice(0, Math.max(0, lastClosed)).map(({ lineage }) => lineage));
-      for (const { id } of backups.filter(({ lineage }) => frozen.has(lineage) || lineage === 'unknown')) expect(kept.has(id)).toBe(true);
+      const protectedLineages = new Set(generations.slice(0, Math.max(0, lastClosed)).map(({ lineage }) => lineage));
+      for (const { id } of backups.filter(({ lineage }) => protectedLineages.has(lineage) || lineage === 'unknown'))
+        expect(kept.has(id)).toBe(true);
     });
   });
 
@@ -160,11 +161,11 @@ describe('for all backups and policies', () => {
   test('several runs with a cap remove the same backups as one run without a cap', () => {
     holds((input) => {
       const policy = { ...input.policy, maxRemovals: Number.MAX_SAFE_INTEGER };
-      const atOnce = idsOf(applyRetention({ ...input, policy }), 'keep');
+      const uncapped = idsOf(applyRetention({ ...input, policy }), 'keep');
       const firstRun = idsOf(applyRetention(input), 'keep');
       const left = input.backups.filter(({ id }) => firstRun.has(id));
-      expect(idsOf(applyRetention({ ...input, policy, backups: left }), 'keep')).toEqual(atOnce);
-      const end = input.backups.filter(({ id }) => atOnce.has(id));
+      expect(idsOf(applyRetention({ ...input, policy, backups: left }), 'keep')).toEqual(uncapped);
+      const end = input.backups.filter(({ id }) => uncapped.has(id));
       expect(idsOf(applyRetention({ ...input, policy, backups: end }), 'remove').size).toBe(0);
     });
   });

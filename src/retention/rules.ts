@@ -23,13 +23,13 @@ const RULES: readonly Rule[] = [
 ];
 
 /** Calendar names are cached because they are slow to compute, and every backup with an uncertain time needs those of all newer backups. */
-const known = new WeakMap<object, { readonly timeZone: string; readonly names: CalendarNames }>();
+const namesCache = new WeakMap<object, { readonly timeZone: string; readonly names: CalendarNames }>();
 
 function namesOf(backup: Pick<RetentionBackup, 'timeMs'>, { timeZone }: RetentionPolicy): CalendarNames {
-  const found = known.get(backup);
+  const found = namesCache.get(backup);
   if (found?.timeZone === timeZone) return found.names;
   const names = calendarNames(backup.timeMs, timeZone);
-  known.set(backup, { timeZone, names });
+  namesCache.set(backup, { timeZone, names });
   return names;
 }
 
@@ -76,27 +76,27 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
  * limits.
  * @param newestFirst the backups whose time is certain
  */
-export function reasonsForDoubted(
-  { doubt, timeMs }: RetentionBackup,
+export function reasonsForUncertainTime(
+  { doubt: uncertainty, timeMs }: RetentionBackup,
   newestFirst: readonly RetentionBackup[],
   policy: RetentionPolicy,
 ): string[] {
   const newer = newestFirst.filter((backup) => isGood(backup) && backup.timeMs > timeMs);
   const next = newer.at(-1);
-  const after = doubt?.afterMs === undefined ? undefined : { id: '', timeMs: doubt.afterMs };
+  const after = uncertainty?.afterMs === undefined ? undefined : { id: '', timeMs: uncertainty.afterMs };
   const rules = RULES.filter(({ count, period }) => {
     const limit = count(policy);
     const periodOf = (backup: Pick<RetentionBackup, 'id' | 'timeMs'>): string => period(backup, namesOf(backup, policy));
-    let taken = 0;
+    let counted = 0;
     let last: string | undefined;
     for (const backup of newer) {
-      if (taken >= limit) return false;
+      if (counted >= limit) return false;
       const current = periodOf(backup);
-      if (current !== last) taken += 1;
+      if (current !== last) counted += 1;
       last = current;
     }
     // In the same period as the next backup, this backup would not be the newest.
-    return taken < limit && (next === undefined || after === undefined || periodOf(after) !== last);
+    return counted < limit && (next === undefined || after === undefined || periodOf(after) !== last);
   }).map(({ name }) => name);
   const nextAgeMs = next === undefined ? 0 : agesOf(newestFirst, policy).find(({ backup }) => backup === next)!.ageMs;
   return [...rules, ...(nextAgeMs < policy.keepWithinMs ? ['keepWithin'] : [])].map(

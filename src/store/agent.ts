@@ -3,9 +3,9 @@ import { readCertificates } from '../config/files.ts';
 import type { AzureStoreConfig, S3StoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../proxy.ts';
-import { TRUST_EACH, trustMachine } from '../trust.ts';
+import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../trust.ts';
 
-const SOCKETS = 8;
+const MAX_SOCKETS = 8;
 
 /**
  * Older Node versions silently ignore `proxyEnv` and bypass the proxy.
@@ -13,23 +13,23 @@ const SOCKETS = 8;
  */
 export function checkProxy({ name, proxy }: S3StoreConfig | AzureStoreConfig): void {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const isKnown = major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 21);
-  if (proxy !== undefined && !isKnown)
+  const isSupported = major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 21);
+  if (proxy !== undefined && !isSupported)
     throw new WardenError('config-invalid', `stores.${name}.proxy requires Node 24.5 or 22.21, but this is ${process.versions.node}`);
 }
 
 /**
  * Returns the options of an HTTPS or HTTP agent.
  * @param endpoint undefined for AWS
- * @param ca the result of {@link authorityOf}
+ * @param ca the result of {@link readCaFile}
  */
 export function agentOptions({ proxy }: S3StoreConfig | AzureStoreConfig, endpoint: string | undefined, ca: string | undefined) {
-  if (ca === undefined && !/^http:/i.test(endpoint ?? '')) trustMachine();
+  if (ca === undefined && !/^http:/i.test(endpoint ?? '')) trustSystemCas();
   return {
     keepAlive: true,
-    maxSockets: SOCKETS,
+    maxSockets: MAX_SOCKETS,
     proxyEnv: proxy === undefined ? proxyEnvFor(endpoint, process.env) : { HTTP_PROXY: proxy, HTTPS_PROXY: proxy },
-    ...TRUST_EACH,
+    ...ALLOW_PARTIAL_CHAIN,
     ...(ca === undefined ? {} : { ca }),
   };
 }
@@ -38,7 +38,7 @@ export function agentOptions({ proxy }: S3StoreConfig | AzureStoreConfig, endpoi
  * Reads the content of `caFile`.
  * @throws WardenError `config-invalid`
  */
-export function authorityOf({ caFile }: S3StoreConfig | AzureStoreConfig): string | undefined {
+export function readCaFile({ caFile }: S3StoreConfig | AzureStoreConfig): string | undefined {
   if (caFile === undefined) return undefined;
   try {
     return readCertificates(caFile);

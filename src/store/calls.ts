@@ -1,7 +1,7 @@
 /** Calls an object store with a deadline for each attempt, and retries after transient failures. */
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { faultError, type Diagnosis, type Fault, type WordsFor } from './faults.ts';
+import { faultError, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Tuning } from './tuning.ts';
 import { orAbort, wait } from './waiting.ts';
 
@@ -41,7 +41,7 @@ interface Service<Settings> {
    * @returns whether a retry may help
    */
   corrector(): (diagnosis: Diagnosis) => boolean | Promise<boolean>;
-  readonly wordsFor: WordsFor;
+  readonly describeFault: DescribeFault;
 }
 
 export interface Calls<Settings extends CallSettings = CallSettings> extends Target {
@@ -52,7 +52,7 @@ export interface Calls<Settings extends CallSettings = CallSettings> extends Tar
    */
   call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T>;
   /** Waits for the backoff after this number of failures, or longer if the server requested it. */
-  pause(failures: number, diagnosis: Diagnosis, signal: AbortSignal): Promise<void>;
+  backOff(failures: number, diagnosis: Diagnosis, signal: AbortSignal): Promise<void>;
   /** Returns the last fault that is being retried, or undefined after a success. */
   trouble(): string | undefined;
   errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError;
@@ -96,19 +96,19 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   }
 
   async function pause(failures: number, { retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
-    const longest = Math.min(tuning.firstPauseMs * 2 ** (failures - 1), tuning.longestPauseMs);
+    const backoffMs = Math.min(tuning.initialBackoffMs * 2 ** (failures - 1), tuning.maxBackoffMs);
     // Add jitter, so that many daemons do not retry at the same time after an outage.
-    await wait(retryAfterMs + longest * (0.5 + Math.random() / 2), signal);
+    await wait(retryAfterMs + backoffMs * (0.5 + Math.random() / 2), signal);
   }
 
   function errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError {
-    return faultError(diagnosis, `${location}: ${what}`, attempts, cause, service.wordsFor);
+    return faultError(diagnosis, `${location}: ${what}`, attempts, cause, service.describeFault);
   }
 
   return {
     ...target,
     call,
-    pause,
+    backOff: pause,
     trouble: () => trouble,
     errorOf,
     deadlineFor: (bytes) => requestTimeoutMs + (bytes / tuning.minRate) * 1000,

@@ -33,9 +33,9 @@ export async function createObject({ location, key, find, call }: Creation, sign
   } catch (error) {
     signal.throwIfAborted();
     // Without a response, even a single attempt may have succeeded.
-    const mayBeThere = attempts > 1 || (error instanceof WardenError && ['store-unavailable', 'timeout'].includes(error.code));
+    const mayExist = attempts > 1 || (error instanceof WardenError && ['store-unavailable', 'timeout'].includes(error.code));
     // The original error is more important than an error from this check.
-    if (mayBeThere && (await find({ signal }).catch(() => undefined)) === 'ours') return;
+    if (mayExist && (await find({ signal }).catch(() => undefined)) === 'ours') return;
     signal.throwIfAborted();
     if (!(error instanceof CallFault)) throw error;
     const { fault, code, message } = error.diagnosis;

@@ -43,7 +43,7 @@ export interface Diagnosis {
 }
 
 /** The fields of an SDK error that are used to classify it. */
-export type Answer = Pick<Diagnosis, 'code' | 'status' | 'message'>;
+export type ErrorResponse = Pick<Diagnosis, 'code' | 'status' | 'message'>;
 
 /** 499 means that the client closed the connection, but that client may have been an intermediate proxy. */
 const TRANSIENT_STATUS: ReadonlySet<number> = new Set([408, 425, 429, 499]);
@@ -56,7 +56,7 @@ const NETWORK_FAULTS =
   /^(?:ECONNRESET|ECONNREFUSED|ECONNABORTED|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ENETDOWN|ERR_STREAM_PREMATURE_CLOSE)$/;
 
 /** Classifies codes that are not in the service's own table. */
-export function generalFault({ code, status, message }: Answer): Fault {
+export function generalFault({ code, status, message }: ErrorResponse): Fault {
   if (TLS_FAULTS.test(code)) return 'tls';
   if (NETWORK_FAULTS.test(code)) return 'transient';
   if (status === undefined) return /socket hang up|aborted|premature|received less data/i.test(message) ? 'transient' : 'permanent';
@@ -66,31 +66,31 @@ export function generalFault({ code, status, message }: Answer): Fault {
 }
 
 /** Services reject requests when the clock skew exceeds this. */
-const SKEW_MS = 15 * 60_000;
+const MAX_CLOCK_SKEW_MS = 15 * 60_000;
 /** A longer Retry-After is not worth waiting for. */
-const LONGEST_RETRY_AFTER_MS = 60_000;
+const MAX_RETRY_AFTER_MS = 60_000;
 
 /** @param header reads a response header */
-export function diagnosisOf(answer: Answer, fault: Fault, header: (name: string) => string | undefined, now: number): Diagnosis {
+export function diagnosisOf(response: ErrorResponse, fault: Fault, header: (name: string) => string | undefined, now: number): Diagnosis {
   // A HEAD response has no error code. Only the Date header shows whether the clock or the access key is wrong.
-  const isSkewed = answer.status === 403 && Math.abs(now - Date.parse(header('date') ?? '')) > SKEW_MS;
+  const isSkewed = response.status === 403 && Math.abs(now - Date.parse(header('date') ?? '')) > MAX_CLOCK_SKEW_MS;
   const seconds = Number(header('retry-after') ?? 0);
   return {
-    ...answer,
+    ...response,
     fault: isSkewed ? 'clock' : fault,
-    retryAfterMs: seconds > 0 ? Math.min(seconds * 1000, LONGEST_RETRY_AFTER_MS) : 0,
+    retryAfterMs: seconds > 0 ? Math.min(seconds * 1000, MAX_RETRY_AFTER_MS) : 0,
   };
 }
 
 /** Service-specific text for a fault, which overrides the general text. */
-export interface Words {
+export interface FaultText {
   /** This text follows the name of the call. */
   readonly sentence?: string | undefined;
   readonly hint?: string | undefined;
 }
 
 /** @param answer the code, status and message */
-export type WordsFor = (diagnosis: Diagnosis, answer: string) => Words;
+export type DescribeFault = (diagnosis: Diagnosis, response: string) => FaultText;
 
 const ERROR_CODES: Partial<Record<Fault, ErrorCode>> = {
   transient: 'store-unavailable',
@@ -107,21 +107,27 @@ const ERROR_CODES: Partial<Record<Fault, ErrorCode>> = {
 };
 
 /** @param what the location and the call */
-export function faultError(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown, wordsFor: WordsFor): WardenError {
+export function faultError(
+  diagnosis: Diagnosis,
+  what: string,
+  attempts: number,
+  cause: unknown,
+  describeFault: DescribeFault,
+): WardenError {
   const { fault, code, status, message } = diagnosis;
-  const answer = `${code}${status === undefined ? '' : ` (${status})`}${message === '' || message === code ? '' : `: ${message}`}`;
-  const own = wordsFor(diagnosis, answer);
-  const general = generalWords(fault, code, answer, attempts);
+  const response = `${code}${status === undefined ? '' : ` (${status})`}${message === '' || message === code ? '' : `: ${message}`}`;
+  const specific = describeFault(diagnosis, response);
+  const general = generalFaultText(fault, code, response, attempts);
   const isTimeout = fault === 'transient' && (code === 'TimeoutError' || code === 'ETIMEDOUT');
-  return new WardenError(isTimeout ? 'timeout' : (ERROR_CODES[fault] ?? 'failed'), `${what} ${own.sentence ?? general.sentence}`, {
-    hint: own.hint ?? general.hint,
+  return new WardenError(isTimeout ? 'timeout' : (ERROR_CODES[fault] ?? 'failed'), `${what} ${specific.sentence ?? general.sentence}`, {
+    hint: specific.hint ?? general.hint,
     cause,
   });
 }
 
-function generalWords(fault: Fault, code: string, answer: string, attempts: number): Words {
-  if (fault === 'transient') return { sentence: `failed ${attempts} times, last with ${answer}` };
-  if (fault === 'denied') return { sentence: `was denied: ${answer}` };
+function generalFaultText(fault: Fault, code: string, response: string, attempts: number): FaultText {
+  if (fault === 'transient') return { sentence: `failed ${attempts} times, last with ${response}` };
+  if (fault === 'denied') return { sentence: `was denied: ${response}` };
   if (fault === 'clock')
     return {
       sentence: `failed: the clock skew between this host and the store is too large (${code})`,
@@ -129,8 +135,8 @@ function generalWords(fault: Fault, code: string, answer: string, attempts: numb
     };
   if (fault === 'tls')
     return {
-      sentence: `failed: cannot establish a trusted TLS connection: ${answer}`,
+      sentence: `failed: cannot establish a trusted TLS connection: ${response}`,
       hint: 'set caFile to the CA that signed the certificate, and use a host name that the certificate contains',
     };
-  return { sentence: `failed: ${answer}` };
+  return { sentence: `failed: ${response}` };
 }

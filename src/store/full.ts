@@ -5,8 +5,8 @@ export class StoreFull extends WardenError {
   /** Undefined if the disk does not report its free space. */
   readonly missingBytes: number | undefined;
 
-  constructor(sentence: string, missingBytes: number | undefined, options: { readonly hint: string; readonly cause?: unknown }) {
-    super('disk-full', sentence, options);
+  constructor(message: string, missingBytes: number | undefined, options: { readonly hint: string; readonly cause?: unknown }) {
+    super('disk-full', message, options);
     this.missingBytes = missingBytes;
   }
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { validKey, validPrefix, compareKeys, normalisePrefix } from './keys.ts';
+import { validKey, validPrefix, compareKeys, normalizePrefix } from './keys.ts';
 
 describe('object keys', () => {
   test.each(['a', 'prod/20261122T100000123Z-k3f9qa.db.zst', 'a b/ü+%#?&=/🦊', '..a/b..', '.hidden', 'a/.tmp/b'])(
@@ -38,9 +38,9 @@ describe('object keys', () => {
   });
 
   test('the prefix of a bucket may have spaces and Unicode, but no `..`', () => {
-    expect(normalisePrefix('/etcd backups/größe//x/')).toBe('etcd backups/größe/x');
-    expect(normalisePrefix('/')).toBe('');
-    expect(() => normalisePrefix('a/../b')).toThrow(expect.objectContaining({ code: 'config-invalid' }));
+    expect(normalizePrefix('/etcd backups/größe//x/')).toBe('etcd backups/größe/x');
+    expect(normalizePrefix('/')).toBe('');
+    expect(() => normalizePrefix('a/../b')).toThrow(expect.objectContaining({ code: 'config-invalid' }));
   });
 
   test('keys are sorted by their UTF-8 bytes', () => {

@@ -2,7 +2,7 @@
 import { WardenError } from '../errors.ts';
 
 /** The directory for temporary files in local stores. */
-export const TEMPORARY_FOLDER = '.tmp';
+export const TEMPORARY_DIRECTORY = '.tmp';
 
 /** The S3 limit. */
 const MAX_KEY_BYTES = 1024;
@@ -29,7 +29,7 @@ export function validPrefix(prefix: string): string {
  * Normalizes the prefix of a bucket.
  * @throws WardenError `config-invalid`
  */
-export function normalisePrefix(prefix: string): string {
+export function normalizePrefix(prefix: string): string {
   const normal = prefix.replace(/^\/+/, '').replace(/\/+$/, '').replaceAll(/\/+/g, '/');
   const fault = normal === '' ? undefined : faultOf(normal);
   if (fault !== undefined) throw new WardenError('config-invalid', `${JSON.stringify(prefix)} is not a valid store prefix: ${fault}`);
@@ -61,7 +61,7 @@ function faultOf(key: string): string | undefined {
   if (/[\u0000-\u001f\u007f\\]/.test(key)) return 'it contains a control character or a backslash';
   if (Buffer.byteLength(key) > MAX_KEY_BYTES) return `it is longer than ${MAX_KEY_BYTES} bytes`;
   const names = key.split('/');
-  if (names[0] === TEMPORARY_FOLDER) return `${TEMPORARY_FOLDER} is reserved for temporary files`;
+  if (names[0] === TEMPORARY_DIRECTORY) return `${TEMPORARY_DIRECTORY} is reserved for temporary files`;
   for (const name of names) {
     if (name === '') return 'it has consecutive slashes, or a leading or trailing slash';
     if (name === '.' || name === '..') return `it contains the path component ${name}`;

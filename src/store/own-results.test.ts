@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { memoryStore } from '../../test/support/memory-store.ts';
 import { WardenError } from '../errors.ts';
-import { withOwnResults } from './own-results.ts';
+import { withLocalResults } from './own-results.ts';
 import type { Store } from './types.ts';
 
 const { signal } = new AbortController();
@@ -20,15 +20,15 @@ async function keysOf(store: Store, startAfter = ''): Promise<string[]> {
 }
 
 describe('results for a read-only store', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'results-'))));
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'results-'))));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
   test('stay on this host and appear to be in the store', async () => {
     const bucket = memoryStore('bucket');
     for (const key of [`prod/${ID}.r1.json`, 'zoo/x']) await bucket.put(key, BODY, { signal });
     bucket.fail('put', new WardenError('store-denied', '403'));
-    const store = withOwnResults(bucket, join(folder, 'bucket'));
+    const store = withLocalResults(bucket, join(directory, 'bucket'));
     expect(await store.put(VERIFIED, BODY, { signal })).toMatchObject({ onlyHere: true });
     expect(await keysOf(store)).toEqual([`prod/${ID}.r1.json`, VERIFIED, 'zoo/x']);
     expect(await keysOf(store, VERIFIED)).toEqual(['zoo/x']);
@@ -41,16 +41,16 @@ describe('results for a read-only store', () => {
   test('do not include a hold, which would protect nothing here', async () => {
     const bucket = memoryStore('bucket');
     bucket.fail('put', new WardenError('store-denied', '403'));
-    await expect(withOwnResults(bucket, folder).put(HELD, BODY, { signal })).rejects.toThrow('403');
+    await expect(withLocalResults(bucket, directory).put(HELD, BODY, { signal })).rejects.toThrow('403');
   });
 
   test('go to a store that accepts them, and other errors are still thrown', async () => {
     const bucket = memoryStore('bucket');
-    const store = withOwnResults(bucket, folder);
+    const store = withLocalResults(bucket, directory);
     await store.put(VERIFIED, BODY, { signal });
     expect(bucket.objects.has(VERIFIED)).toBe(true);
     bucket.fail('put', new WardenError('store-unavailable', 'no such host'));
     await expect(store.put(VERIFIED.replace('bbbbbb', 'cccccc'), BODY, { signal })).rejects.toThrow('no such host');
-    expect(readdirSync(folder)).toEqual([]);
+    expect(readdirSync(directory)).toEqual([]);
   });
 });

@@ -9,19 +9,19 @@ import { crc32 } from 'node:zlib';
 import { WardenError } from '../errors.ts';
 import { compareKeys } from './keys.ts';
 import { isErrno } from './local/errors.ts';
-import { infoOf, walk } from './local/list.ts';
+import { statObject, walk } from './local/list.ts';
 import { readSmallFile, replaceSmallFile } from './local/small-file.ts';
 import type { ObjectInfo, Store } from './types.ts';
 
-const RESULT = /^[^/]+\/checks\/[^/]+\/[^/]+-(?:verify|drill|ended)-[^/]+$/;
+const RESULT_KEY = /^[^/]+\/checks\/[^/]+\/[^/]+-(?:verify|drill|ended)-[^/]+$/;
 
-export function withOwnResults(store: Store, folder: string): Store {
-  const own = (key: string): string | undefined => (RESULT.test(key) ? join(folder, key) : undefined);
+export function withLocalResults(store: Store, directory: string): Store {
+  const localPathOf = (key: string): string | undefined => (RESULT_KEY.test(key) ? join(directory, key) : undefined);
   const call = {
     name: store.name,
     kind: store.kind,
     location: store.location,
-    spoolFolder: store.spoolFolder,
+    spoolDirectory: store.spoolDirectory,
     check: store.check.bind(store),
     upload: store.upload.bind(store),
     stream: store.stream.bind(store),
@@ -35,10 +35,10 @@ export function withOwnResults(store: Store, folder: string): Store {
     get remarks() {
       return store.remarks ?? [];
     },
-    ...(store.trouble === undefined ? {} : { trouble: store.trouble.bind(store) }),
+    ...(store.retryReason === undefined ? {} : { retryReason: store.retryReason.bind(store) }),
     ...(store.requireSettled === undefined ? {} : { requireSettled: store.requireSettled.bind(store) }),
     async put(key, body, options) {
-      const path = own(key);
+      const path = localPathOf(key);
       try {
         return await store.put(key, body, options);
       } catch (error) {
@@ -48,21 +48,21 @@ export function withOwnResults(store: Store, folder: string): Store {
       }
     },
     async get(key, options) {
-      const path = own(key);
-      if (path !== undefined && (await infoOf(path, key)) !== undefined) return Buffer.from(await readSmallFile(path));
+      const path = localPathOf(key);
+      if (path !== undefined && (await statObject(path, key)) !== undefined) return Buffer.from(await readSmallFile(path));
       return store.get(key, options);
     },
     async head(key, options) {
-      const path = own(key);
-      return (path === undefined ? undefined : await infoOf(path, key)) ?? store.head(key, options);
+      const path = localPathOf(key);
+      return (path === undefined ? undefined : await statObject(path, key)) ?? store.head(key, options);
     },
     list: (prefix, { signal, startAfter = '' }) =>
-      inOrder(
+      mergeSorted(
         store.list(prefix, startAfter === '' ? { signal } : { signal, startAfter }),
-        ownObjects(folder, { prefix, startAfter, signal }),
+        listLocalObjects(directory, { prefix, startAfter, signal }),
       ),
     async forget(key) {
-      const path = own(key);
+      const path = localPathOf(key);
       if (path !== undefined) await rm(path, { force: true });
     },
   };
@@ -72,20 +72,20 @@ function isReadOnly(error: unknown): boolean {
   return error instanceof WardenError && (error.code === 'store-denied' || isErrno(error.cause, 'EROFS'));
 }
 
-async function* ownObjects(folder: string, window: Parameters<typeof walk>[1]): AsyncGenerator<ObjectInfo> {
+async function* listLocalObjects(directory: string, window: Parameters<typeof walk>[1]): AsyncGenerator<ObjectInfo> {
   try {
-    yield* walk(folder, window);
+    yield* walk(directory, window);
   } catch (error) {
     if (!isErrno(error, 'ENOENT')) throw error;
   }
 }
 
 /** Merges two listings that are already sorted. */
-async function* inOrder(theirs: AsyncIterable<ObjectInfo>, ours: AsyncGenerator<ObjectInfo>): AsyncGenerator<ObjectInfo> {
-  let next = await ours.next();
-  for await (const info of theirs) {
-    for (; next.done !== true && compareKeys(next.value.key, info.key) < 0; next = await ours.next()) yield next.value;
+async function* mergeSorted(remote: AsyncIterable<ObjectInfo>, local: AsyncGenerator<ObjectInfo>): AsyncGenerator<ObjectInfo> {
+  let next = await local.next();
+  for await (const info of remote) {
+    for (; next.done !== true && compareKeys(next.value.key, info.key) < 0; next = await local.next()) yield next.value;
     yield info;
   }
-  for (; next.done !== true; next = await ours.next()) yield next.value;
+  for (; next.done !== true; next = await local.next()) yield next.value;
 }

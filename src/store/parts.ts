@@ -7,7 +7,7 @@ import { release } from './release.ts';
 import { withSpool, type SpoolReader } from './spool-reader.ts';
 import { partSizeFor, type Tuning } from './tuning.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from './types.ts';
-import { orAbort, startPace } from './waiting.ts';
+import { orAbort, createRateLimiter } from './waiting.ts';
 
 /**
  * @param number the part number, starting at 1
@@ -54,7 +54,7 @@ export async function uploadInParts(source: GrowingFile, options: UploadOptions,
         await accept();
       }, spool);
     await accept();
-    await startPace(options.maxRate ?? 0)(length, signal);
+    await createRateLimiter(options.maxRate ?? 0)(length, signal);
     crashPoint('before-complete');
     const stored = await destination.putWhole(first.subarray(0, length));
     crashPoint('after-complete');
@@ -83,7 +83,7 @@ async function sendParts(
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const inFlight = new Set<Promise<void>>();
-  const pace = startPace(options.maxRate ?? 0);
+  const throttle = createRateLimiter(options.maxRate ?? 0);
   let uploaded = 0;
   // A failed part leaves `inFlight` immediately, so failures need their own promise.
   const { promise: failure, reject: fail } = Promise.withResolvers<never>();
@@ -104,7 +104,7 @@ async function sendParts(
       const sending = sendOne(number, buffer, length).finally(() => inFlight.delete(sending));
       sending.catch(fail);
       inFlight.add(sending);
-      await pace(length, signal);
+      await throttle(length, signal);
       while (inFlight.size >= partsInFlight) await Promise.race([...inFlight, failure]);
       buffer = free.pop()!;
       length = await Promise.race([spool.fill(buffer, signal), failure]);

@@ -22,14 +22,14 @@ describe('waiting for several stores', () => {
   });
 
   test('the grace period can be shortened', async () => {
-    const hurry = new AbortController();
+    const shutdown = new AbortController();
     const waiting = waitForStores([Promise.resolve(true), never()], {
-      untilMs: () => (hurry.signal.aborted ? 0 : Infinity),
-      changed: hurry.signal,
+      untilMs: () => (shutdown.signal.aborted ? 0 : Infinity),
+      changed: shutdown.signal,
     }).then(() => 'done');
     // Lets the first task settle, so that only the signal can end the wait.
     expect(await Promise.race([waiting, delay(20, 'waiting')])).toBe('waiting');
-    hurry.abort();
+    shutdown.abort();
     expect(await Promise.race([waiting, delay(1000, 'waiting')])).toBe('done');
   });
 

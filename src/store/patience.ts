@@ -4,9 +4,9 @@ import { asError } from '../errors.ts';
 import type { Store } from './types.ts';
 
 /** This stays below 24.8 days, the limit of Node's timers. */
-const LONGEST_WAIT_MS = 60 * 60_000;
+const MAX_TIMER_MS = 60 * 60_000;
 
-export interface Patience {
+export interface GracePeriod {
   /**
    * Returns the deadline, in `performance.now()` time. It is called again whenever a task settles.
    * @param sinceMs when the first task succeeded
@@ -21,7 +21,7 @@ export interface Patience {
  * @param tasks each resolves with true if it succeeded
  * @throws the error of a task
  */
-export async function waitForStores(tasks: readonly Promise<boolean>[], { untilMs, changed }: Patience): Promise<void> {
+export async function waitForStores(tasks: readonly Promise<boolean>[], { untilMs, changed }: GracePeriod): Promise<void> {
   const waiting = new Set<Promise<void>>();
   let sinceMs: number | undefined;
   const ends = tasks.map((task) => {
@@ -40,7 +40,7 @@ export async function waitForStores(tasks: readonly Promise<boolean>[], { untilM
     if (leftMs <= 0) return;
     const stop = new AbortController();
     const wake = changed === undefined || changed.aborted ? stop.signal : AbortSignal.any([stop.signal, changed]);
-    const pause = delay(Math.min(leftMs, LONGEST_WAIT_MS), undefined, { signal: wake }).catch(() => {});
+    const pause = delay(Math.min(leftMs, MAX_TIMER_MS), undefined, { signal: wake }).catch(() => {});
     try {
       await Promise.race([pause, ...waiting]);
     } finally {
@@ -53,11 +53,11 @@ export async function waitForStores(tasks: readonly Promise<boolean>[], { untilM
 
 /**
  * Calls `work` for all stores concurrently, and aborts calls that miss the deadline.
- * @param untilMs as in {@link Patience}
+ * @param untilMs as in {@link GracePeriod}
  * @returns the result or error of each store that met the deadline
  * @throws only when the signal aborts
  */
-export async function askStores<T>(
+export async function queryStores<T>(
   stores: readonly Store[],
   signal: AbortSignal,
   work: (store: Store, signal: AbortSignal) => Promise<T>,

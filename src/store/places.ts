@@ -1,5 +1,5 @@
 /** Limits the number of concurrent calls. Further calls wait in a queue. */
-export class Places {
+export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
@@ -11,7 +11,7 @@ export class Places {
   async run<T>(call: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     if (this.#free > 0) this.#free -= 1;
-    else await this.#turn(signal);
+    else await this.#waitForSlot(signal);
     try {
       return await call();
     } finally {
@@ -22,7 +22,7 @@ export class Places {
     }
   }
 
-  async #turn(signal: AbortSignal | undefined): Promise<void> {
+  async #waitForSlot(signal: AbortSignal | undefined): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const leave = (): void => {
       const at = this.#waiting.indexOf(resolve);
@@ -41,11 +41,11 @@ export class Places {
 }
 
 /** @returns a function that returns a separate semaphore for each name */
-export function placesByName(count: number): (name: string) => Places {
-  const known = new Map<string, Places>();
+export function semaphoresByName(count: number): (name: string) => Semaphore {
+  const known = new Map<string, Semaphore>();
   return (name) => {
-    const places = known.get(name) ?? new Places(count);
-    known.set(name, places);
-    return places;
+    const semaphore = known.get(name) ?? new Semaphore(count);
+    known.set(name, semaphore);
+    return semaphore;
   };
 }

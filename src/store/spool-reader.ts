@@ -3,7 +3,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { WardenError } from '../errors.ts';
 import type { GrowingFile, UploadOptions } from './types.ts';
-import { fromDisk } from './local/wait.ts';
+import { withDiskTimeout } from './local/wait.ts';
 import { orAbort } from './waiting.ts';
 
 /** Reads a spool file from the start while it is still growing. */
@@ -19,7 +19,7 @@ export class SpoolReader {
   }
 
   /** Returns a new reader for the same file, positioned at the start. */
-  anew(): SpoolReader {
+  fromStart(): SpoolReader {
     return new SpoolReader(this.source, this.handle);
   }
 
@@ -48,7 +48,7 @@ export class SpoolReader {
         if (source.available <= this.#length) break; // end of the file
       }
       const wanted = Math.min(buffer.length - filled, source.available - this.#length);
-      const { bytesRead } = await fromDisk(source.path, () => this.handle.read(buffer, filled, wanted, this.#length));
+      const { bytesRead } = await withDiskTimeout(source.path, () => this.handle.read(buffer, filled, wanted, this.#length));
       if (bytesRead === 0)
         throw new WardenError(
           'disk-failed',
@@ -86,7 +86,7 @@ export async function withSpool<T>(
   source.finished.catch(() => {});
   signal.throwIfAborted();
   // Open the file first, because another store may publish this spool with a hard link and then unlink it.
-  const handle = await fromDisk(source.path, () => open(source.path, constants.O_RDONLY | constants.O_NOFOLLOW));
+  const handle = await withDiskTimeout(source.path, () => open(source.path, constants.O_RDONLY | constants.O_NOFOLLOW));
   try {
     return await work(new SpoolReader(source, handle));
   } finally {

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { withOwnResults } from './own-results.ts';
+import { withLocalResults } from './own-results.ts';
 import type { Store } from './types.ts';
 
 /**
@@ -33,7 +33,7 @@ export async function openStores(config: Config, names: readonly string[], logge
   const { stateDir, watched } = config;
   for (const name of names) {
     const store = await openStore(configured('store', config.stores, name), { logger, stateDir });
-    stores.push(watched === undefined ? store : withOwnResults(store, join(stateDir, 'results', name)));
+    stores.push(watched === undefined ? store : withLocalResults(store, join(stateDir, 'results', name)));
   }
   return stores;
 }

@@ -20,32 +20,32 @@ export function temporaryName(): string {
   return nameOfProcess(process.pid);
 }
 
-/** Returns a name for a file that is valid while another process on this host exists: see {@link isLeftBehind}. */
+/** Returns a name for a file that is valid while another process on this host exists: see {@link isAbandoned}. */
 export function nameOfProcess(pid: number): string {
-  return `warden-${pid}-${startOf(pid) ?? '0'}-${placeOfPids()}-${randomBytes(6).toString('hex')}`;
+  return `warden-${pid}-${readStartTime(pid) ?? '0'}-${currentPidScope()}-${randomBytes(6).toString('hex')}`;
 }
 
 /**
  * Removes the abandoned temporary files in `folder`. Keeps files with other names, and files of users other than this
  * user and the directory owner.
  */
-export async function sweepTemporaryFiles(folder: string, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
+export async function sweepTemporaryFiles(directory: string, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
   // A network share may assign all files to one user, regardless of who wrote them.
   const owners = new Set([
     process.getuid?.(),
-    await lstat(folder).then(
+    await lstat(directory).then(
       ({ uid }) => uid,
       () => undefined,
     ),
   ]);
   const removed: { what: 'temporary-file'; name: string }[] = [];
-  for (const name of await namesIn(folder)) {
+  for (const name of await listNames(directory)) {
     signal.throwIfAborted();
-    const path = join(folder, name);
+    const path = join(directory, name);
     // Undefined when the writer has just removed the file.
     const stat = await lstat(path).catch(() => undefined);
     if (stat === undefined || !stat.isFile() || !owners.has(stat.uid)) continue;
-    if (isLeftBehind(name, now.getTime() - stat.mtimeMs, olderThanMs) !== true) continue;
+    if (isAbandoned(name, now.getTime() - stat.mtimeMs, olderThanMs) !== true) continue;
     await unlink(path);
     removed.push({ what: 'temporary-file', name: path });
   }
@@ -57,16 +57,16 @@ export async function sweepTemporaryFiles(folder: string, { signal, now, olderTh
  * @param ageMs time since the last write
  * @returns undefined for a name that is not ours
  */
-export function isLeftBehind(name: string, ageMs: number, olderThanMs: number): boolean | undefined {
+export function isAbandoned(name: string, ageMs: number, olderThanMs: number): boolean | undefined {
   const writer = NAME.exec(name)?.groups;
   if (writer === undefined) return undefined;
-  const { pid, start, place } = writer;
-  return place === placeOfPids() ? startOf(Number(pid)) !== start : ageMs > olderThanMs;
+  const { pid, start, place: pidScope } = writer;
+  return pidScope === currentPidScope() ? readStartTime(Number(pid)) !== start : ageMs > olderThanMs;
 }
 
-async function namesIn(folder: string): Promise<string[]> {
+async function listNames(directory: string): Promise<string[]> {
   try {
-    return (await readdir(folder)).sort();
+    return (await readdir(directory)).sort();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
     throw error;
@@ -74,28 +74,28 @@ async function namesIn(folder: string): Promise<string[]> {
 }
 
 /** Returns undefined if the process does not exist or is a zombie. */
-function startOf(pid: number): string | undefined {
+function readStartTime(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
     // The second field is the executable name in parentheses. The name may also contain parentheses.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     // After SIGKILL, a thread may still be waiting for a disk, and then complete its operation.
-    const isOver = fields[0] === 'Z' && readdirSync(`/proc/${pid}/task`).length <= 1;
-    return isOver ? undefined : fields[19];
+    const hasExited = fields[0] === 'Z' && readdirSync(`/proc/${pid}/task`).length <= 1;
+    return hasExited ? undefined : fields[19];
   } catch {
     return undefined;
   }
 }
 
-let place: string | undefined;
+let pidScope: string | undefined;
 
-function placeOfPids(): string {
-  place ??= createHash('sha256')
-    .update(bootOf((path) => readFileSync(path, 'latin1').trim(), Date.now() / 1000 - uptime()))
+function currentPidScope(): string {
+  pidScope ??= createHash('sha256')
+    .update(readBootIdentity((path) => readFileSync(path, 'latin1').trim(), Date.now() / 1000 - uptime()))
     .update(pidNamespace())
     .digest('hex')
     .slice(0, 8);
-  return place;
+  return pidScope;
 }
 
 /** The boot time is computed from the wall clock, which is sometimes adjusted slightly. */
@@ -105,7 +105,7 @@ const BOOT_STEP_S = 100;
  * Identifies the current boot of this host. systemd's ProcSubset=pid, which our units set, hides the boot ID. The
  * machine ID and the boot time are used instead.
  */
-export function bootOf(read: (path: string) => string, bootedAtS: number): string {
+export function readBootIdentity(read: (path: string) => string, bootedAtS: number): string {
   try {
     return read('/proc/sys/kernel/random/boot_id');
   } catch {

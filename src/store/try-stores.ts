@@ -1,7 +1,7 @@
 /** Tests stores by writing, reading, listing and deleting a small object, or only by listing them. */
 import { randomBytes } from 'node:crypto';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
-import type { Remark, Store } from './types.ts';
+import type { StoreNote, Store } from './types.ts';
 import type { JobContext } from '../context.ts';
 
 export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
@@ -9,31 +9,31 @@ export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
 type Step = (typeof STEPS)[number];
 
 /** The note for an empty store that is only read. */
-const EMPTY: Remark = { code: 'store-empty', message: 'the store is empty: check its location for typos' };
+const EMPTY_STORE_NOTE: StoreNote = { code: 'store-empty', message: 'the store is empty: check its location for typos' };
 
-export interface TriedStore {
+export interface StoreTestResult {
   readonly store: string;
   readonly location: string;
   /** The steps that succeeded. */
   readonly done: readonly Step[];
   readonly error: ErrorDetails | undefined;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly StoreNote[];
 }
 
 /** @param steps only `list` for stores that need not accept writes */
-export async function tryStores(
+export async function testStores(
   stores: readonly Store[],
   context: Pick<JobContext, 'signal' | 'progress'>,
   steps: readonly Step[] = STEPS,
-): Promise<TriedStore[]> {
-  return Promise.all(stores.map((store) => tryStore(store, context, steps)));
+): Promise<StoreTestResult[]> {
+  return Promise.all(stores.map((store) => testStore(store, context, steps)));
 }
 
-async function tryStore(
+async function testStore(
   store: Store,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
   steps: readonly Step[],
-): Promise<TriedStore> {
+): Promise<StoreTestResult> {
   const { name, location } = store;
   const key = `etcd-warden-check-${randomBytes(6).toString('hex')}`;
   const body = Buffer.from('written by `etcd-warden config check --connect`; may be deleted\n');
@@ -43,8 +43,8 @@ async function tryStore(
     reach: () => store.check(body.length, { signal }),
     write: async () => void (await store.put(key, body, { signal })),
     async read() {
-      const held = await store.get(key, { signal, maxLength: 1024 });
-      if (!held.equals(body))
+      const stored = await store.get(key, { signal, maxLength: 1024 });
+      if (!stored.equals(body))
         throw new WardenError('store-misbehaves', `${location} returned different bytes for ${key} than were just written`);
     },
     async list() {
@@ -75,5 +75,5 @@ async function tryStore(
       if (!done.includes('write')) break;
     }
   }
-  return { store: name, location, done, error, remarks: [...(store.remarks ?? []), ...(isEmpty ? [EMPTY] : [])] };
+  return { store: name, location, done, error, remarks: [...(store.remarks ?? []), ...(isEmpty ? [EMPTY_STORE_NOTE] : [])] };
 }

@@ -8,10 +8,10 @@ export interface Tuning {
   /** A transfer with fewer bytes per second counts as stalled. */
   readonly minRate: number;
   /** The backoff between attempts, in ms. With jitter, the actual delay is between half of this value and all of it. */
-  readonly firstPauseMs: number;
-  readonly longestPauseMs: number;
+  readonly initialBackoffMs: number;
+  readonly maxBackoffMs: number;
   /** The timeout for cleaning up after a failure, in ms. */
-  readonly abandonMs: number;
+  readonly cleanupTimeoutMs: number;
 }
 
 export const TUNING: Tuning = {
@@ -19,9 +19,9 @@ export const TUNING: Tuning = {
   maxParts: 9000,
   partsInFlight: 2,
   minRate: 32 << 10,
-  firstPauseMs: 250,
-  longestPauseMs: 20_000,
-  abandonMs: 10_000,
+  initialBackoffMs: 250,
+  maxBackoffMs: 20_000,
+  cleanupTimeoutMs: 10_000,
 };
 
 /** Part size for a file of at most `maxLength` bytes, a multiple of 1 MiB. */

@@ -73,7 +73,7 @@ export interface SweepReport {
 }
 
 /** A note that the owner of a store should know about. Codes are stable. */
-export interface Remark {
+export interface StoreNote {
   readonly code: string;
   readonly message: string;
 }
@@ -85,9 +85,9 @@ export interface Store {
   /** A path, `s3://bucket/prefix` or `azure://container/prefix`, without secrets. */
   readonly location: string;
   /** The store can publish a spool in this directory with a hard link instead of a copy. Undefined for object stores. */
-  readonly spoolFolder: string | undefined;
+  readonly spoolDirectory: string | undefined;
   /** Problems that do not prevent backups. */
-  readonly remarks?: readonly Remark[];
+  readonly remarks?: readonly StoreNote[];
 
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
   check(neededBytes: number, options: CallOptions): Promise<void>;
@@ -107,7 +107,7 @@ export interface Store {
   /** Removes our temporary files and unfinished uploads whose writers are gone. */
   sweep(options: SweepOptions): Promise<SweepReport>;
   /** Returns why the current calls are being retried, or undefined if there is no fault. */
-  trouble?(): string | undefined;
+  retryReason?(): string | undefined;
   /** @throws WardenError `refused` while a process that cannot be killed may still change backups in this store */
   requireSettled?(): Promise<void>;
   /** Removes a result that exists only on this host. */

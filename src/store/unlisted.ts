@@ -4,7 +4,7 @@ import type { Store } from './types.ts';
  * Wraps a store whose listing has just failed, so that a command does not wait for the same failure again. All other
  * calls are still attempted.
  */
-export function unlisted(store: Store, error: Error): Store {
+export function withFailedListing(store: Store, error: Error): Store {
   const failing = { next: () => Promise.reject(error) };
   return new Proxy(store, {
     get(target, name) {

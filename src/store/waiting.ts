@@ -23,7 +23,7 @@ export async function orAbort<T>(promise: Promise<T> | T, signal: AbortSignal): 
 }
 
 /** Creates a rate limiter. Call it after each block: it waits until the average rate is low enough. A rate of 0 means no limit. */
-export function startPace(bytesPerSecond: number): (bytes: number, signal: AbortSignal) => Promise<void> {
+export function createRateLimiter(bytesPerSecond: number): (bytes: number, signal: AbortSignal) => Promise<void> {
   const start = performance.now();
   let sent = 0;
   return async (bytes, signal) => {

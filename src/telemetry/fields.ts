@@ -8,7 +8,7 @@ const MAX_DEPTH = 4;
 export function fieldsForLog(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   const out: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields)) {
-    if (value !== undefined) out[name] = SECRET_NAME.test(name) ? '[redacted]' : plain(value, 0);
+    if (value !== undefined) out[name] = SECRET_NAME.test(name) ? '[redacted]' : toPlainJson(value, 0);
   }
   return out;
 }
@@ -56,7 +56,7 @@ function legacyError({ cause, ...error }: ErrorLike): ErrorLike {
   return hasMessage(cause) ? { ...error, message: `${error.message}: ${legacyError(cause).message}` } : error;
 }
 
-function plain(value: unknown, depth: number): unknown {
+function toPlainJson(value: unknown, depth: number): unknown {
   if (value instanceof Error) return serializeError(value);
   if (typeof value === 'bigint') return String(value);
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? 'invalid date' : value.toISOString();
@@ -64,9 +64,9 @@ function plain(value: unknown, depth: number): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return undefined;
   if (typeof value !== 'object' || value === null) return value;
   if (depth >= MAX_DEPTH) return '…';
-  if (Array.isArray(value)) return value.map((one) => plain(one, depth + 1));
+  if (Array.isArray(value)) return value.map((one) => toPlainJson(one, depth + 1));
   const out: Record<string, unknown> = {};
-  for (const [name, one] of Object.entries(value)) out[name] = SECRET_NAME.test(name) ? '[redacted]' : plain(one, depth + 1);
+  for (const [name, one] of Object.entries(value)) out[name] = SECRET_NAME.test(name) ? '[redacted]' : toPlainJson(one, depth + 1);
   return out;
 }
 

@@ -1,7 +1,7 @@
 /** Thresholds shared by the Prometheus alerts, `doctor` and the daemon. */
 
 /** The thresholds at which etcd counts as unhealthy. Durations are 99th percentiles. */
-export const TROUBLE = {
+export const HEALTH_THRESHOLDS = {
   /** Other guides use 0.5 s. That is half the usual election timeout, and too late for a warning. */
   fsyncSeconds: 0.1,
   peerSeconds: 0.15,

@@ -26,9 +26,9 @@ function histogram<const Labels extends readonly string[]>(help: string, labels:
   return { type: 'histogram' as const, help, labels, buckets };
 }
 
-const JOB_SECONDS = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 1800, 3600] as const;
+const JOB_BUCKETS_SECONDS = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 1800, 3600] as const;
 /** The largest bucket covers a database of tens of gigabytes on a slow disk. */
-const FREEZE_SECONDS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 40, 80, 160, 320, 1200] as const;
+const DEFRAG_BUCKETS_SECONDS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 40, 80, 160, 320, 1200] as const;
 const CLUSTER = ['cluster'] as const;
 const CLUSTER_STORE = ['cluster', 'store'] as const;
 
@@ -55,7 +55,7 @@ export const METRICS = {
   etcd_warden_backups_total: counter('Backup attempts by outcome.', ['cluster', 'outcome'], 'outcome: complete, partial, skipped, failed'),
   etcd_warden_backup_failures_total: counter('Failed backup attempts by error code.', ['cluster', 'code'], 'code: docs/errors.md'),
   etcd_warden_backup_consecutive_failures: gauge('Number of failed backup attempts since the last success.', CLUSTER),
-  etcd_warden_backup_duration_seconds: histogram('Duration of complete and partial backups.', CLUSTER, JOB_SECONDS),
+  etcd_warden_backup_duration_seconds: histogram('Duration of complete and partial backups.', CLUSTER, JOB_BUCKETS_SECONDS),
   etcd_warden_backup_bytes: gauge(
     'Size of the newest backup.',
     ['cluster', 'kind'],
@@ -261,7 +261,7 @@ export const METRICS = {
   etcd_warden_defrag_seconds: histogram(
     'Duration of defragmentations, during which the member serves no requests.',
     CLUSTER,
-    FREEZE_SECONDS,
+    DEFRAG_BUCKETS_SECONDS,
   ),
   etcd_warden_defrag_last_seconds: gauge('Duration of the last defragmentation.', CLUSTER),
   etcd_warden_defrag_predicted_seconds: gauge('Predicted duration of the last defragmentation.', CLUSTER),

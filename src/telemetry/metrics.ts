@@ -37,7 +37,7 @@ export function createMetrics(): Metrics {
   const gauge = (name: NamesOf<'gauge'>): Gauge<string> => all.get(name) as Gauge<string>;
   const counter = (name: NamesOf<'counter'>): Counter<string> => all.get(name) as Counter<string>;
 
-  function note(name: string, labels: object): Record<string, string> {
+  function trackSeries(name: string, labels: object): Record<string, string> {
     const plain = { ...labels } as Record<string, string>;
     if ('cluster' in plain) series.get(name)!.set(JSON.stringify(plain), plain);
     return plain;
@@ -59,9 +59,9 @@ export function createMetrics(): Metrics {
   gauge('process_start_time_seconds').set(Math.round(Date.now() / 1000 - process.uptime()));
 
   return {
-    set: (name, labels, value) => gauge(name).set(note(name, labels), value),
-    add: (name, labels, by = 1) => counter(name).inc(note(name, labels), by),
-    observe: (name, labels, value) => (all.get(name) as Histogram<string>).observe(note(name, labels), value),
+    set: (name, labels, value) => gauge(name).set(trackSeries(name, labels), value),
+    add: (name, labels, by = 1) => counter(name).inc(trackSeries(name, labels), by),
+    observe: (name, labels, value) => (all.get(name) as Histogram<string>).observe(trackSeries(name, labels), value),
     remove: (name, labels) => drop(name, { ...labels } as Record<string, string>),
     forgetCluster(cluster) {
       for (const [name, known] of series) {

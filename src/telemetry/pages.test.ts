@@ -35,8 +35,8 @@ describe('alerts', () => {
 
   test('that only mirror a finding are the only alert for that finding', () => {
     const alerts = ALERT_GROUPS.flatMap((group) => group.alerts);
-    const repeated = alerts.flatMap((alert) => ('finding' in alert && alert.look === undefined ? alert.finding : []));
-    const explained = alerts.flatMap((alert) => ('finding' in alert && alert.look !== undefined ? alert.finding : []));
+    const repeated = alerts.flatMap((alert) => ('finding' in alert && alert.check === undefined ? alert.finding : []));
+    const explained = alerts.flatMap((alert) => ('finding' in alert && alert.check !== undefined ? alert.finding : []));
     expect(repeated.length).toBeGreaterThan(10);
     expect(repeated.filter((code, index) => explained.includes(code) || repeated.indexOf(code) !== index)).toEqual([]);
   });

@@ -77,15 +77,15 @@ describe('logger', () => {
       'x\n\u001b[2Jy',
     );
     expect(plain.lines[0]).toMatch(/^\d\d:\d\d:\d\d warn {2}x \[2Jy {2}cluster=prod why="two words"\n$/);
-    const coloured = collect(true);
-    createLogger({ level: 'info', format: 'auto', stream: coloured.stream, environment: {} }).info({}, 'x');
-    expect(coloured.lines[0]).toContain('\u001b[36m');
+    const colored = collect(true);
+    createLogger({ level: 'info', format: 'auto', stream: colored.stream, environment: {} }).info({}, 'x');
+    expect(colored.lines[0]).toContain('\u001b[36m');
   });
 
   test('only lines for the journal start with a priority', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'journal-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const file = join(folder, 'log');
+    const directory = mkdtempSync(join(tmpdir(), 'journal-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const file = join(directory, 'log');
     const fd = openSync(file, 'w');
     const { dev, ino } = fstatSync(fd);
     const stream = { fd, write: (line: string) => writeSync(fd, line) };

@@ -34,14 +34,14 @@ export function createLogger(options: LoggerOptions): Logger {
   const environment = options.environment ?? process.env;
   const text = options.format === 'text' || (options.format === 'auto' && (options.purpose === 'command' || stream.isTTY === true));
   const journal = isJournal(stream, environment);
-  const colour = stream.isTTY === true && (environment['NO_COLOR'] ?? '') === '';
+  const color = stream.isTTY === true && (environment['NO_COLOR'] ?? '') === '';
   const destination = {
     [Symbol.for('pino.metadata')]: true,
     lastLevel: 30,
     write(line: string): void {
       const prefix = journal ? `<${PRIORITIES[destination.lastLevel] ?? 6}>` : '';
       try {
-        stream.write(prefix + (text ? textLine(line, { colour, time: !journal }) : line));
+        stream.write(prefix + (text ? textLine(line, { colour: color, time: !journal }) : line));
       } catch {
         // There is nowhere left to report this error.
       }
@@ -98,7 +98,7 @@ function isJournal(stream: LogStream, environment: NodeJS.ProcessEnv): boolean {
   }
 }
 
-const COLOURS = { trace: 'gray', debug: 'gray', info: 'cyan', warn: 'yellow', error: 'red' } as const;
+const COLORS = { trace: 'gray', debug: 'gray', info: 'cyan', warn: 'yellow', error: 'red' } as const;
 
 /** Formats a line as `12:00:01 warn  the message  cluster=prod bytes=12`. */
 function textLine(json: string, options: { colour: boolean; time: boolean }): string {
@@ -114,8 +114,7 @@ function textLine(json: string, options: { colour: boolean; time: boolean }): st
   const shown = name.padEnd(5);
   const clock = options.time && typeof time === 'string' ? `${time.slice(11, 19)} ` : '';
   const rest = Object.entries(fields).map(([key, value]) => ` ${key}=${valueText(value)}`);
-  const label =
-    options.colour && name in COLOURS ? styleText(COLOURS[name as keyof typeof COLOURS], shown, { validateStream: false }) : shown;
+  const label = options.colour && name in COLORS ? styleText(COLORS[name as keyof typeof COLORS], shown, { validateStream: false }) : shown;
   return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${rest.join('')}\n`;
 }
 

@@ -11,13 +11,13 @@ test('the summary has the last drill of each store, the last successful drill an
   const stores = [memoryStore('a'), memoryStore('b')];
   const [older, newer] = [seedBackup(stores, { time: at(8) }), seedBackup(stores, { time: at(9) })];
   const drill = { level: 'started', recoveryMs: 1500, revision: '7', keyCount: 3, sampled: 2, etcd: '3.6.16' } as const;
-  const told = (id: string, store: string, hour: number, more: object): string =>
+  const recordDrill = (id: string, store: string, hour: number, more: object): string =>
     seedCheck(stores, { kind: 'drill', id, store, time: at(hour), ...more });
-  told(older.id, 'a', 10, { outcome: 'ok', drill });
-  told(newer.id, 'a', 11, { outcome: 'failed', reason: 'HashKV' });
-  told(newer.id, 'a', 12, { outcome: 'inconclusive', reason: 'no identity' });
-  told(older.id, 'b', 10, { outcome: 'failed' });
-  told(newer.id, 'b', 13, { outcome: 'ok', drill: { level: 'offline' } });
+  recordDrill(older.id, 'a', 10, { outcome: 'ok', drill });
+  recordDrill(newer.id, 'a', 11, { outcome: 'failed', reason: 'HashKV' });
+  recordDrill(newer.id, 'a', 12, { outcome: 'inconclusive', reason: 'no identity' });
+  recordDrill(older.id, 'b', 10, { outcome: 'failed' });
+  recordDrill(newer.id, 'b', 13, { outcome: 'ok', drill: { level: 'offline' } });
   const catalog = await readCatalog(stores, 'prod', { signal: new AbortController().signal });
   expect(catalog.backups.map(({ drills }) => drills.length)).toEqual([2, 3]);
   const a = drillsOn(catalog, 'a');

@@ -1,17 +1,17 @@
 /** Summarizes the recorded restore drills of one store. */
 import { isImported, type Catalog } from '../catalog/types.ts';
-import type { Check, DrillFigures } from '../format/types.ts';
+import type { Check, DrillStats } from '../format/types.ts';
 
-export interface DrillSurvey {
+export interface DrillSummary {
   readonly store: string;
   /** Time of the oldest backup of the cluster on this store. */
   readonly firstMs: number | undefined;
-  readonly last: SurveyedDrill | undefined;
-  readonly sound: SurveyedDrill | undefined;
-  readonly failed: SurveyedDrill | undefined;
+  readonly last: DrillRecord | undefined;
+  readonly sound: DrillRecord | undefined;
+  readonly failed: DrillRecord | undefined;
 }
 
-export type SurveyedDrill = { readonly [Name in keyof DrillFigures]?: DrillFigures[Name] | undefined } & {
+export type DrillRecord = { readonly [Name in keyof DrillStats]?: DrillStats[Name] | undefined } & {
   readonly atMs: number;
   readonly id?: string | undefined;
   readonly outcome: 'ok' | 'failed' | 'inconclusive';
@@ -20,10 +20,10 @@ export type SurveyedDrill = { readonly [Name in keyof DrillFigures]?: DrillFigur
 };
 
 /** Removing a backup also removes the records of its drills, so the daemon keeps them in its own state. */
-export function drillsOn({ backups }: Catalog, store: string): DrillSurvey {
+export function drillsOn({ backups }: Catalog, store: string): DrillSummary {
   const held = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
   const drills = backups
-    .flatMap((backup) => backup.drills.filter((check) => check.store === store).map(surveyedDrill))
+    .flatMap((backup) => backup.drills.filter((check) => check.store === store).map(drillRecordOf))
     .sort((a, b) => b.atMs - a.atMs);
   return {
     store,
@@ -34,7 +34,7 @@ export function drillsOn({ backups }: Catalog, store: string): DrillSurvey {
   };
 }
 
-function surveyedDrill({ id, time, outcome = 'inconclusive', reason, code, drill }: Check): SurveyedDrill {
+function drillRecordOf({ id, time, outcome = 'inconclusive', reason, code, drill }: Check): DrillRecord {
   return { atMs: Date.parse(time), id, outcome, reason, code, ...drill };
 }
 
@@ -42,13 +42,13 @@ function surveyedDrill({ id, time, outcome = 'inconclusive', reason, code, drill
  * Whether the data is in an archive tier and must be restored before it can be read. The owner of the store chose this,
  * so it is not a failure.
  */
-export function isByDesign({ code }: { readonly code?: string | undefined }): boolean {
+export function isArchivedResult({ code }: { readonly code?: string | undefined }): boolean {
   return code === 'object-frozen';
 }
 
 /** The last failed drill, unless a later one succeeded. Inconclusive drills do not count. */
-export function failedDrill({ failed, sound }: DrillSurvey): SurveyedDrill | undefined {
-  return failed !== undefined && failed.atMs > (sound?.atMs ?? -Infinity) ? failed : undefined;
+export function failedDrill({ failed, sound: lastSuccess }: DrillSummary): DrillRecord | undefined {
+  return failed !== undefined && failed.atMs > (lastSuccess?.atMs ?? -Infinity) ? failed : undefined;
 }
 
 /**
@@ -56,9 +56,9 @@ export function failedDrill({ failed, sound }: DrillSurvey): SurveyedDrill | und
  * first success the time counts from the first backup, so that a new installation has time for its first
  * drill.
  */
-export function overdueMs({ firstMs, last, sound }: DrillSurvey, maxAgeMs: number, nowMs: number): number | undefined {
-  if (last !== undefined && isByDesign(last)) return undefined;
-  const sinceMs = sound?.atMs ?? firstMs;
+export function overdueMs({ firstMs, last, sound: lastSuccess }: DrillSummary, maxAgeMs: number, nowMs: number): number | undefined {
+  if (last !== undefined && isArchivedResult(last)) return undefined;
+  const sinceMs = lastSuccess?.atMs ?? firstMs;
   if (sinceMs === undefined || nowMs - sinceMs <= maxAgeMs) return undefined;
   return nowMs - sinceMs;
 }

@@ -9,9 +9,9 @@ import { WardenError } from '../errors.ts';
 import type { JobContext } from '../context.ts';
 
 /** The size of a database is a multiple of this. etcd's tools detect a trailer the same way. */
-const SMALLEST_PAGE = 512;
+const MIN_PAGE_BYTES = 512;
 
-const STEP = 2 ** 20;
+const READ_BLOCK_BYTES = 2 ** 20;
 
 export interface PlainFile extends RandomAccess {
   /** Compressed files return views of their cache, which must not be released. */
@@ -47,9 +47,9 @@ export async function readSnapshot(
   const trailer = skipHashCheck ? file.size === length + TRAILER_LENGTH : hasTrailer(file.size, length, name);
   const sha256 = createHash('sha256');
   const sweep = createSweeper();
-  for (let at = 0; at < length; at += STEP) {
+  for (let at = 0; at < length; at += READ_BLOCK_BYTES) {
     signal.throwIfAborted();
-    const block = await file.read(at, Math.min(STEP, length - at), signal);
+    const block = await file.read(at, Math.min(READ_BLOCK_BYTES, length - at), signal);
     sha256.update(block);
     const taken = take(block);
     if (taken !== undefined) await taken;
@@ -77,10 +77,10 @@ export async function readSnapshot(
  */
 export function hasTrailer(size: number, length: number, name: string): boolean {
   if (size === length + TRAILER_LENGTH) return true;
-  if (size % SMALLEST_PAGE === 0) return false;
+  if (size % MIN_PAGE_BYTES === 0) return false;
   throw new WardenError(
     'snapshot-wrong-length',
-    `${name} has ${size} bytes; a snapshot of its database has ${length + TRAILER_LENGTH}, and a copy of member/snap/db is a multiple of ${SMALLEST_PAGE}`,
+    `${name} has ${size} bytes; a snapshot of its database has ${length + TRAILER_LENGTH}, and a copy of member/snap/db is a multiple of ${MIN_PAGE_BYTES}`,
     { hint: 'the file was truncated, or data was appended to it; use another copy. `restore --skip-hash-check` ignores appended data' },
   );
 }

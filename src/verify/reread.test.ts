@@ -5,7 +5,7 @@ import { keyOfData, keyOfManifest, seedCheck } from '../../test/support/backups.
 import type { ManifestFields } from '../../test/support/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
-import { sealedSnapshot, seedSnapshot, type SealedSnapshot } from '../../test/support/sealed-snapshot.ts';
+import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../test/support/sealed-snapshot.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Config } from '../config/types.ts';
 import { encodeManifest } from '../format/manifest.ts';
@@ -21,10 +21,10 @@ const context = {
   progress: () => {},
   now: () => new Date('2026-11-22T12:00:00.000Z'),
 };
-const snapshot = await sealedSnapshot();
+const snapshot = await encodedSnapshot();
 
-interface Story {
-  readonly of?: SealedSnapshot;
+interface Scenario {
+  readonly of?: EncodedSnapshot;
   /** Changes the stored object. */
   readonly damage?: (body: Buffer) => Buffer | void;
   readonly fields?: ManifestFields;
@@ -34,14 +34,14 @@ interface Story {
 }
 
 async function verify({
-  of = snapshot,
+  of: source = snapshot,
   damage,
   fields = {},
   store = memoryStore('local'),
   identities,
   level = 'proved',
-}: Story = {}): Promise<VerifyLine> {
-  const manifest = seedSnapshot([store], of, fields);
+}: Scenario = {}): Promise<VerifyLine> {
+  const manifest = seedSnapshot([store], source, fields);
   const key = keyOfData(manifest);
   const body = store.objects.get(key)!.body;
   const after = damage?.(body) ?? body;
@@ -74,15 +74,15 @@ describe('proving a stored backup again', () => {
   });
 
   test('never proves a file with a newer schema', async () => {
-    const of = await sealedSnapshot({ storageVersion: '3.8.0' });
-    const proof = { ...of.fields.proof!, hash: 1 };
-    expect(await verify({ of, fields: { proof } })).toMatchObject({
+    const source = await encodedSnapshot({ storageVersion: '3.8.0' });
+    const proof = { ...source.fields.proof!, hash: 1 };
+    expect(await verify({ of: source, fields: { proof } })).toMatchObject({
       level: 'content',
       outcome: 'ok',
       code: 'newer-schema',
       reason: expect.stringMatching(/^cannot check the proof: it was written by etcd 3\.8/),
     });
-    expect(await verify({ of: await sealedSnapshot({ storageVersion: '3.7.0' }) })).toMatchObject({ level: 'proved', outcome: 'ok' });
+    expect(await verify({ of: await encodedSnapshot({ storageVersion: '3.7.0' }) })).toMatchObject({ level: 'proved', outcome: 'ok' });
   });
 
   test('also uses a proof that was recorded after the backup', async () => {
@@ -117,9 +117,9 @@ describe('proving a stored backup again', () => {
   });
 
   test('detects a damaged page, although every SHA-256 matches', async () => {
-    const of = await sealedSnapshot({ damage: (database) => void database.writeUInt32LE(0xffffff, 3 * 1024 + 16 + 8) });
-    for (const level of ['stored', 'content'] as const) expect(await verify({ of, level })).toMatchObject({ outcome: 'ok', level });
-    expect(await verify({ of })).toMatchObject({
+    const source = await encodedSnapshot({ damage: (database) => void database.writeUInt32LE(0xffffff, 3 * 1024 + 16 + 8) });
+    for (const level of ['stored', 'content'] as const) expect(await verify({ of: source, level })).toMatchObject({ outcome: 'ok', level });
+    expect(await verify({ of: source })).toMatchObject({
       level: 'proved',
       outcome: 'failed',
       code: 'bolt-damaged',
@@ -131,13 +131,13 @@ describe('proving a stored backup again', () => {
     const random = seeded(5);
     const { key, value } = snapshot.history.records.findLast((record) => record.value.length > 20)!;
     for (let round = 0; round < 12; round += 1) {
-      const of = await sealedSnapshot({
+      const source = await encodedSnapshot({
         damage: (database) => {
           const at = database.indexOf(Buffer.concat([key, value])) + random.below(key.length + value.length);
           database[at]! ^= 1 << random.below(8);
         },
       });
-      expect(await verify({ of })).toMatchObject({ level: 'proved', outcome: 'failed' });
+      expect(await verify({ of: source })).toMatchObject({ level: 'proved', outcome: 'failed' });
     }
   });
 });
@@ -174,7 +174,7 @@ describe('a modified object', () => {
   });
 
   test('is detected if an older version replaced it', async () => {
-    const older = await sealedSnapshot({ seed: 4 });
+    const older = await encodedSnapshot({ seed: 4 });
     expect(await verify({ damage: () => Buffer.from(older.stored) })).toMatchObject({
       outcome: 'failed',
       reason: expect.stringMatching(/^stored bytes of prod\/.*: .* (was|were) written$/),
@@ -191,7 +191,7 @@ describe('a modified object', () => {
 
   test('is reported if the manifest belongs to a different backup', async () => {
     const store = memoryStore('local');
-    const other = await sealedSnapshot({ seed: 4 });
+    const other = await encodedSnapshot({ seed: 4 });
     const manifest = seedSnapshot([store], snapshot);
     store.objects.set(keyOfManifest(manifest), {
       body: encodeManifest({ ...manifest, ...other.fields, revision: manifest.revision } as typeof manifest),
@@ -219,7 +219,7 @@ describe('a modified object', () => {
 describe('a repaired copy', () => {
   const unproved = { code: 'lagging', reason: 'it lagged' };
 
-  async function again(store: MemoryStore, hour: number): Promise<{ readonly line: VerifyLine; readonly state: string | undefined }> {
+  async function reverify(store: MemoryStore, hour: number): Promise<{ readonly line: VerifyLine; readonly state: string | undefined }> {
     const read = async () => (await readCatalog([store], 'prod', { signal })).backups[0]!;
     const now = (): Date => new Date(`2026-11-22T${hour}:00:00.000Z`);
     const line = await verifyCopy(await read(), store, 'proved', undefined, { ...context, now });
@@ -229,20 +229,20 @@ describe('a repaired copy', () => {
   test.each<[string, (store: MemoryStore, key: string) => void]>([
     ['lost', (store, key) => store.objects.delete(key)],
     ['flipped', (store, key) => void (store.objects.get(key)!.body[200]! ^= 0x10)],
-  ])('counts again after a successful check (before: %s), even without a proof', async (_how, spoil) => {
+  ])('counts again after a successful check (before: %s), even without a proof', async (_how, corrupt) => {
     const store = memoryStore('local');
     const key = keyOfData(seedSnapshot([store], snapshot, { proof: undefined, unproved }));
-    spoil(store, key);
-    expect(await again(store, 13)).toMatchObject({ line: { outcome: 'failed', level: 'proved' }, state: 'damaged' });
+    corrupt(store, key);
+    expect(await reverify(store, 13)).toMatchObject({ line: { outcome: 'failed', level: 'proved' }, state: 'damaged' });
     store.objects.set(key, { body: Buffer.from(snapshot.stored), modified: new Date() });
-    expect(await again(store, 14)).toMatchObject({ line: { outcome: 'ok', level: 'content' }, state: 'complete' });
+    expect(await reverify(store, 14)).toMatchObject({ line: { outcome: 'ok', level: 'content' }, state: 'complete' });
   });
 
   test('does not count after a check of its stored bytes, if its content was damaged', async () => {
-    const of = await sealedSnapshot({ damage: (database) => void database.writeUInt32LE(0xffffff, 3 * 1024 + 16 + 8) });
+    const source = await encodedSnapshot({ damage: (database) => void database.writeUInt32LE(0xffffff, 3 * 1024 + 16 + 8) });
     const store = memoryStore('local');
-    const { id } = seedSnapshot([store], of, { proof: undefined, unproved });
-    expect(await again(store, 13)).toMatchObject({ line: { outcome: 'failed' }, state: 'damaged' });
+    const { id } = seedSnapshot([store], source, { proof: undefined, unproved });
+    expect(await reverify(store, 13)).toMatchObject({ line: { outcome: 'failed' }, state: 'damaged' });
     seedCheck([store], { id, kind: 'verify', level: 'content', outcome: 'ok', time: '2026-11-22T15:00:00.000Z' });
     expect((await readCatalog([store], 'prod', { signal })).backups[0]).toMatchObject({ state: 'damaged' });
   });
@@ -300,12 +300,12 @@ describe('a store that changes during a check', () => {
 describe('proving an encrypted backup', () => {
   test('works with the identity; without it, only the stored bytes are compared', async () => {
     const identity = await generateIdentity();
-    const of = await sealedSnapshot({ recipients: [await identityToRecipient(identity)] });
-    expect(await verify({ of, identities: [identity] })).toMatchObject({ level: 'proved', outcome: 'ok' });
-    expect(await verify({ of })).toMatchObject({ level: 'stored', outcome: 'ok', reason: expect.stringContaining('no identity') });
-    const cut = await verify({ of, identities: [identity], damage: (body) => body.subarray(0, -3) });
-    expect(cut).toMatchObject({ level: 'proved', outcome: 'failed' });
-    const flipped = await verify({ of, identities: [identity], damage: (body) => void (body[body.length - 40]! ^= 1) });
+    const source = await encodedSnapshot({ recipients: [await identityToRecipient(identity)] });
+    expect(await verify({ of: source, identities: [identity] })).toMatchObject({ level: 'proved', outcome: 'ok' });
+    expect(await verify({ of: source })).toMatchObject({ level: 'stored', outcome: 'ok', reason: expect.stringContaining('no identity') });
+    const truncated = await verify({ of: source, identities: [identity], damage: (body) => body.subarray(0, -3) });
+    expect(truncated).toMatchObject({ level: 'proved', outcome: 'failed' });
+    const flipped = await verify({ of: source, identities: [identity], damage: (body) => void (body[body.length - 40]! ^= 1) });
     expect(flipped).toMatchObject({ level: 'proved', outcome: 'failed' });
   });
 });

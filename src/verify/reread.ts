@@ -8,34 +8,34 @@
 import { randomInt } from 'node:crypto';
 import {
   hashContent,
-  hashSealed,
+  hashStoredAndDecode,
   hashStored,
-  type ContentFigures,
-  type PlainFigures,
-  type DecodedFigures,
-  type StoredFigures,
+  type ContentSummary,
+  type PlainSummary,
+  type DecodedSummary,
+  type StoredSummary,
 } from '../archive/decode.ts';
-import { createNotes, type Notes } from '../archive/notes.ts';
+import { createReadRecord, type ReadRecord } from '../archive/notes.ts';
 import { reopenObject } from '../archive/open.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import { type Backup, hadSoundContent } from '../catalog/types.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { type Backup, hadVerifiedContent } from '../catalog/types.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import { dataKey } from '../format/keys.ts';
 import { isComparable } from '../format/proof.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
-import type { Examination, Examined } from '../mvcc/examination/types.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../mvcc/examination/types.ts';
 import { newerSchema } from '../mvcc/schema.ts';
 import type { Store } from '../store/types.ts';
 
 export type VerifyLevel = 'stored' | 'content' | 'proved';
 
-export interface Reread {
+export interface RereadResult {
   readonly level: VerifyLevel;
   /** Why the level is lower than requested. */
-  readonly shallow?: WardenError;
+  readonly downgrade?: WardenError;
   readonly keyCount?: number;
   readonly hash?: Omit<Proof, 'members'>;
 }
@@ -51,7 +51,7 @@ export async function reread(
   level: VerifyLevel,
   identities: readonly string[] | undefined,
   context: JobContext,
-): Promise<Reread> {
+): Promise<RereadResult> {
   const copy = copyOf(backup, store, identities, context);
   const { key, options } = copy;
   if (level === 'stored') {
@@ -62,12 +62,12 @@ export async function reread(
     await readContent(copy);
     return { level };
   }
-  const prove = (): Promise<Reread> => examine(copy, (examined) => judge(copy, examined));
+  const prove = (): Promise<RereadResult> => scanStoredCopy(copy, (scanResult) => checkProof(copy, scanResult));
   try {
     return await prove();
   } catch (error) {
     // Keys are compared by seeded digests, which can collide. A second run with a different seed confirms the mismatch.
-    if (!(error instanceof HashDiffers)) throw error;
+    if (!(error instanceof HashMismatchError)) throw error;
     return await prove();
   }
 }
@@ -77,14 +77,14 @@ export async function reread(
  * @param use receives the scan result and the plain bytes, which can be read until it resolves
  * @throws WardenError the errors of {@link reread}, or the error of `use`
  */
-export function examineCopy<Result>(
+export function scanCopy<Result>(
   backup: Backup,
   store: Store,
   identities: readonly string[] | undefined,
   context: JobContext,
-  use: UseExamined<Result>,
+  use: ScanCallback<Result>,
 ): Promise<Result> {
-  return examine(copyOf(backup, store, identities, context), use);
+  return scanStoredCopy(copyOf(backup, store, identities, context), use);
 }
 
 interface CopyToRead {
@@ -106,32 +106,32 @@ function copyOf(backup: Backup, store: Store, identities: readonly string[] | un
 
 async function readContent(
   { backup, store, key, options }: CopyToRead,
-  taps: Pick<Parameters<typeof hashContent>[2], 'notes' | 'onPlain'> = {},
+  taps: Pick<Parameters<typeof hashContent>[2], 'readRecord' | 'onPlain'> = {},
 ): Promise<void> {
   const { manifest } = backup;
   // For a 2 GiB backup, hashing the content is half of the work (docs/decisions/backups-and-proof.md).
-  if (hadSoundContent(backup)) compareSealed(key, manifest, await hashSealed(store, key, { ...options, ...taps }));
+  if (hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, { ...options, ...taps }));
   else compareContent(key, manifest, await hashContent(store, key, { ...options, ...taps }));
 }
 
-type UseExamined<Result> = (examined: Examined, file: RandomAccess) => Promise<Result>;
+type ScanCallback<Result> = (scanResult: IntegrityScanResult, file: RandomAccess) => Promise<Result>;
 
-async function examine<Result>(copy: CopyToRead, use: UseExamined<Result>): Promise<Result> {
+async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result>): Promise<Result> {
   const { backup, store, context } = copy;
   const encrypted = backup.manifest.stored.encryption !== 'none';
-  const { createExamination } = await import('../mvcc/examination/examination.ts');
-  const examination = await createExamination({
-    scratch: inspectScratch(scratchFolder(context.config), { encrypted }),
+  const { createIntegrityScan } = await import('../mvcc/examination/examination.ts');
+  const scan = await createIntegrityScan({
+    scratch: inspectScratch(scratchDirectory(context.config), { encrypted }),
     seed: randomInt(2 ** 32),
   });
   try {
-    const notes = createNotes();
-    const onPlain = (block: Buffer): void | Promise<void> => examination.write(block);
-    await readContent(copy, { notes, onPlain });
+    const notes = createReadRecord();
+    const onPlain = (block: Buffer): void | Promise<void> => scan.write(block);
+    await readContent(copy, { readRecord: notes, onPlain });
     context.progress({ step: 'check', message: `proving ${backup.id} on ${store.name}`, subject: store.name });
-    return await finish(copy, examination, { notes, use });
+    return await finish(copy, scan, { notes, use });
   } finally {
-    await examination.close();
+    await scan.close();
   }
 }
 
@@ -141,15 +141,15 @@ async function examine<Result>(copy: CopyToRead, use: UseExamined<Result>): Prom
  */
 async function finish<Result>(
   { backup, store, key, context }: CopyToRead,
-  examination: Examination,
-  { notes, use }: { readonly notes: Notes; readonly use: UseExamined<Result> },
+  scan: IntegrityScan,
+  { notes, use }: { readonly notes: ReadRecord; readonly use: ScanCallback<Result> },
 ): Promise<Result> {
   try {
     const file = reopenObject(store, key, backup.manifest.stored.bytes, { notes, signal: context.signal });
-    return await use(await examination.finish(file, context.signal), file);
+    return await use(await scan.finish(file, context.signal), file);
   } catch (error) {
     if (!(error instanceof WardenError) || (error.code !== 'verification-failed' && error.code !== 'object-missing')) throw error;
-    if (error instanceof OfTheContent) throw error;
+    if (error instanceof ContentDamagedError) throw error;
     throw new WardenError('changed-meanwhile', `${key} was changed while it was read: ${error.message}`, {
       hint: 'find the other process that writes to this store, and rerun the verification',
       cause: error,
@@ -157,17 +157,17 @@ async function finish<Result>(
   }
 }
 
-async function judge({ backup, key, context }: CopyToRead, examined: Examined): Promise<Reread> {
+async function checkProof({ backup, key, context }: CopyToRead, scanResult: IntegrityScanResult): Promise<RereadResult> {
   const { manifest, proof } = backup;
-  const { head, keyCount } = examined;
+  const { head, keyCount } = scanResult;
   if (String(head.revision) !== manifest.revision)
-    throw new OfTheContent(`${key} has revision ${head.revision}, but its manifest records ${manifest.revision}`);
+    throw new ContentDamagedError(`${key} has revision ${head.revision}, but its manifest records ${manifest.revision}`);
   // A newer etcd may count keys or compute hashes differently.
   const newer = newerSchema(head);
-  if (newer !== undefined) return { level: 'content', shallow: new WardenError('newer-schema', `cannot check the proof: ${newer}`) };
+  if (newer !== undefined) return { level: 'content', downgrade: new WardenError('newer-schema', `cannot check the proof: ${newer}`) };
   if (manifest.keyCount !== undefined && keyCount !== manifest.keyCount)
-    throw new OfTheContent(`${key} has ${keyCount} keys, but its manifest records ${manifest.keyCount}`);
-  const unproved = (sentence: string): Reread => ({ level: 'content', shallow: new WardenError('unproved', sentence), keyCount });
+    throw new ContentDamagedError(`${key} has ${keyCount} keys, but its manifest records ${manifest.keyCount}`);
+  const unproved = (message: string): RereadResult => ({ level: 'content', downgrade: new WardenError('unproved', message), keyCount });
   if (proof === undefined)
     return unproved(
       `structure and records are intact, but no member has confirmed them: ${manifest.unproved?.reason ?? 'no member was queried'}`,
@@ -176,40 +176,41 @@ async function judge({ backup, key, context }: CopyToRead, examined: Examined): 
   const at = `revision ${revision} with compact revision ${compactRevision}`;
   if (!isComparable(proof, head))
     return unproved(`the recorded hash is for ${at}, but the file has ${head.revision} and ${head.compactRevision}`);
-  const hash = await examined.hashKv(BigInt(compactRevision), context.signal);
-  if (hash !== proof.hash) throw new HashDiffers(`HashKV of ${key} at ${at} is ${hash}, but ${members.join(', ')} reported ${proof.hash}`);
+  const hash = await scanResult.hashKv(BigInt(compactRevision), context.signal);
+  if (hash !== proof.hash)
+    throw new HashMismatchError(`HashKV of ${key} at ${at} is ${hash}, but ${members.join(', ')} reported ${proof.hash}`);
   return { level: 'proved', keyCount, hash: { revision, compactRevision, hash } };
 }
 
 /** The stored bytes are unchanged, but the data that they contain is damaged. */
-export class OfTheContent extends WardenError {
-  constructor(sentence: string) {
-    super('verification-failed', sentence, { hint: HINT });
+export class ContentDamagedError extends WardenError {
+  constructor(message: string) {
+    super('verification-failed', message, { hint: DAMAGED_COPY_HINT });
   }
 }
 
-class HashDiffers extends OfTheContent {}
+class HashMismatchError extends ContentDamagedError {}
 
 /**
  * Compares both the stored bytes and the content with the manifest.
  * @throws WardenError `verification-failed`
  */
-export function compareContent(key: string, manifest: Manifest, read: ContentFigures): void {
+export function compareContent(key: string, manifest: Manifest, read: ContentSummary): void {
   compareStored(key, manifest, read);
   comparePlain(key, manifest, read);
 }
 
-export function comparePlain(key: string, { plain }: Manifest, read: PlainFigures): void {
+export function comparePlain(key: string, { plain }: Manifest, read: PlainSummary): void {
   compare(`content of ${key}`, { bytes: read.plainBytes, sha256: read.plainSha256 }, plain);
 }
 
 /** For readers that decode the object without hashing its content. */
-export function compareSealed(key: string, manifest: Manifest, read: DecodedFigures): void {
+export function compareDecoded(key: string, manifest: Manifest, read: DecodedSummary): void {
   compareStored(key, manifest, read);
   compare(`content of ${key}`, { bytes: read.plainBytes }, manifest.plain);
 }
 
-function compareStored(key: string, { stored }: Manifest, read: Pick<StoredFigures, 'storedBytes' | 'storedSha256'>): void {
+function compareStored(key: string, { stored }: Manifest, read: Pick<StoredSummary, 'storedBytes' | 'storedSha256'>): void {
   compare(`stored bytes of ${key}`, { bytes: read.storedBytes, sha256: read.storedSha256 }, stored);
 }
 
@@ -219,9 +220,13 @@ function compare(
   written: { readonly bytes: number; readonly sha256: string },
 ): void {
   if (read.bytes !== written.bytes)
-    throw new WardenError('verification-failed', `${what}: ${read.bytes} bytes, but ${written.bytes} were written`, { hint: HINT });
+    throw new WardenError('verification-failed', `${what}: ${read.bytes} bytes, but ${written.bytes} were written`, {
+      hint: DAMAGED_COPY_HINT,
+    });
   if (read.sha256 !== undefined && read.sha256 !== written.sha256)
-    throw new WardenError('verification-failed', `${what}: SHA-256 ${read.sha256}, but ${written.sha256} was written`, { hint: HINT });
+    throw new WardenError('verification-failed', `${what}: SHA-256 ${read.sha256}, but ${written.sha256} was written`, {
+      hint: DAMAGED_COPY_HINT,
+    });
 }
 
-const HINT = 'do not use this copy; `etcd-warden copy --missing` replaces it with the copy from another store';
+const DAMAGED_COPY_HINT = 'do not use this copy; `etcd-warden copy --missing` replaces it with the copy from another store';

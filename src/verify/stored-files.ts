@@ -47,10 +47,10 @@ export async function checkStoredFiles({ copies, manifest }: Backup, store: Stor
   if (files === undefined) return undefined;
   if (copies.find((copy) => copy.store === store.name)?.files !== undefined) return check(manifest, files, store, context);
   const { config, logger, signal } = context;
-  const apart = files.stores?.filter((name) => !stores.includes(name) && Object.hasOwn(config.stores, name)) ?? [];
-  if (apart.length === 0 || copies.find((copy) => copy.manifest === 'present')?.store !== store.name) return undefined;
+  const filesOnlyStores = files.stores?.filter((name) => !stores.includes(name) && Object.hasOwn(config.stores, name)) ?? [];
+  if (filesOnlyStores.length === 0 || copies.find((copy) => copy.manifest === 'present')?.store !== store.name) return undefined;
   try {
-    const checks = await withStores(config, apart, logger, (opened) =>
+    const checks = await withStores(config, filesOnlyStores, logger, (opened) =>
       Promise.all(opened.map((each) => check(manifest, files, each, context))),
     );
     return checks.find(({ outcome }) => outcome !== 'ok') ?? checks[0];

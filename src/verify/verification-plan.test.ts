@@ -6,7 +6,7 @@ import { readCatalog } from '../catalog/read.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { sampleManifest } from '../../test/support/manifests.ts';
-import { surveyVerification } from './verification-plan.ts';
+import { summarizeVerification } from './verification-plan.ts';
 
 const DAY = 86_400_000;
 const NOW = Date.parse('2026-11-22T03:30:00.000Z');
@@ -14,15 +14,15 @@ const daily = { everyMs: 30 * DAY, intervalMs: DAY };
 const { signal } = new AbortController();
 
 /** One copy on the store `local`, taken and checked this many days ago. */
-function held(takenDays: number, lookedDays?: number, outcome: 'ok' | 'failed' = 'ok'): Backup {
+function held(takenDays: number, checkedDays?: number, outcome: 'ok' | 'failed' = 'ok'): Backup {
   const taken = new Date(NOW - takenDays * DAY);
   const manifest = sampleManifest({ time: taken.toISOString() });
-  const time = new Date(NOW - (lookedDays ?? 0) * DAY).toISOString();
+  const time = new Date(NOW - (checkedDays ?? 0) * DAY).toISOString();
   const check: Copy['check'] =
-    lookedDays === undefined
+    checkedDays === undefined
       ? undefined
       : { schema: 1, kind: 'verify', id: manifest.id, time, tool: 'x', store: 'local', level: 'proved', outcome };
-  const copy: Copy = { store: 'local', manifest: 'present', data: 'present', check, soundMs: {}, verified: true };
+  const copy: Copy = { store: 'local', manifest: 'present', data: 'present', check, intactMs: {}, verified: true };
   const { id, cluster } = manifest;
   const more = { unasked: [], held: undefined, suspect: undefined, proof: undefined, drills: [] } as const;
   return { id, cluster, timeMs: taken.getTime(), asOfMs: taken.getTime(), manifest, copies: [copy], state: 'complete', ...more };
@@ -34,7 +34,7 @@ function catalogOf(backups: readonly Backup[]): Catalog {
 }
 
 const due = (backups: readonly Backup[], policy = daily): string[] =>
-  surveyVerification(catalogOf(backups), ['local'], policy, NOW).due.map(({ id }) => id);
+  summarizeVerification(catalogOf(backups), ['local'], policy, NOW).due.map(({ id }) => id);
 
 describe('the copies that are due for verification', () => {
   test('always include the newest copy, and others after half of the period, least recently checked first', () => {
@@ -48,7 +48,7 @@ describe('the copies that are due for verification', () => {
   test('include an unchecked copy by the time of its backup, and a failed copy only if it is the newest', () => {
     const [newest, never, failed] = [held(1, 1, 'failed'), held(16), held(40, 30, 'failed')];
     expect(due([newest, never, failed])).toEqual([newest.id, never.id]);
-    expect(surveyVerification(catalogOf([newest, never, failed]), ['local'], daily, NOW).failed).toEqual([
+    expect(summarizeVerification(catalogOf([newest, never, failed]), ['local'], daily, NOW).failed).toEqual([
       { id: newest.id, store: 'local', reason: 'no reason recorded' },
     ]);
   });
@@ -60,9 +60,9 @@ describe('the copies that are due for verification', () => {
   });
 
   test('are none without a schedule, or without copies', () => {
-    expect(surveyVerification(catalogOf([held(1)]), ['local'], undefined, NOW).due).toEqual([]);
-    expect(surveyVerification(catalogOf([]), ['local'], daily, NOW)).toEqual({ due: [], sound: [], lastMs: undefined, failed: [] });
-    expect(surveyVerification(catalogOf([held(1)]), ['s3'], daily, NOW).due).toEqual([]);
+    expect(summarizeVerification(catalogOf([held(1)]), ['local'], undefined, NOW).due).toEqual([]);
+    expect(summarizeVerification(catalogOf([]), ['local'], daily, NOW)).toEqual({ due: [], sound: [], lastMs: undefined, failed: [] });
+    expect(summarizeVerification(catalogOf([held(1)]), ['s3'], daily, NOW).due).toEqual([]);
     const { copies, ...rest } = held(1);
     expect(due([{ ...rest, copies: [{ ...copies[0]!, data: 'missing' }] }])).toEqual([]);
   });
@@ -79,7 +79,7 @@ describe('the copies that are due for verification', () => {
           for (let day = 0; day < 2 * every + 2; day += 1) {
             const nowMs = NOW + day * DAY;
             const catalog = catalogOf(backups);
-            const chosen = new Set(surveyVerification(catalog, ['local'], policy, nowMs).due.map(({ id }) => id));
+            const chosen = new Set(summarizeVerification(catalog, ['local'], policy, nowMs).due.map(({ id }) => id));
             expect(chosen.size).toBeLessThanOrEqual(1 + Math.ceil((2 * backups.length) / every));
             backups = backups.map((backup) => {
               const copy = backup.copies[0]!;
@@ -110,21 +110,21 @@ describe('the last checks of stored backups', () => {
     check('local', first.id, '2026-11-21T03:00:00.000Z', 'proved');
     check('local', second.id, '2026-11-21T04:00:00.000Z', 'stored');
     check('s3', second.id, '2026-11-21T05:00:00.000Z', 'content', 'failed');
-    const survey = surveyVerification(await readCatalog([local, s3], 'prod', { signal }), ['local', 's3'], daily, NOW);
-    expect(survey.sound).toEqual([
+    const summary = summarizeVerification(await readCatalog([local, s3], 'prod', { signal }), ['local', 's3'], daily, NOW);
+    expect(summary.sound).toEqual([
       { store: 'local', level: 'stored', atMs: Date.parse('2026-11-21T04:00:00.000Z') },
       { store: 'local', level: 'content', atMs: Date.parse('2026-11-21T03:00:00.000Z') },
       { store: 'local', level: 'proved', atMs: Date.parse('2026-11-21T03:00:00.000Z') },
     ]);
-    expect(survey.lastMs).toBe(Date.parse('2026-11-21T04:00:00.000Z'));
-    expect(survey.failed).toMatchObject([{ id: second.id, store: 's3' }]);
+    expect(summary.lastMs).toBe(Date.parse('2026-11-21T04:00:00.000Z'));
+    expect(summary.failed).toMatchObject([{ id: second.id, store: 's3' }]);
   });
 
   test('an imported backup never counts as the newest', async () => {
     const local = memoryStore('local');
     const own = seedBackup([local], { time: '2026-11-21T10:00:00.000Z' });
     seedBackup([local], { time: '2026-11-21T11:00:00.000Z', lineage: IMPORTED_LINEAGE });
-    const survey = surveyVerification(await readCatalog([local], 'prod', { signal }), ['local'], daily, NOW);
-    expect(survey).toMatchObject({ due: [{ id: own.id }], lastMs: undefined });
+    const summary = summarizeVerification(await readCatalog([local], 'prod', { signal }), ['local'], daily, NOW);
+    expect(summary).toMatchObject({ due: [{ id: own.id }], lastMs: undefined });
   });
 });

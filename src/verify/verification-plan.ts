@@ -2,9 +2,9 @@
  * Chooses the copies that the daemon re-verifies in one run: the newest copy on each store, and then the least recently
  * checked copies, as many as are needed to check every copy in time.
  */
-import { isWhole } from '../catalog/copies.ts';
+import { hasCompleteCopy } from '../catalog/copies.ts';
 import type { Check } from '../format/types.ts';
-import { isByDesign } from './drill-survey.ts';
+import { isArchivedResult } from './drill-survey.ts';
 import { isImported, type Backup, type Catalog, type Copy } from '../catalog/types.ts';
 
 export interface VerificationPolicy {
@@ -20,7 +20,7 @@ interface DueVerification {
 }
 
 /** The recent verification results of the stored backups. */
-export interface VerificationSurvey {
+export interface VerificationSummary {
   /** The copies to verify in the next run. */
   readonly due: readonly DueVerification[];
   /** When a backup on each store was last found intact. A check also counts for the lower levels. */
@@ -32,21 +32,21 @@ export interface VerificationSurvey {
 }
 
 /** @param policy undefined without a schedule; then nothing is due */
-export function surveyVerification(
+export function summarizeVerification(
   catalog: Catalog,
   stores: readonly string[],
   policy: VerificationPolicy | undefined,
   nowMs: number,
-): VerificationSurvey {
+): VerificationSummary {
   const held = stores.map((store) => ({ store, copies: copiesOn(catalog, store) })).filter(({ copies }) => copies.length > 0);
   const checks = held.map(({ copies }) => copies.map(({ copy }) => checkedMs(copy)).reduce(later, undefined));
   return {
     due: policy === undefined ? [] : held.flatMap(({ store, copies }) => dueOn(store, copies, policy, nowMs)),
     sound: held.flatMap(({ store, copies }) =>
-      isFrozen(copies)
+      isArchived(copies)
         ? []
         : LEVELS.flatMap((level) => {
-            const atMs = copies.map(({ copy }) => copy.soundMs[level]).reduce(later, undefined);
+            const atMs = copies.map(({ copy }) => copy.intactMs[level]).reduce(later, undefined);
             return atMs === undefined ? [] : [{ store, level, atMs }];
           }),
     ),
@@ -61,27 +61,27 @@ export function surveyVerification(
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
 
-interface Held {
+interface StoredCopy {
   readonly backup: Backup;
   readonly copy: Copy;
 }
 
 /** Whether the last check found the data in an archive tier, in which case no success is expected. */
-function isFrozen(copies: readonly Held[]): boolean {
+function isArchived(copies: readonly StoredCopy[]): boolean {
   const checks = copies.flatMap(({ copy }) => copy.check ?? []);
   const last = checks.reduce<Check | undefined>((a, b) => (a === undefined || b.time > a.time ? b : a), undefined);
-  return last !== undefined && isByDesign(last);
+  return last !== undefined && isArchivedResult(last);
 }
 
 /** Oldest first. */
-function copiesOn({ backups }: Catalog, store: string): Held[] {
+function copiesOn({ backups }: Catalog, store: string): StoredCopy[] {
   return backups.flatMap((backup) => {
-    const copy = isWhole(backup, store) ? backup.copies.find((each) => each.store === store) : undefined;
+    const copy = hasCompleteCopy(backup, store) ? backup.copies.find((each) => each.store === store) : undefined;
     return copy === undefined ? [] : [{ backup, copy }];
   });
 }
 
-function newestOf(copies: readonly Held[]): Held | undefined {
+function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined {
   return copies.findLast(({ backup }) => !isImported(backup)) ?? copies.at(-1);
 }
 
@@ -89,7 +89,12 @@ function newestOf(copies: readonly Held[]): Held | undefined {
  * A copy is due after half of `everyMs`, and must be checked within the other half. With N copies,
  * each run therefore takes N * intervalMs / (everyMs / 2) of them.
  */
-function dueOn(store: string, copies: readonly Held[], { everyMs, intervalMs }: VerificationPolicy, nowMs: number): DueVerification[] {
+function dueOn(
+  store: string,
+  copies: readonly StoredCopy[],
+  { everyMs, intervalMs }: VerificationPolicy,
+  nowMs: number,
+): DueVerification[] {
   const newest = newestOf(copies);
   const quota = Math.ceil((copies.length * intervalMs) / (everyMs / 2));
   const others = copies
@@ -104,8 +109,8 @@ function dueOn(store: string, copies: readonly Held[], { everyMs, intervalMs }: 
 }
 
 /** The last check at any level, with any result. */
-function checkedMs({ check, soundMs }: Copy): number | undefined {
-  return later(check === undefined ? undefined : Date.parse(check.time), soundMs.stored);
+function checkedMs({ check, intactMs }: Copy): number | undefined {
+  return later(check === undefined ? undefined : Date.parse(check.time), intactMs.stored);
 }
 
 function later(a: number | undefined, b: number | undefined): number | undefined {

@@ -12,18 +12,18 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { verifyFile, type VerifiedFile } from './verify-file.ts';
 
 const { signal } = new AbortController();
-let folder = '';
-beforeAll(() => void (folder = mkdtempSync(join(tmpdir(), 'verify-file-'))));
-afterAll(() => rmSync(folder, { recursive: true }));
+let directory = '';
+beforeAll(() => void (directory = mkdtempSync(join(tmpdir(), 'verify-file-'))));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const history = randomHistory({ random: seeded(8), steps: 20 });
 
 async function verify(buckets: BucketContents): Promise<VerifiedFile> {
   const key = history.records.map((record) => [record.key, record.value] as const);
   const { bytes } = boltFile({ key, meta: [], ...buckets }, { fanout: 4 });
-  const path = join(folder, 'snapshot.db');
+  const path = join(directory, 'snapshot.db');
   writeFileSync(path, Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]));
-  const config = { stateDir: folder } as Config;
+  const config = { stateDir: directory } as Config;
   return verifyFile(path, undefined, { config, signal, logger: silentLogger, now: () => new Date(), progress: () => {} });
 }
 

@@ -5,15 +5,15 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import { asError, errorDetails, type ErrorCode } from '../errors.ts';
 import { openSnapshotFile } from '../inspect/file.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
-import { authOf } from '../mvcc/auth.ts';
-import type { Examination } from '../mvcc/examination/types.ts';
+import { readAuth } from '../mvcc/auth.ts';
+import type { IntegrityScan } from '../mvcc/examination/types.ts';
 import { readHead, type Head } from '../mvcc/head.ts';
-import { leaseIdsOf } from '../mvcc/leases.ts';
-import { membersOf } from '../mvcc/members.ts';
+import { readLeaseIds } from '../mvcc/leases.ts';
+import { readStoredMembers } from '../mvcc/members.ts';
 import { requireKnownSchema } from '../mvcc/schema.ts';
 import { databaseOf, readSnapshot } from './read-snapshot.ts';
 import type { VerifyLevel } from './reread.ts';
-import { scratchFolder } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-folder.ts';
 import type { JobContext } from '../context.ts';
 import { provesDamage } from './verify.ts';
 
@@ -52,22 +52,22 @@ export interface FileContents {
  */
 export async function verifyFile(path: string, identities: readonly string[] | undefined, context: JobContext): Promise<VerifiedFile> {
   const { config, signal, progress } = context;
-  const folder = scratchFolder(config);
+  const directory = scratchDirectory(config);
   const result = { file: path, level: 'content' } as const;
   try {
-    const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchFolder: folder });
-    let examination: Examination | undefined;
+    const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: directory });
+    let scan: IntegrityScan | undefined;
     try {
       // A newer etcd may write data that looks damaged to this version.
       requireKnownSchema(await readHead(await openBolt(snapshot.file, signal), signal), `verifying ${snapshot.name}`);
-      const { createExamination } = await import('../mvcc/examination/examination.ts');
-      const scratch = inspectScratch(folder, { encrypted: snapshot.file.encrypted });
-      const opened = (examination = await createExamination({ scratch, seed: randomInt(2 ** 32) }));
+      const { createIntegrityScan } = await import('../mvcc/examination/examination.ts');
+      const scratch = inspectScratch(directory, { encrypted: snapshot.file.encrypted });
+      const opened = (scan = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) }));
       const plain = await readSnapshot(snapshot.file, path, (block) => opened.write(block), context);
       progress({ step: 'check', message: `checking the structure of ${path}` });
       const database = databaseOf(snapshot.file, plain);
-      const examined = await opened.finish(database, signal);
-      const { head, keyCount, recordCount } = examined;
+      const scanResult = await opened.finish(database, signal);
+      const { head, keyCount, recordCount } = scanResult;
       return {
         ...result,
         outcome: 'ok',
@@ -78,28 +78,28 @@ export async function verifyFile(path: string, identities: readonly string[] | u
         compactRevision: String(head.compactRevision),
         keyCount,
         recordCount,
-        contents: await contentsOf(database, head, signal),
-        hash: await examined.hashKv(head.compactRevision, signal),
+        contents: await readContents(database, head, signal),
+        hash: await scanResult.hashKv(head.compactRevision, signal),
       };
     } finally {
-      await examination?.close();
+      await scan?.close();
       await snapshot.close();
     }
   } catch (thrown) {
     signal.throwIfAborted();
     const error = asError(thrown);
     const { code } = errorDetails(error);
-    if (!isOfTheFile(code)) throw error;
+    if (!isFileDamage(code)) throw error;
     return { ...result, outcome: 'failed', reason: error.message, code };
   }
 }
 
-async function contentsOf(database: RandomAccess, { storageVersion }: Head, signal: AbortSignal): Promise<FileContents> {
+async function readContents(database: RandomAccess, { storageVersion }: Head, signal: AbortSignal): Promise<FileContents> {
   const db = await openBolt(database, signal);
-  const { members } = await membersOf(db, signal);
-  const { enabled, users, roles } = await authOf(db, signal);
+  const { members } = await readStoredMembers(db, signal);
+  const { enabled, users, roles } = await readAuth(db, signal);
   let leaseCount = 0;
-  for await (const _ of leaseIdsOf(db, signal)) leaseCount += 1;
+  for await (const _ of readLeaseIds(db, signal)) leaseCount += 1;
   return {
     storageVersion: storageVersion ?? null,
     members: members.map(({ id, name }) => (name === '' ? id.toString(16) : name)),
@@ -110,6 +110,6 @@ async function contentsOf(database: RandomAccess, { storageVersion }: Head, sign
   };
 }
 
-function isOfTheFile(code: ErrorCode): boolean {
+function isFileDamage(code: ErrorCode): boolean {
   return provesDamage(code) || code === 'snapshot-wrong-length' || code === 'snapshot-hash-mismatch';
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { createSealer } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/sealer.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Config } from '../config/types.ts';
 import type { Manifest } from '../format/types.ts';
@@ -26,24 +26,24 @@ const plain = seeded(9).fill(Buffer.alloc(70_000));
 const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');
 
 describe('verifying an encrypted backup', () => {
-  let folder = '';
+  let directory = '';
   let identity = '';
   let stored: Buffer;
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'verify-'));
+    directory = mkdtempSync(join(tmpdir(), 'verify-'));
     identity = await generateIdentity();
-    const sealer = await createSealer({
-      spoolPath: join(folder, 'spool'),
+    const writer = await createArchiveWriter({
+      spoolPath: join(directory, 'spool'),
       maxPlainBytes: plain.length,
       recipients: [await identityToRecipient(identity)],
       signal,
     });
-    await sealer.write(plain);
-    await sealer.finish();
-    stored = readFileSync(sealer.spool.path);
-    await sealer.abort();
+    await writer.write(plain);
+    await writer.finish();
+    stored = readFileSync(writer.spool.path);
+    await writer.abort();
   });
-  afterAll(() => rmSync(folder, { recursive: true }));
+  afterAll(() => rmSync(directory, { recursive: true }));
 
   /** Stores a backup of these bytes, and then damages it. */
   async function verify(

@@ -7,7 +7,7 @@ import type { JobContext } from '../context.ts';
 import { asError, errorDetails, ERRORS, WardenError, type ErrorCode } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { checkStoredFiles, type FilesCheck } from './stored-files.ts';
-import { OfTheContent, reread, type Reread, type VerifyLevel } from './reread.ts';
+import { ContentDamagedError, reread, type RereadResult, type VerifyLevel } from './reread.ts';
 
 export interface VerifyLine {
   readonly id: string;
@@ -37,23 +37,23 @@ export async function verifyCopy(
   context: JobContext,
 ): Promise<VerifyLine> {
   const { id, manifest } = backup;
-  const isLocked = manifest.stored.encryption === 'age' && identities === undefined;
-  const wanted: VerifyLevel = isLocked ? 'stored' : level;
+  const lacksIdentity = manifest.stored.encryption === 'age' && identities === undefined;
+  const wanted: VerifyLevel = lacksIdentity ? 'stored' : level;
   const line = { id, store: store.name, bytes: manifest.stored.bytes };
   let result: VerifyLine;
   let recordedLevel: VerifyLevel;
   try {
-    const { level: reached, shallow, keyCount } = await readAsFarAsPossible(backup, store, wanted, identities, context);
+    const { level: reached, downgrade, keyCount } = await readAsFarAsPossible(backup, store, wanted, identities, context);
     const reason =
-      isLocked && level !== 'stored'
+      lacksIdentity && level !== 'stored'
         ? 'only the stored bytes were checked: the backup is encrypted, and no identity is configured'
-        : shallow?.message;
+        : downgrade?.message;
     result = {
       ...line,
       level: reached,
       outcome: 'ok',
       ...(reason === undefined ? {} : { reason }),
-      ...(shallow === undefined ? {} : { code: shallow.code }),
+      ...(downgrade === undefined ? {} : { code: downgrade.code }),
       ...(keyCount === undefined ? {} : { keyCount }),
     };
     recordedLevel = reached;
@@ -65,7 +65,7 @@ export async function verifyCopy(
       return { ...line, level: wanted, outcome: 'inconclusive', reason: `${id} was removed from ${store.name} while it was read` };
     const isDamaged = provesDamage(code);
     result = { ...line, level: wanted, outcome: isDamaged ? 'failed' : 'inconclusive', reason: error.message, code };
-    recordedLevel = isDamaged ? levelOfFault(error, code, wanted) : wanted;
+    recordedLevel = isDamaged ? levelOfDamage(error, code, wanted) : wanted;
     const fields = { id, store: store.name, level: wanted, err: error };
     context.logger.error(fields, isDamaged ? 'the backup is damaged' : 'the backup could not be verified');
   }
@@ -84,14 +84,14 @@ async function readAsFarAsPossible(
   level: VerifyLevel,
   identities: readonly string[] | undefined,
   context: JobContext,
-): Promise<Reread> {
+): Promise<RereadResult> {
   try {
     return await reread(backup, store, level, identities, context);
   } catch (error) {
     if (level === 'stored' || !(error instanceof WardenError) || error.code !== 'key-missing') throw error;
     await reread(backup, store, 'stored', identities, context);
-    const sentence = `only the stored bytes were checked: ${error.message}`;
-    return { level: 'stored', shallow: new WardenError('key-missing', sentence, { hint: error.hint, cause: error }) };
+    const message = `only the stored bytes were checked: ${error.message}`;
+    return { level: 'stored', downgrade: new WardenError('key-missing', message, { hint: error.hint, cause: error }) };
   }
 }
 
@@ -104,13 +104,13 @@ export function provesDamage(code: ErrorCode): boolean {
  * Returns the lowest level that detects this damage. In the catalog, a later success at this level clears the failure.
  * So a repaired copy counts again, even if no member can ever prove it.
  */
-function levelOfFault(error: Error, code: ErrorCode, requested: VerifyLevel): VerifyLevel {
+function levelOfDamage(error: Error, code: ErrorCode, requested: VerifyLevel): VerifyLevel {
   if (code === 'object-missing') return 'stored';
-  const isInside = error instanceof OfTheContent || INSIDE.has(code);
-  return requested === 'proved' && !isInside ? 'content' : requested;
+  const isContentDamage = error instanceof ContentDamagedError || CONTENT_ERROR_CODES.has(code);
+  return requested === 'proved' && !isContentDamage ? 'content' : requested;
 }
 
-const INSIDE: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
+const CONTENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
 
 async function record({ id, level, outcome, reason, code }: VerifyLine, cluster: string, store: Store, context: JobContext): Promise<void> {
   const { signal, logger } = context;

@@ -2,8 +2,8 @@
  * Identifies the heaviest writer in a cluster that is approaching its quota. The change log is the best source, and the
  * live keys are the fallback.
  */
-import { identityFor } from '../archive/identity.ts';
-import { changesSince } from '../changes/since.ts';
+import { loadIdentities } from '../archive/identity.ts';
+import { readChangesSince } from '../changes/since.ts';
 import { readStoredChanges, type StoredSegment } from '../changes/stored.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { formatBytes, formatDurationShort } from '../config/units.ts';
@@ -11,15 +11,15 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/access.ts';
 import { chooseMembers } from '../etcd/choose.ts';
-import { QUICK_LOOK } from '../etcd/live-data.ts';
-import { within } from '../etcd/time-limit.ts';
+import { QUICK_SCAN_LIMITS } from '../etcd/live-data.ts';
+import { withTimeout } from '../etcd/time-limit.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { safeLine } from '../inspect/display/text.ts';
 import { displayPrefix, PREFIX_DEPTH } from '../inspect/summary.ts';
 import { withStores } from '../store/stores.ts';
-import type { LivingTally } from './living.ts';
+import type { LiveKeyTally } from './living.ts';
 import type { Levels, Origin } from './origin.ts';
-import { readLiving } from './read-living.ts';
+import { tallyLiveKeys } from './read-living.ts';
 import { WriteTally } from './tally.ts';
 
 export interface LargestWriter {
@@ -43,47 +43,54 @@ export const LEVELS: Levels = { depth: PREFIX_DEPTH, separator: Buffer.from('/')
 const PERIOD = '1h';
 const PERIOD_MS = 3_600_000;
 /** The limit on compressed change log bytes to read: a few hundred thousand writes. */
-const MOST_BYTES = 8 * 2 ** 20;
-const LONGEST_MS = 15_000;
+const MAX_SEGMENT_BYTES = 8 * 2 ** 20;
+const LOOKUP_TIMEOUT_MS = 15_000;
 
-export interface Asked {
+export interface LargestWriterRequest {
   readonly cluster: ClusterConfig;
   /** The name of the cluster in the stores. If undefined, the stores are not read. */
   readonly name: string | undefined;
   readonly view: ClusterView;
   /** A result that is already known from the live keys. */
-  readonly living: LargestWriter | undefined;
+  readonly fromLiveKeys: LargestWriter | undefined;
 }
 
 /** @throws only when the signal aborts */
-export async function findLargestWriter({ cluster, name, view, living }: Asked, context: JobContext): Promise<LargestWriter | undefined> {
+export async function findLargestWriter(
+  { cluster, name, view, fromLiveKeys }: LargestWriterRequest,
+  context: JobContext,
+): Promise<LargestWriter | undefined> {
   const inTime = async (work: (signal: AbortSignal) => Promise<LargestWriter | undefined>): Promise<LargestWriter | undefined> =>
-    within(LONGEST_MS, context.signal, work).catch((error: unknown) => {
+    withTimeout(LOOKUP_TIMEOUT_MS, context.signal, work).catch((error: unknown) => {
       context.signal.throwIfAborted();
       context.logger.debug({ cluster: cluster.name, reason: asError(error).message, error }, 'could not determine the largest writer');
       return undefined;
     });
-  const recorded = name === undefined ? undefined : await inTime((signal) => recentWriter(cluster, name, { ...context, signal }));
+  const recorded = name === undefined ? undefined : await inTime((signal) => readChangeLogWriter(cluster, name, { ...context, signal }));
   const [source] = chooseMembers(view, 'follower');
-  if (recorded !== undefined || living !== undefined || source === undefined) return recorded ?? living;
-  return inTime((signal) => livingWriter(cluster, source.status.endpoint, signal));
+  if (recorded !== undefined || fromLiveKeys !== undefined || source === undefined) return recorded ?? fromLiveKeys;
+  return inTime((signal) => readLiveWriter(cluster, source.status.endpoint, signal));
 }
 
 /** The arguments of the command that shows details. */
-export function summaryWords({ period }: LargestWriter): readonly string[] {
+export function summaryArgs({ period }: LargestWriter): readonly string[] {
   return ['changes', '--summary', ...(period === undefined ? [] : ['--since', PERIOD])];
 }
 
-/** @param command the command built from {@link summaryWords} */
-export function largestWriterText({ writer, place, bytes, totalBytes, period }: LargestWriter, nowMs: number, command: string): string {
+/** @param command the command built from {@link summaryArgs} */
+export function largestWriterText(
+  { writer, place: location, bytes, totalBytes, period }: LargestWriter,
+  nowMs: number,
+  command: string,
+): string {
   const ago = (ms: number): string => `${formatDurationShort(Math.max(0, nowMs - ms))} ago`;
   const when = period === undefined ? 'since the live keys were created' : `from ${ago(period.fromMs)} until ${ago(period.toMs)}`;
-  const who = writer === undefined ? `to ${place}` : `by ${writer} (mostly ${place})`;
+  const who = writer === undefined ? `to ${location}` : `by ${writer} (mostly ${location})`;
   const amount = `${period === undefined ? 'about ' : ''}${formatBytes(bytes)} of ${formatBytes(totalBytes)}`;
   return `${when}, most data was written ${who}: ${amount}; \`${command}\` shows more`;
 }
 
-async function recentWriter(
+async function readChangeLogWriter(
   cluster: ClusterConfig,
   name: string,
   { config, logger, signal, now }: JobContext,
@@ -96,13 +103,13 @@ async function recentWriter(
     const { segments } = await readStoredChanges(stores, name, signal);
     const recent = newestOf(segments.filter(({ storedMs }) => storedMs >= sinceMs));
     const tally = new WriteTally(LEVELS, { compare: false });
-    const reading = { stores, identities: await identityFor(cluster), signal };
+    const reading = { stores, identities: await loadIdentities(cluster), signal };
     let period: LargestWriter['period'];
-    const found = changesSince(
+    const found = readChangesSince(
       recent,
       { lineages: [], sinceMs },
       reading,
-      (revision, record) => tally.look(revision, record),
+      (revision, record) => tally.observe(revision, record),
       () => undefined,
     );
     for await (const { kept, by } of found) {
@@ -119,15 +126,15 @@ function newestOf(segments: readonly StoredSegment[]): StoredSegment[] {
   let bytes = 0;
   return segments
     .toSorted((a, b) => b.storedMs - a.storedMs)
-    .filter((segment, index) => (bytes += segment.bytes) <= MOST_BYTES || index === 0);
+    .filter((segment, index) => (bytes += segment.bytes) <= MAX_SEGMENT_BYTES || index === 0);
 }
 
-async function livingWriter(cluster: ClusterConfig, endpoint: string, signal: AbortSignal): Promise<LargestWriter | undefined> {
-  const { tally } = await readLiving(accessOf(cluster), endpoint, { levels: LEVELS, limits: QUICK_LOOK, ranges: [{}] }, signal);
-  return largestOfLiving(tally);
+async function readLiveWriter(cluster: ClusterConfig, endpoint: string, signal: AbortSignal): Promise<LargestWriter | undefined> {
+  const { tally } = await tallyLiveKeys(accessOf(cluster), endpoint, { levels: LEVELS, limits: QUICK_SCAN_LIMITS, ranges: [{}] }, signal);
+  return largestOfLiveKeys(tally);
 }
 
-export function largestOfLiving(tally: LivingTally): LargestWriter | undefined {
+export function largestOfLiveKeys(tally: LiveKeyTally): LargestWriter | undefined {
   return largestOf(tally.result().rows.map(({ origin, writtenBytes }) => ({ origin, bytes: writtenBytes })));
 }
 
@@ -139,7 +146,7 @@ interface Row {
 /** A client can write many kinds of objects, so its rows are summed. */
 export function largestOf(rows: readonly Row[]): LargestWriter | undefined {
   const known = rows.flatMap(({ origin, bytes }) => (origin === undefined ? [] : [{ ...subjectOf(origin), bytes }]));
-  const [first] = [...Map.groupBy(known, ({ writer, place }) => (writer === undefined ? `/${place}` : writer)).values()]
+  const [first] = [...Map.groupBy(known, ({ writer, place: location }) => (writer === undefined ? `/${location}` : writer)).values()]
     .map((own) => ({ ...own.toSorted((a, b) => b.bytes - a.bytes)[0]!, bytes: sumOf(own) }))
     .toSorted((a, b) => b.bytes - a.bytes);
   return first === undefined || first.bytes === 0 ? undefined : { ...first, totalBytes: sumOf(rows) };
@@ -148,8 +155,8 @@ export function largestOf(rows: readonly Row[]): LargestWriter | undefined {
 function subjectOf(origin: Origin): Pick<LargestWriter, 'writer' | 'place'> {
   if (origin.kind === undefined) return { writer: undefined, place: displayPrefix(origin.prefix) };
   const { kind, namespace, writer } = origin;
-  const place = safeLine(`${kind}${namespace === '' ? '' : ` in ${namespace}`}`);
-  return { writer: writer && safeLine(writer), place };
+  const location = safeLine(`${kind}${namespace === '' ? '' : ` in ${namespace}`}`);
+  return { writer: writer && safeLine(writer), place: location };
 }
 
 function sumOf(rows: readonly Pick<Row, 'bytes'>[]): number {

@@ -3,9 +3,9 @@ import { hash } from 'node:crypto';
 /** Enough for a million keys. */
 const SLOTS = 2 ** 20;
 /** The number of slots that are probed for a key. */
-const NEIGHBOURS = 8;
+const PROBE_LENGTH = 8;
 /** Each slot holds 64-bit hashes of the key and of its value, in 32-bit words. */
-const WORDS = 4;
+const WORDS_PER_SLOT = 4;
 
 /** Caches a hash of each key's last value. Uses a fixed 16 MiB, and evicts entries when there are too many keys. */
 export class LastValues {
@@ -14,7 +14,7 @@ export class LastValues {
 
   constructor(slots = SLOTS) {
     this.#slots = slots;
-    this.#words = new Uint32Array(slots * WORDS);
+    this.#words = new Uint32Array(slots * WORDS_PER_SLOT);
   }
 
   /** @returns whether the key already had this value; undefined if its previous value is unknown */
@@ -31,12 +31,12 @@ export class LastValues {
   #find([high, low]: readonly [number, number]): number {
     const first = low % this.#slots;
     let free: number | undefined;
-    for (let step = 0; step < NEIGHBOURS; step += 1) {
-      const at = ((first + step) % this.#slots) * WORDS;
+    for (let step = 0; step < PROBE_LENGTH; step += 1) {
+      const at = ((first + step) % this.#slots) * WORDS_PER_SLOT;
       if (this.#words[at] === high && this.#words[at + 1] === low) return at;
       if (free === undefined && this.#words[at] === 0 && this.#words[at + 1] === 0) free = at;
     }
-    return free ?? first * WORDS;
+    return free ?? first * WORDS_PER_SLOT;
   }
 }
 

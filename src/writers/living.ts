@@ -3,7 +3,7 @@ import { Groups } from '../inspect/groups.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
 import { type Levels, type Origin, Origins, originOf } from './origin.ts';
 
-export interface Living {
+export interface LiveKeyCounts {
   readonly keys: number;
   /** The size of the keys and values. */
   readonly bytes: number;
@@ -13,20 +13,20 @@ export interface Living {
   readonly writtenBytes: number;
 }
 
-export interface LivingOf extends Living {
+export interface LiveKeyRow extends LiveKeyCounts {
   /** All writes to a key are attributed to the client that wrote it last. Undefined for the row that merges many small origins. */
   readonly origin: Origin | undefined;
 }
 
-export interface LivingSummary {
+export interface LiveKeySummary {
   /** Sorted by written bytes, largest first. */
-  readonly rows: readonly LivingOf[];
-  readonly total: Living;
+  readonly rows: readonly LiveKeyRow[];
+  readonly total: LiveKeyCounts;
 }
 
-const NONE: Living = { keys: 0, bytes: 0, writes: 0, writtenBytes: 0 };
+const NONE: LiveKeyCounts = { keys: 0, bytes: 0, writes: 0, writtenBytes: 0 };
 
-export class LivingTally {
+export class LiveKeyTally {
   readonly #origins: Origins;
   readonly #groups = new Groups(NONE, ({ writtenBytes }) => writtenBytes);
 
@@ -42,11 +42,11 @@ export class LivingTally {
   }
 
   /** Adds the tally of another key range. */
-  addAll(other: LivingTally): void {
+  addAll(other: LiveKeyTally): void {
     for (const { name, counts } of other.#groups.result().groups) this.#groups.add(name, counts);
   }
 
-  result(): LivingSummary {
+  result(): LiveKeySummary {
     const { groups, total } = this.#groups.result();
     return {
       rows: groups.map(({ name, counts }) => ({ origin: name === undefined ? undefined : originOf(name), ...rounded(counts) })),
@@ -56,6 +56,6 @@ export class LivingTally {
 }
 
 /** Rounds the counts, because a sample can represent a fractional number of keys. */
-function rounded({ keys, bytes, writes, writtenBytes }: Living): Living {
+function rounded({ keys, bytes, writes, writtenBytes }: LiveKeyCounts): LiveKeyCounts {
   return { keys: Math.round(keys), bytes: Math.round(bytes), writes: Math.round(writes), writtenBytes: Math.round(writtenBytes) };
 }

@@ -1,12 +1,12 @@
 /** Attributes a write: in Kubernetes to a kind, a namespace and a writer, otherwise to its key prefix. */
 import { prefixOf } from '../inspect/summary.ts';
 import { decodeStored, isProtobuf } from '../kubernetes/decode.ts';
-import { type ObjectPlace, placeOfKey, resourceOfKey, RESOURCES } from '../kubernetes/resources.ts';
+import { type ObjectLocation, locationOfKey, resourceOfKey, RESOURCES } from '../kubernetes/resources.ts';
 import { writerOf } from '../kubernetes/writer.ts';
 
 export type Origin = { readonly prefix: Buffer; readonly kind?: undefined } | ObjectOrigin;
 
-export interface ObjectOrigin extends ObjectPlace {
+export interface ObjectOrigin extends ObjectLocation {
   /** The client that probably made the write. Undefined for deletions, encrypted values, and objects without managers. */
   readonly writer: string | undefined;
 }
@@ -18,7 +18,7 @@ export interface Levels {
 }
 
 /** An API server has at least one namespace, so its prefix is found early. */
-const MOST_SEARCHED = 10_000;
+const MAX_SEARCHED_KEYS = 10_000;
 
 export class Origins {
   readonly #levels: Levels;
@@ -35,19 +35,20 @@ export class Origins {
    * @returns the name of a group for {@link originOf}
    */
   of(key: Buffer, value: Buffer): { readonly name: string; readonly isObject: boolean } {
-    const place = this.#placeOf(key, value);
-    if (place !== undefined) return { name: JSON.stringify([place.kind, place.namespace, writerOf(value) ?? null]), isObject: true };
+    const location = this.#locationOf(key, value);
+    if (location !== undefined)
+      return { name: JSON.stringify([location.kind, location.namespace, writerOf(value) ?? null]), isObject: true };
     return { name: `/${prefixOf(key, this.#levels.depth, this.#levels.separator).toString('latin1')}`, isObject: false };
   }
 
-  #placeOf(key: Buffer, value: Buffer): ObjectPlace | undefined {
-    const usual = placeOfKey(key);
+  #locationOf(key: Buffer, value: Buffer): ObjectLocation | undefined {
+    const usual = locationOfKey(key);
     if (usual !== undefined) return usual;
-    if (this.#registry === undefined && this.#searched < MOST_SEARCHED && isProtobuf(value)) {
+    if (this.#registry === undefined && this.#searched < MAX_SEARCHED_KEYS && isProtobuf(value)) {
       this.#searched += 1;
       this.#registry = registryAbove(key, value);
     }
-    return this.#registry === undefined ? undefined : placeOfKey(key, this.#registry);
+    return this.#registry === undefined ? undefined : locationOfKey(key, this.#registry);
   }
 }
 

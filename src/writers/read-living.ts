@@ -1,11 +1,11 @@
-import { type LiveAmount, type LiveLimits, readLiveData } from '../etcd/live-data.ts';
+import { type LiveScanResult, type LiveLimits, readLiveData } from '../etcd/live-data.ts';
 import type { LiveRangeBounds } from '../etcd/live-range.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { PREFIX_DEPTH, prefixOf } from '../inspect/summary.ts';
-import { LivingTally } from './living.ts';
+import { LiveKeyTally } from './living.ts';
 import type { Levels } from './origin.ts';
 
-export interface ReadLiving {
+export interface ReadLiveKeysOptions {
   readonly levels: Levels;
   /** The limits apply to all ranges together. */
   readonly limits: LiveLimits;
@@ -16,24 +16,24 @@ export interface ReadLiving {
  * Tallies the live keys of one member.
  * @throws WardenError `permission-denied`, or the reason why the member does not respond
  */
-export async function readLiving(
+export async function tallyLiveKeys(
   access: ClusterAccess,
   endpoint: string,
-  { levels, limits, ranges }: ReadLiving,
+  { levels, limits, ranges }: ReadLiveKeysOptions,
   signal: AbortSignal,
-): Promise<{ readonly tally: LivingTally; readonly amount: LiveAmount }> {
-  const endMs = performance.now() + limits.mostMs;
-  const all = new LivingTally(levels);
-  let amount: LiveAmount = { keys: 0, bytes: 0, whole: true, missed: 0 };
+): Promise<{ readonly tally: LiveKeyTally; readonly amount: LiveScanResult }> {
+  const deadlineMs = performance.now() + limits.maxMs;
+  const all = new LiveKeyTally(levels);
+  let amount: LiveScanResult = { keys: 0, bytes: 0, whole: true, missed: 0 };
   for (const bounds of ranges) {
     let own = all;
     const reading = {
       prefixOf: (key: Buffer) => prefixOf(key, Math.min(PREFIX_DEPTH, levels.depth), levels.separator),
       begin: () => {
-        own = new LivingTally(levels);
-        return (...found: Parameters<LivingTally['take']>) => own.take(...found);
+        own = new LiveKeyTally(levels);
+        return (...found: Parameters<LiveKeyTally['take']>) => own.take(...found);
       },
-      limits: { ...limits, mostMs: Math.max(0, endMs - performance.now()) },
+      limits: { ...limits, maxMs: Math.max(0, deadlineMs - performance.now()) },
       bounds,
     };
     const { keys, bytes, whole, missed } = await readLiveData(access, endpoint, reading, signal);

@@ -2,7 +2,7 @@
 import { Groups } from '../inspect/groups.ts';
 import { comparable } from '../kubernetes/sameness.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
-import { isSealed } from '../mvcc/kubernetes.ts';
+import { isEncryptedAtRest } from '../mvcc/kubernetes.ts';
 import type { Revision } from '../mvcc/revision.ts';
 import { LastValues } from './last-values.ts';
 import { type Levels, type Origin, originOf, Origins } from './origin.ts';
@@ -46,7 +46,7 @@ export class WriteTally {
    * Call this for every change in order, including changes that are not passed to {@link add}.
    * @param record is only read
    */
-  look({ tombstone }: Pick<Revision, 'tombstone'>, { key, value, version }: Pick<KeyValue, 'key' | 'value' | 'version'>): Write {
+  observe({ tombstone }: Pick<Revision, 'tombstone'>, { key, value, version }: Pick<KeyValue, 'key' | 'value' | 'version'>): Write {
     const { name, isObject } = this.#origins.of(key, value);
     const common = { ...NONE, writes: 1, bytes: key.length + value.length };
     if (tombstone) return { name, counts: { ...common, deletions: 1 } };
@@ -73,5 +73,5 @@ function isSame(
 ): boolean | undefined {
   const same = last.replace(key, isObject ? comparable(value) : value);
   // Every encryption produces different ciphertext.
-  return isSealed(value) && same === false ? undefined : same;
+  return isEncryptedAtRest(value) && same === false ? undefined : same;
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { encode, type Field } from '../../test/support/wire.ts';
 import { LastValues } from './last-values.ts';
 import { largestOf, largestWriterText } from './largest.ts';
-import { LivingTally } from './living.ts';
+import { LiveKeyTally } from './living.ts';
 import type { Origin } from './origin.ts';
 import { WriteTally } from './tally.ts';
 
@@ -28,13 +28,13 @@ class Writes {
   put(key: string, value: string | Buffer): this {
     const version = (this.#versions.get(key) ?? 0n) + 1n;
     this.#versions.set(key, version);
-    this.#tally.add(this.#tally.look({ tombstone: false }, { key: Buffer.from(key), value: Buffer.from(value), version }));
+    this.#tally.add(this.#tally.observe({ tombstone: false }, { key: Buffer.from(key), value: Buffer.from(value), version }));
     return this;
   }
 
   delete(key: string): this {
     this.#versions.delete(key);
-    this.#tally.add(this.#tally.look({ tombstone: true }, { key: Buffer.from(key), value: Buffer.alloc(0), version: 0n }));
+    this.#tally.add(this.#tally.observe({ tombstone: true }, { key: Buffer.from(key), value: Buffer.alloc(0), version: 0n }));
     return this;
   }
 
@@ -91,7 +91,7 @@ describe('change log entries are summed', () => {
 
   test('without comparing a value whose predecessor is unknown', () => {
     const tally = new WriteTally(LEVELS, { compare: true });
-    tally.add(tally.look({ tombstone: false }, { key: Buffer.from('a'), value: Buffer.from('b'), version: 7n }));
+    tally.add(tally.observe({ tombstone: false }, { key: Buffer.from('a'), value: Buffer.from('b'), version: 7n }));
     expect(tally.result().total).toMatchObject({ writes: 1, unchanged: 0, uncompared: 1 });
   });
 });
@@ -107,7 +107,7 @@ test('keys beyond the number of slots are evicted, and never confused with each 
 });
 
 test('live keys report the writes since their creation, attributed to the client that wrote them last', () => {
-  const tally = new LivingTally(LEVELS);
+  const tally = new LiveKeyTally(LEVELS);
   const value = configMap('a', 'helm', 1);
   const key = Buffer.from('/registry/configmaps/shop/a');
   tally.take({ ...NUMBERS, key, value, version: 5n });

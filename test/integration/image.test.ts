@@ -12,7 +12,7 @@ import { startCluster, type Cluster } from '../support/cluster.ts';
 import { podTemplateOf, render, type Container, type PodTemplate } from '../support/kube-chart.ts';
 import { buildImage, startContainer, type Image, type Mount } from '../support/kube-image.ts';
 import { freePorts, until, type Running } from '../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
 const MESSAGE = '/dev/termination-log';
 const stores = { disk: { type: 'local', path: '/backups' } };
@@ -72,15 +72,15 @@ test('a Job reports in its pod status why it failed', async () => {
 });
 
 test('a Job reports that it was stopped', async () => {
-  const silent = createServer().listen(0, '127.0.0.1');
-  await once(silent, 'listening');
-  const connected = once(silent, 'connection');
-  const job = await startJob(`http://127.0.0.1:${(silent.address() as { port: number }).port}`);
+  const unresponsive = createServer().listen(0, '127.0.0.1');
+  await once(unresponsive, 'listening');
+  const connected = once(unresponsive, 'connection');
+  const job = await startJob(`http://127.0.0.1:${(unresponsive.address() as { port: number }).port}`);
   await connected;
   job.kill('SIGTERM');
   expect((await job.exited).code, job.output()).toBe(130);
   expect(message()).toMatch(/^stopped by SIGTERM/);
-  silent.close();
+  unresponsive.close();
 });
 
 test('a drill starts the etcd that was copied out of an image without a shell', async () => {
@@ -96,8 +96,8 @@ test('a drill starts the etcd that was copied out of an image without a shell', 
   }
   const copying = image.start(tools!.command!);
   expect((await copying.exited).code, copying.output()).toBe(0);
-  const folder = temporaryFolder('etcd-image', tmpdir());
-  const other = join(folder, 'root');
+  const directory = temporaryDirectory('etcd-image', tmpdir());
+  const other = join(directory, 'root');
   mkdirSync(other);
   const mounts = [{ source: join(image.root, 'drill'), target: '/drill' }];
   const copy = async (): Promise<string> => {
@@ -110,19 +110,19 @@ test('a drill starts the etcd that was copied out of an image without a shell', 
   mkdirSync(join(other, 'usr/local/bin'), { recursive: true });
   copyFileSync(program('etcd', '3.6'), join(other, 'usr/local/bin/etcd'));
   expect(await copy()).toBe('');
-  removeFolder(folder);
-  for (const words of [['backup'], ['drill', '--json']]) {
-    const running = image.run([...words, '--config=/etc/etcd-warden/config.yaml']);
+  removeDirectory(directory);
+  for (const args of [['backup'], ['drill', '--json']]) {
+    const running = image.run([...args, '--config=/etc/etcd-warden/config.yaml']);
     expect((await running.exited).code, running.output()).toBe(0);
-    if (words[0] === 'drill') expect(running.output()).toMatch(/"outcome": ?"ok"[^]*"level": ?"started"/);
+    if (args[0] === 'drill') expect(running.output()).toMatch(/"outcome": ?"ok"[^]*"level": ?"started"/);
   }
 });
 
 test('on a control-plane node, root backs up the local member with the kubeadm certificates', async () => {
   const pki = join(image.root, '/etc/kubernetes/pki/etcd');
   mkdirSync(pki, { recursive: true });
-  const { authority, tls, write } = writeCertificates(pki, { clientCertRequired: true });
-  write('healthcheck-client', authority.issue({ commonName: 'kube-etcd-healthcheck-client' }));
+  const { authority: ca, tls, write } = writeCertificates(pki, { clientCertRequired: true });
+  write('healthcheck-client', ca.issue({ commonName: 'kube-etcd-healthcheck-client' }));
   await using members = await startCluster({ minor: '3.6', members: 3, tls });
   const [own] = await members.followers();
   const { config } = await install({ mode: 'control-plane', config: { stores } });
@@ -138,13 +138,13 @@ describe('on a k3s server', () => {
   let node: string;
 
   beforeAll(() => {
-    node = temporaryFolder('node');
+    node = temporaryDirectory('node');
   });
 
-  afterAll(() => removeFolder(node));
+  afterAll(() => removeDirectory(node));
 
   /** Installs the chart, and returns the mounts of node files that the kubelet would create. */
-  async function place(endpoint: string): Promise<{ container: Container; mounts: readonly Mount[] }> {
+  async function installOnNode(endpoint: string): Promise<{ container: Container; mounts: readonly Mount[] }> {
     const controlPlane = { platform: 'k3s', certificates: node };
     const { container, config, pod } = await install({
       mode: 'control-plane',
@@ -160,22 +160,22 @@ describe('on a k3s server', () => {
   }
 
   test('the container exits after a certificate rotation, and the next container sees the new files', async () => {
-    const { authority, tls, write } = writeCertificates(node, { clientCertRequired: true });
+    const { authority: ca, tls, write } = writeCertificates(node, { clientCertRequired: true });
     copyFileSync(tls.caFile, join(node, 'server-ca.crt'));
     await using member = await startCluster({ minor: '3.6', tls });
-    const { container, mounts } = await place(member.endpoints[0]!);
+    const { container, mounts } = await installOnNode(member.endpoints[0]!);
     expect(mounts.slice(0, 3).map(({ source }) => source)).toEqual(
       ['server-ca.crt', 'client.crt', 'client.key'].map((file) => join(node, file)),
     );
     const running = image.run(container.args!, '0:0', mounts);
     await until(() => running.output().includes('etcd-warden is running'), running.output);
     for (const file of ['client.crt', 'client.key']) rmSync(join(node, file));
-    const renewed = authority.issue({ commonName: 'etcd-client' });
+    const renewed = ca.issue({ commonName: 'etcd-client' });
     write('client', renewed);
     running.kill('SIGHUP');
     await until(() => running.output().includes('the configuration was reloaded'), running.output);
     // k3s has not started yet. etcd re-reads its own certificate for each connection.
-    write('server', authority.issue({ commonName: 'etcd', names: ['127.0.0.1'] }));
+    write('server', ca.issue({ commonName: 'etcd', names: ['127.0.0.1'] }));
     running.kill('SIGHUP');
     expect((await running.exited).code, running.output()).toBe(1);
     expect(running.output()).toContain('client.crt was replaced on the node');
@@ -188,7 +188,7 @@ describe('on a k3s server', () => {
     writeCertificates(node);
     copyFileSync(join(node, 'ca.crt'), join(node, 'server-ca.crt'));
     const [port] = await freePorts(1);
-    const { mounts } = await place(`https://127.0.0.1:${port}`);
+    const { mounts } = await installOnNode(`https://127.0.0.1:${port}`);
     const backup = image.run(['backup', '--config=/etc/etcd-warden/config.yaml'], '0:0', mounts);
     expect((await backup.exited).code, backup.output()).toBe(1);
     expect(backup.output()).toContain('it has no etcd on this host: without `cluster-init`, it stores its data in SQLite');

@@ -24,8 +24,8 @@ import { basename, dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { publint } from 'publint';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { THREAD_FROM } from '../../src/archive/decode.ts';
-import { VERBS } from '../../src/cli/verbs.ts';
+import { HASH_THREAD_MIN_BYTES } from '../../src/archive/decode.ts';
+import { COMMANDS } from '../../src/cli/verbs.ts';
 import { isEveryVariantTested, program, variants } from '../../tools/programs.ts';
 import { startCluster, type Cluster } from '../support/cluster.ts';
 import { debianRoot, type DebianRoot } from '../support/debian-root.ts';
@@ -33,12 +33,12 @@ import { buildPackages, type Packages } from '../support/packages.ts';
 import { freePorts, run, until } from '../support/processes.ts';
 import { initialClusterOf, newSites, startRestored } from '../support/restored.ts';
 import { startDaemon } from '../support/run-warden.ts';
-import { guardFolder } from '../support/watchdog.ts';
+import { guardDirectory } from '../support/watchdog.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CONFIGURATION = '/etc/etcd-warden/config.yaml';
 /** The arm64 packages are built like the others, but cannot run here. */
-const PROCESSORS = variants(['x64'], ['arm64']);
+const ARCHITECTURES = variants(['x64'], ['arm64']);
 
 let work: string;
 let packages: Packages;
@@ -48,7 +48,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   work = mkdtempSync(join(tmpdir(), 'etcd-warden-package-'));
-  guardFolder(work);
+  guardDirectory(work);
   // The service user needs access to this directory.
   chmodSync(work, 0o755);
   key = join(work, 'release-key');
@@ -56,7 +56,7 @@ beforeAll(async () => {
   process.env['PATH'] = `${dirname(program('ssh-keygen'))}:${process.env['PATH']}`;
   await run(program('ssh-keygen'), ['-q', '-t', 'ed25519', '-N', '', '-f', key], { env: process.env });
   [packages, cluster] = await Promise.all([
-    buildPackages(join(work, 'source'), 'npm', ...PROCESSORS, '--sign', key),
+    buildPackages(join(work, 'source'), 'npm', ...ARCHITECTURES, '--sign', key),
     startCluster({ minor: '3.6', members: 1 }),
   ]);
   await cluster.fill({ keys: 100, valueBytes: 500 });
@@ -83,7 +83,7 @@ describe('the single executable', () => {
         await run(executable, [...args, '--json'], { cwd: work, env: { HOME: work, STATE_DIRECTORY: join(work, 'state') } }),
       ) as Record<string, unknown>;
     const { plainBytes } = await warden('backup', '--endpoints', source.endpoints[0]!, '--to', store);
-    expect(Number(plainBytes) > THREAD_FROM).toBe(thread);
+    expect(Number(plainBytes) > HASH_THREAD_MIN_BYTES).toBe(thread);
     expect(await warden('verify', '--from', store, '--level', 'proved')).toMatchObject({ results: [{ level: 'proved', outcome: 'ok' }] });
     const sites = await newSites(1, join(work, `restored-${keys}`));
     const [{ dataDir }] = sites as [(typeof sites)[0]];
@@ -105,12 +105,12 @@ describe('the single executable', () => {
   });
 
   test('runs as a daemon, and starts its jobs from the same executable', async () => {
-    const folder = join(work, 'daemon-backups');
-    mkdirSync(folder, { mode: 0o700 });
+    const directory = join(work, 'daemon-backups');
+    mkdirSync(directory, { mode: 0o700 });
     await using daemon = await startDaemon(
       {
         clusters: { main: { endpoints: cluster.endpoints, backup: { schedule: '* * * * * *' } } },
-        stores: { disk: { type: 'local', path: folder } },
+        stores: { disk: { type: 'local', path: directory } },
       },
       { program: packages.file('linux-x64') },
     );
@@ -136,34 +136,34 @@ describe('the single executable', () => {
 describe('a release', () => {
   test.each(variants(['amd64'], ['arm64']))('has a Debian package for %s that contains only what it installs', async (architecture) => {
     const list = await run('dpkg-deb', ['--contents', packages.file(`${architecture}.deb`)], { env: process.env });
-    const folders = list.matchAll(/ \.\/([^/\n]*)/g);
-    expect([...new Set([...folders].map(([, name]) => name))]).toEqual(['', 'usr']);
+    const directories = list.matchAll(/ \.\/([^/\n]*)/g);
+    expect([...new Set([...directories].map(([, name]) => name))]).toEqual(['', 'usr']);
   });
 
   test('has a checksum for each file', async () => {
-    const listed = (await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd: packages.folder, env: process.env })).trim().split('\n');
-    const files = readdirSync(packages.folder).filter((name) => !name.startsWith('SHA256SUMS'));
+    const listed = (await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd: packages.directory, env: process.env })).trim().split('\n');
+    const files = readdirSync(packages.directory).filter((name) => !name.startsWith('SHA256SUMS'));
     expect(listed.toSorted()).toEqual(files.map((name) => `${name}: OK`).toSorted());
-    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 2 * PROCESSORS.length);
+    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 2 * ARCHITECTURES.length);
   });
 
   test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
-    writeFileSync(join(packages.folder, 'signers'), `etcd-warden ${readFileSync(`${key}.pub`, 'utf8')}`);
+    writeFileSync(join(packages.directory, 'signers'), `etcd-warden ${readFileSync(`${key}.pub`, 'utf8')}`);
     const manual = readFileSync(join(ROOT, 'docs/install.md'), 'utf8');
     const [command] = /^ssh-keygen -Y verify .*$/m.exec(manual.replaceAll(/^ {4}/gm, ''))!;
-    expect(await run('bash', ['-ec', command], { cwd: packages.folder, env: process.env })).toContain('Good "file" signature');
-    writeFileSync(join(packages.folder, 'other'), 'another text');
+    expect(await run('bash', ['-ec', command], { cwd: packages.directory, env: process.env })).toContain('Good "file" signature');
+    writeFileSync(join(packages.directory, 'other'), 'another text');
     const other = command.replace('< SHA256SUMS', '< other');
-    await expect(run('bash', ['-ec', other], { cwd: packages.folder, env: process.env })).rejects.toThrow('Could not verify signature');
-    for (const name of ['signers', 'other']) rmSync(join(packages.folder, name));
+    await expect(run('bash', ['-ec', other], { cwd: packages.directory, env: process.env })).rejects.toThrow('Could not verify signature');
+    for (const name of ['signers', 'other']) rmSync(join(packages.directory, name));
   });
 
   test('lists all software in each package', () => {
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
-    const described = readdirSync(packages.folder).filter((name) => name.endsWith('.cdx.json'));
-    expect(described).toHaveLength(1 + 2 * PROCESSORS.length);
+    const described = readdirSync(packages.directory).filter((name) => name.endsWith('.cdx.json'));
+    expect(described).toHaveLength(1 + 2 * ARCHITECTURES.length);
     for (const name of described) {
-      const { components } = JSON.parse(readFileSync(join(packages.folder, name), 'utf8')) as {
+      const { components } = JSON.parse(readFileSync(join(packages.directory, name), 'utf8')) as {
         components: { name: string; version: string }[];
       };
       const found = Object.fromEntries(components.map((component) => [component.name, component.version]));
@@ -183,8 +183,8 @@ describe('a release', () => {
 // A second build takes as long as the first.
 test.runIf(isEveryVariantTested())('two builds in different directories produce identical packages', async () => {
   const again = await buildPackages(join(work, 'elsewhere/source'), '--sign', key);
-  const sums = ({ folder }: Packages): string[] =>
-    readFileSync(join(folder, 'SHA256SUMS'), 'utf8')
+  const sums = ({ directory }: Packages): string[] =>
+    readFileSync(join(directory, 'SHA256SUMS'), 'utf8')
       .split('\n')
       .filter((line) => /tgz|arm64|json/.test(line));
   expect(sums(again)).toEqual(sums(packages));
@@ -200,7 +200,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
 
   test('installs the binary and a working configuration, and starts nothing', async () => {
     await root.dpkg('--install', packages.file('amd64.deb'));
-    expect(root.asked()).toEqual(['systemctl --system daemon-reload']);
+    expect(root.systemdCalls()).toEqual(['systemctl --system daemon-reload']);
     expect(await root.run('/usr/bin/etcd-warden', 'config', 'check')).toContain('/etc/etcd-warden/config.yaml');
     expect(readdirSync(root.path('/usr/lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
   });
@@ -208,16 +208,16 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
   test('has a man page section and shell completion for every command', async () => {
     const page = gunzipSync(readFileSync(root.path('/usr/share/man/man1/etcd-warden.1.gz'))).toString();
     const completions = root.path('/usr/share/bash-completion/completions/etcd-warden');
-    const complete = (...words: string[]): Promise<string> =>
+    const complete = (...args: string[]): Promise<string> =>
       run('bash', [
         '-euc',
         `. ${completions}; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _etcd_warden; echo "\${COMPREPLY[@]}"`,
         'bash',
-        ...words,
+        ...args,
       ]);
-    const verbs = VERBS.filter(({ hidden }) => hidden !== true).map(({ name }) => name);
-    expect([...page.matchAll(/^\.SS ([\w\\-]+)/gm)].map(([, name]) => name!.replaceAll('\\', ''))).toEqual(verbs);
-    expect((await complete('etcd-warden', '')).trim().split(' ')).toEqual(verbs);
+    const commandNames = COMMANDS.filter(({ hidden }) => hidden !== true).map(({ name }) => name);
+    expect([...page.matchAll(/^\.SS ([\w\\-]+)/gm)].map(([, name]) => name!.replaceAll('\\', ''))).toEqual(commandNames);
+    expect((await complete('etcd-warden', '')).trim().split(' ')).toEqual(commandNames);
     expect(await complete('etcd-warden', 'member', 're')).toBe('remove replace\n');
     expect(await complete('etcd-warden', 'restore', '--prev')).toBe('--preview\n');
   });
@@ -235,7 +235,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     await root.dpkg('--install', join(work, 'next.deb'));
     expect(await root.run('/usr/bin/etcd-warden')).toBe('99\n');
     expect(readFileSync(root.path(CONFIGURATION), 'utf8')).toBe(changed);
-    expect(root.asked()).toEqual(['systemctl --system daemon-reload', 'deb-systemd-invoke try-restart etcd-warden.service']);
+    expect(root.systemdCalls()).toEqual(['systemctl --system daemon-reload', 'deb-systemd-invoke try-restart etcd-warden.service']);
   });
 
   test('keeps the configuration when it is removed, and the backups even when it is purged', async () => {
@@ -246,7 +246,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
       writeFileSync(file, '');
     }
     await root.dpkg('--remove', 'etcd-warden');
-    expect(root.asked()[0]).toBe('deb-systemd-invoke stop etcd-warden-backup.timer etcd-warden-backup.service etcd-warden.service');
+    expect(root.systemdCalls()[0]).toBe('deb-systemd-invoke stop etcd-warden-backup.timer etcd-warden-backup.service etcd-warden.service');
     expect([CONFIGURATION, '/usr/bin/etcd-warden'].map((path) => existsSync(root.path(path)))).toEqual([true, false]);
     expect(await root.dpkg('--purge', 'etcd-warden')).toContain('/var/lib/private/etcd-warden stays');
     expect([backup, enabled, root.path('/etc/etcd-warden')].map((path) => existsSync(path))).toEqual([true, false, false]);
@@ -325,11 +325,11 @@ describe('the npm package', () => {
       env: { ETCD_WARDEN_STATE_DIR: state },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    let said = '';
-    for (const stream of [daemon.stdout, daemon.stderr]) stream.on('data', (part: Buffer) => (said += part.toString()));
+    let output = '';
+    for (const stream of [daemon.stdout, daemon.stderr]) stream.on('data', (part: Buffer) => (output += part.toString()));
     try {
-      await until(() => said.includes('"backup complete"') || daemon.exitCode !== null, 'the first backup');
-      expect(said).toContain('"backup complete"');
+      await until(() => output.includes('"backup complete"') || daemon.exitCode !== null, 'the first backup');
+      expect(output).toContain('"backup complete"');
     } finally {
       daemon.kill('SIGTERM');
       if (daemon.exitCode === null) await once(daemon, 'exit');
@@ -347,14 +347,14 @@ describe('the npm package', () => {
       await run('git', args, { cwd: packages.source, env: process.env });
     // This is what `npm install` unpacks for a git URL.
     await npm(work, ['pack', `git+file://${packages.source}`]);
-    const folder = join(work, 'from-git/node_modules');
-    mkdirSync(folder, { recursive: true });
-    await run('tar', ['-xzf', join(work, basename(packages.file('.tgz'))), '-C', folder], { env: process.env });
-    renameSync(join(folder, 'package'), join(folder, 'etcd-warden'));
-    symlinkSync(join(ROOT, 'node_modules'), join(folder, 'etcd-warden/node_modules'));
+    const directory = join(work, 'from-git/node_modules');
+    mkdirSync(directory, { recursive: true });
+    await run('tar', ['-xzf', join(work, basename(packages.file('.tgz'))), '-C', directory], { env: process.env });
+    renameSync(join(directory, 'package'), join(directory, 'etcd-warden'));
+    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'etcd-warden/node_modules'));
     const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(work, 'backups-of-git')];
     expect(
-      await run(process.execPath, [join(folder, 'etcd-warden/bin/etcd-warden'), ...args], {
+      await run(process.execPath, [join(directory, 'etcd-warden/bin/etcd-warden'), ...args], {
         env: { HOME: work, STATE_DIRECTORY: join(work, 'state') },
       }),
     ).toContain('stored and confirmed');

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { brokenArrows, cycles, impurities, importsOf, readSources, undeclared } from './import-graph.ts';
+import { layerViolations, cycles, impurities, importsOf, readSources, undeclared } from './import-graph.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const sources = readSources(join(ROOT, 'src'));
@@ -9,7 +9,7 @@ const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'ut
 
 describe('the import graph of src', () => {
   test('imports between directories point only to lower layers', () => {
-    expect(brokenArrows(sources)).toEqual([]);
+    expect(layerViolations(sources)).toEqual([]);
   });
 
   test('pure directories use no clock, disk or network', () => {
@@ -52,7 +52,7 @@ describe('the import graph check', () => {
 
   test('accepts an import that skips layers downwards, and an import within a directory', () => {
     const good = [file('cli/a.ts', "import '../format/x.ts';", "import './b.ts';", "import '../config/c.ts';", "import '../errors.ts';")];
-    expect(brokenArrows(good)).toEqual([]);
+    expect(layerViolations(good)).toEqual([]);
   });
 
   test.each([
@@ -68,7 +68,7 @@ describe('the import graph check', () => {
     ['to a directory that belongs to no layer', 'cli/a.ts', '../utils/x.ts'],
     ['out of src', 'cli/a.ts', '../../tools/x.ts'],
   ])('rejects an import %s', (_, path, target) => {
-    expect(brokenArrows([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
+    expect(layerViolations([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
   });
 
   test('rejects clock and disk access in a pure directory, and allows them elsewhere', () => {
@@ -78,8 +78,8 @@ describe('the import graph check', () => {
   });
 
   test('finds a cycle of three files', () => {
-    const ring = [file('a/x.ts', "import './y.ts';"), file('a/y.ts', "import './z.ts';"), file('a/z.ts', "import './x.ts';")];
-    expect(cycles(ring)).toEqual(['a/x.ts -> a/y.ts -> a/z.ts -> a/x.ts']);
+    const cycle = [file('a/x.ts', "import './y.ts';"), file('a/y.ts', "import './z.ts';"), file('a/z.ts', "import './x.ts';")];
+    expect(cycles(cycle)).toEqual(['a/x.ts -> a/y.ts -> a/z.ts -> a/x.ts']);
   });
 
   test('rejects a development dependency in the source', () => {

@@ -26,16 +26,16 @@ function start(script: string): ChildProcess {
   return spawn(join(root, '.ci/run'), [], { env, stdio: ['ignore', 'pipe', 'ignore'] });
 }
 
-async function cacheOf(run: ChildProcess): Promise<string> {
+async function readCachePath(run: ChildProcess): Promise<string> {
   const [line] = (await once(run.stdout!, 'data')) as [Buffer];
   return line.toString().trim();
 }
 
 test.each([0, 1])('the tests get their own cache of binaries, which is removed when they exit with code %i', async (code) => {
   const run = start(`echo "$GOCACHE" > "$SEEN"; exit ${code}`);
-  const ended = once(run, 'exit');
-  const cache = await cacheOf(run);
-  expect(await ended).toEqual([code, null]);
+  const exited = once(run, 'exit');
+  const cache = await readCachePath(run);
+  expect(await exited).toEqual([code, null]);
   expect(cache).toContain(join(root, '.tmp/cache.'));
   expect(existsSync(cache)).toBe(false);
   // The existing Go build cache is still used.
@@ -44,12 +44,12 @@ test.each([0, 1])('the tests get their own cache of binaries, which is removed w
 
 test.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('%s stops all test processes and removes their cache', async (signal) => {
   const run = start('sleep 1000 & echo $! > "$SEEN"; wait');
-  const ended = once(run, 'exit');
-  const cache = await cacheOf(run);
+  const exited = once(run, 'exit');
+  const cache = await readCachePath(run);
   await expect.poll(() => existsSync(join(root, 'seen')) && readFileSync(join(root, 'seen'), 'utf8') !== '').toBe(true);
   const sleeper = Number(readFileSync(join(root, 'seen'), 'utf8'));
   run.kill(signal);
-  const [code] = (await ended) as [number];
+  const [code] = (await exited) as [number];
   expect(code).not.toBe(0);
   expect(existsSync(cache)).toBe(false);
   await expect.poll(() => isAlive(sleeper)).toBe(false);

@@ -43,16 +43,16 @@ const PLAIN_FILES = new Set([
   'step.ts',
 ]);
 /** Matches the source and data files of this project. */
-const OURS = /\.(?:ts|json)$/;
+const PROJECT_FILE = /\.(?:ts|json)$/;
 // Matches a statement at the start of a line, as oxfmt formats it, or an `import()` call anywhere.
 const IMPORT = /^(?:import|export)\b(?:[\w\s{},*$]*\bfrom)?\s*'([^'\s]+)'|\bimport\(\s*'([^'\s]+)'/gm;
 const IMPURE = /\b(?:Date\.now|new Date\(\)|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|fetch)\b|\bprocess\./;
 
 /** Reads every source file under a directory. Tests are not part of the graph. */
-export function readSources(folder: string): SourceFile[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+export function readSources(directory: string): SourceFile[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'))
-    .map((path) => ({ path: path.replaceAll('\\', '/'), text: readFileSync(join(folder, path), 'utf8') }));
+    .map((path) => ({ path: path.replaceAll('\\', '/'), text: readFileSync(join(directory, path), 'utf8') }));
 }
 
 /**
@@ -75,16 +75,16 @@ export function loadedWith(files: readonly SourceFile[], entries: readonly strin
   for (const path of reached)
     for (const [, name = ''] of withoutComments(texts.get(path) ?? '').matchAll(VALUE_IMPORT))
       reached.add(name.startsWith('.') ? posix.join(posix.dirname(path), name) : name);
-  return new Set([...reached].filter((name) => !OURS.test(name)));
+  return new Set([...reached].filter((name) => !PROJECT_FILE.test(name)));
 }
 
 /** Describes each import that violates the layering, in one sentence. */
-export function brokenArrows(files: readonly SourceFile[]): string[] {
+export function layerViolations(files: readonly SourceFile[]): string[] {
   return files.flatMap((file) => {
     return importsOf(file)
       .filter((target) => target.endsWith('.ts'))
       .flatMap((target) => {
-        const reason = whyNot(file.path, target);
+        const reason = violationReason(file.path, target);
         return reason === undefined ? [] : [`${file.path} imports ${target}: ${reason}`];
       });
   });
@@ -93,9 +93,9 @@ export function brokenArrows(files: readonly SourceFile[]): string[] {
 /** Lists the forbidden imports and APIs that pure directories use. */
 export function impurities(files: readonly SourceFile[]): string[] {
   return files.flatMap((file) => {
-    const pure = pureFolderOf(file.path);
+    const pure = pureDirectoryOf(file.path);
     if (pure === undefined) return [];
-    const foreign = importsOf(file).filter((name) => !OURS.test(name) && !HARMLESS.has(name));
+    const foreign = importsOf(file).filter((name) => !PROJECT_FILE.test(name) && !HARMLESS.has(name));
     const used = IMPURE.exec(withoutComments(file.text));
     return [
       ...foreign.map((name) => `${file.path} imports ${name}, but ${pure} is pure`),
@@ -108,7 +108,7 @@ export function impurities(files: readonly SourceFile[]): string[] {
 export function undeclared(files: readonly SourceFile[], dependencies: readonly string[]): string[] {
   return files.flatMap((file) =>
     importsOf(file)
-      .filter((name) => !OURS.test(name) && !name.startsWith('node:'))
+      .filter((name) => !PROJECT_FILE.test(name) && !name.startsWith('node:'))
       .filter((name) => !dependencies.some((each) => name === each || name.startsWith(`${each}/`)))
       .map((name) => `${file.path} imports ${name}, which a production install does not have`),
   );
@@ -119,23 +119,23 @@ export function cycles(files: readonly SourceFile[]): string[] {
   const graph = new Map(files.map((file) => [file.path, importsOf(file).filter((target) => target.endsWith('.ts'))]));
   const done = new Set<string>();
   const found: string[] = [];
-  const visit = (path: string, way: readonly string[]): void => {
-    const start = way.indexOf(path);
+  const visit = (path: string, trail: readonly string[]): void => {
+    const start = trail.indexOf(path);
     if (start !== -1) {
-      found.push([...way.slice(start), path].join(' -> '));
+      found.push([...trail.slice(start), path].join(' -> '));
       return;
     }
     if (done.has(path)) return;
-    for (const target of graph.get(path) ?? []) visit(target, [...way, path]);
+    for (const target of graph.get(path) ?? []) visit(target, [...trail, path]);
     done.add(path);
   };
   for (const path of graph.keys()) visit(path, []);
   return found;
 }
 
-function whyNot(path: string, target: string): string | undefined {
-  const [from, to] = [folderOf(path), folderOf(target)];
-  const pure = pureFolderOf(path);
+function violationReason(path: string, target: string): string | undefined {
+  const [from, to] = [directoryOf(path), directoryOf(target)];
+  const pure = pureDirectoryOf(path);
   if (to === '..' || target.startsWith('../')) return 'it is outside src';
   if (pure !== undefined && PLAIN_FILES.has(target)) return undefined;
   if (to === '') return pure === undefined ? undefined : `${pure} is pure`;
@@ -150,16 +150,16 @@ function whyNot(path: string, target: string): string | undefined {
   return upper < lower ? undefined : `${to} is not in a layer below ${from}`;
 }
 
-function pureFolderOf(path: string): string | undefined {
-  return PURE.find((folder) => path.startsWith(`${folder}/`));
+function pureDirectoryOf(path: string): string | undefined {
+  return PURE.find((directory) => path.startsWith(`${directory}/`));
 }
 
-function layerOf(folder: string): number {
-  return LAYERS.findIndex((layer) => layer.includes(folder));
+function layerOf(directory: string): number {
+  return LAYERS.findIndex((layer) => layer.includes(directory));
 }
 
 /** Returns the top-level directory of a path relative to src, or an empty string for a file directly in src. */
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   return path.includes('/') ? path.slice(0, path.indexOf('/')) : '';
 }
 

@@ -78,8 +78,8 @@ describe('setup', () => {
 
   test('the error for a missing binary names the command that sets it up', () => {
     const script = "import('../programs.ts').then(({ program }) => program('etcd', '3.5')).catch((error) => console.log(error.message))";
-    const said = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });
-    expect(said).toBe('etcd 3.5 is not set up; run: node tools/setup.cjs etcd-3.5\n');
+    const output = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });
+    expect(output).toBe('etcd 3.5 is not set up; run: node tools/setup.cjs etcd-3.5\n');
   });
 });
 
@@ -134,11 +134,11 @@ describe('pinned versions', () => {
   });
 });
 
-function fakeEtcd(folder: string, version: string): void {
-  mkdirSync(folder, { recursive: true });
+function fakeEtcd(directory: string, version: string): void {
+  mkdirSync(directory, { recursive: true });
   for (const command of ['etcd', 'etcdctl', 'etcdutl']) {
-    writeFileSync(join(folder, command), `#!/bin/sh\necho "${command} version: ${version}"\n`);
-    chmodSync(join(folder, command), 0o755);
+    writeFileSync(join(directory, command), `#!/bin/sh\necho "${command} version: ${version}"\n`);
+    chmodSync(join(directory, command), 0o755);
   }
 }
 
@@ -146,13 +146,13 @@ function fakeEtcd(folder: string, version: string): void {
  * Sets up a new checkout that pins Node 99.1.0, with a script in place of npm.
  * @returns the output of setup
  */
-function setUpWithNpm(script: string, more: Record<string, string> = {}): string {
+function setUpWithNpm(script: string, extraEnv: Record<string, string> = {}): string {
   const checkout = join(home, 'a checkout');
   for (const part of ['bin', 'package-lock.json', 'tools/go', 'tools/node', 'tools/setup', 'tools/setup.cjs'])
     cpSync(join(ROOT, part), join(checkout, part), { recursive: true });
   writeFileSync(join(checkout, 'tools/node/package.json'), '{ "version": "99.1.0" }');
   writeFileSync(join(home, 'npm-cli.js'), script);
-  const env = environment({ ...more, npm_execpath: join(home, 'npm-cli.js') });
+  const env = environment({ ...extraEnv, npm_execpath: join(home, 'npm-cli.js') });
   return spawnSync(process.execPath, [join(checkout, 'tools/setup.cjs'), 'unit'], { env, encoding: 'utf8' }).stderr;
 }
 
@@ -163,6 +163,6 @@ function runSetup(args: string[], env: Record<string, string> = {}): { code: num
 }
 
 /** Uses a separate cache and an empty PATH, so that the tests neither depend on the host nor modify it. */
-function environment(more: Record<string, string>): Record<string, string> {
-  return { HOME: home, XDG_CACHE_HOME: join(home, 'cache'), PATH: '/nowhere', ...more };
+function environment(extraEnv: Record<string, string>): Record<string, string> {
+  return { HOME: home, XDG_CACHE_HOME: join(home, 'cache'), PATH: '/nowhere', ...extraEnv };
 }

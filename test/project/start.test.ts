@@ -18,8 +18,8 @@ test('no source file has a `using` declaration, because Node 22 cannot parse it 
 
 describe('command startup', () => {
   test('loads no package but commander, even for the help of a command', () => {
-    const verbs = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/verbs/'));
-    const packages = [...loadedWith(sources, ['cli/main.ts', ...verbs])].filter((name) => !name.startsWith('node:'));
+    const commands = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/verbs/'));
+    const packages = [...loadedWith(sources, ['cli/main.ts', ...commands])].filter((name) => !name.startsWith('node:'));
     expect(packages).toEqual(['commander']);
   });
 
@@ -33,8 +33,8 @@ describe('command startup', () => {
     ['verify', ['verify/verify.ts', 'verify/verify-file.ts']],
     ['prune', ['backup/prune.ts']],
     ['export', ['backup/export.ts', 'backup/export-file.ts']],
-  ])('%s loads nothing large before it is needed', (verb, work) => {
-    const loaded = [...loadedWith(sources, [...COMMON, `cli/verbs/${verb}.ts`, ...work])];
+  ])('%s loads nothing large before it is needed', (command, work) => {
+    const loaded = [...loadedWith(sources, [...COMMON, `cli/verbs/${command}.ts`, ...work])];
     expect(loaded.filter((name) => LARGE.test(name))).toEqual([]);
   });
 

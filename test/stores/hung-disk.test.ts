@@ -7,15 +7,15 @@ import { startCluster } from '../support/cluster.ts';
 import { canFreeze, mountDisk } from '../support/frozen-disk.ts';
 import { until } from '../support/processes.ts';
 import { runWarden, startDaemon } from '../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
 /** These tests are not part of `npm test`, because the disk hangs for a minute. */
 test.skipIf(!canFreeze)('a hung disk affects only its own store, which catches up when the disk responds again', async () => {
-  const folder = temporaryFolder('hung');
-  const stateDir = join(folder, 'state');
+  const directory = temporaryDirectory('hung');
+  const stateDir = join(directory, 'state');
   const cluster = await startCluster({ minor: '3.6', members: 1 });
   await using disk = await mountDisk(200);
-  const [bad, good] = [join(disk.path, 'bad'), join(folder, 'good')];
+  const [bad, good] = [join(disk.path, 'bad'), join(directory, 'good')];
   const backup = { schedule: '*/10 * * * * *' };
   const endpoints = cluster.endpoints;
   const config = {
@@ -66,7 +66,7 @@ test.skipIf(!canFreeze)('a hung disk affects only its own store, which catches u
     expect((await daemon.stop()).code).toBe(0);
     expect(performance.now() - startedMs).toBeLessThan(40_000);
 
-    await disk.thaw();
+    await disk.resume();
     await using next = await startDaemon(config);
     await until(
       () => backups(good, 'both').every((id) => backups(bad, 'both').includes(id)),
@@ -74,17 +74,17 @@ test.skipIf(!canFreeze)('a hung disk affects only its own store, which catches u
       { timeoutMs: 120_000 },
     );
   } finally {
-    await disk.thaw();
+    await disk.resume();
     await cluster.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 });
 
 test.skipIf(!canFreeze)('a hung disk stops change log recording only for the clusters that write their changes to it', async () => {
-  const folder = temporaryFolder('hung-changes');
+  const directory = temporaryDirectory('hung-changes');
   const cluster = await startCluster({ minor: '3.6', members: 1 });
   await using disk = await mountDisk(120);
-  const [bad, good] = [join(disk.path, 'bad'), join(folder, 'good')];
+  const [bad, good] = [join(disk.path, 'bad'), join(directory, 'good')];
   const recorded = (store: string, changes: string) => ({
     endpoints: cluster.endpoints,
     coordinate: false,
@@ -96,39 +96,39 @@ test.skipIf(!canFreeze)('a hung disk stops change log recording only for the clu
     existsSync(at) ? readdirSync(at, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.zst')).length : 0;
   try {
     await using daemon = await startDaemon({
-      stateDir: join(folder, 'state'),
+      stateDir: join(directory, 'state'),
       daemon: { grace: '20s' },
       clusters: {
-        well: recorded('good', join(folder, 'changes')),
-        store: recorded('bad', join(folder, 'changes')),
+        well: recorded('good', join(directory, 'changes')),
+        store: recorded('bad', join(directory, 'changes')),
         folder: recorded('good', join(disk.path, 'changes')),
       },
       stores: { bad: { type: 'local', path: bad }, good: { type: 'local', path: good } },
     });
-    const [well, store, inFolder] = [join(good, 'well/changes'), join(bad, 'store/changes'), join(good, 'folder/changes')];
+    const [well, store, inDirectory] = [join(good, 'well/changes'), join(bad, 'store/changes'), join(good, 'folder/changes')];
     /** Writes until every path has more segments. */
-    const grow = async (...places: string[]): Promise<void> => {
-      const before = places.map(count);
+    const grow = async (...paths: string[]): Promise<void> => {
+      const before = paths.map(count);
       await until(
         async () => {
           await cluster.etcdctl(['put', 'a', 'b']);
-          return places.every((place, index) => count(place) > before[index]!);
+          return paths.every((path, index) => count(path) > before[index]!);
         },
-        () => `no new segments in at least one of ${places.join(', ')}:\n${daemon.output()}`,
+        () => `no new segments in at least one of ${paths.join(', ')}:\n${daemon.output()}`,
         { timeoutMs: 60_000, everyMs: 500 },
       );
     };
-    await grow(well, store, inFolder);
+    await grow(well, store, inDirectory);
     await disk.freeze();
     const frozenMs = performance.now();
-    for (let round = 0; round < 5; round += 1) await grow(well, join(folder, 'changes/store'));
+    for (let round = 0; round < 5; round += 1) await grow(well, join(directory, 'changes/store'));
     expect(performance.now() - frozenMs).toBeLessThan(30_000);
-    await disk.thaw();
-    await grow(well, store, inFolder);
+    await disk.resume();
+    await grow(well, store, inDirectory);
     expect((await daemon.stop()).code).toBe(0);
   } finally {
-    await disk.thaw();
+    await disk.resume();
     await cluster.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 });

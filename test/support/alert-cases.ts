@@ -52,7 +52,7 @@ function certificate(code: string, leftSeconds: number): AlertCase {
 const FINDING_CASES = Object.fromEntries(
   ALERT_GROUPS.flatMap(({ alerts }) =>
     alerts.flatMap((alert) =>
-      'finding' in alert && alert.look === undefined
+      'finding' in alert && alert.check === undefined
         ? [[alert.name, { at: '2h', ...gauge('etcd_warden_finding', `${C},code="${alert.finding}",verdict="warn"`, 1, 0) }]]
         : [],
     ),

@@ -6,10 +6,10 @@ import type { AzureStoreConfig } from '../../src/config/types.ts';
 import { pipelineFor, versionFor } from '../../src/store/azure/version.ts';
 import type { ClusterTls } from './cluster.ts';
 import { freePorts, startProcess, until } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 const require = createRequire(import.meta.url);
-const PROGRAM = require.resolve('azurite/dist/src/blob/main.js');
+const AZURITE_SCRIPT = require.resolve('azurite/dist/src/blob/main.js');
 const ACCOUNT = 'wardentest';
 const KEY = Buffer.alloc(64, 'etcd-warden').toString('base64');
 
@@ -33,12 +33,12 @@ export interface AzuriteOptions {
 
 /** Starts the Azure Blob Storage emulator on loopback, with its data in a temporary directory. */
 export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurite> {
-  const folder = temporaryFolder('azurite');
+  const directory = temporaryDirectory('azurite');
   const [port] = (await freePorts(1)) as [number];
   const flags = ['--silent', '--disableTelemetry', '--blobHost', '127.0.0.1', '--blobPort', String(port)];
   if (tls !== undefined) flags.push('--cert', tls.serverCertFile, '--key', tls.serverKeyFile, '--oauth', 'basic');
-  const running = startProcess(process.execPath, [PROGRAM, ...flags, '--location', folder], {
-    cwd: folder,
+  const running = startProcess(process.execPath, [AZURITE_SCRIPT, ...flags, '--location', directory], {
+    cwd: directory,
     env: { PATH: process.env['PATH'], AZURITE_ACCOUNTS: `${ACCOUNT}:${KEY}` },
   });
   const endpoint = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}/${ACCOUNT}`;
@@ -49,7 +49,7 @@ export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurit
   async function stop(): Promise<void> {
     running.kill('SIGKILL');
     await running.exited.catch(() => undefined);
-    removeFolder(folder);
+    removeDirectory(directory);
   }
   try {
     await until(

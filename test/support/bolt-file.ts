@@ -82,7 +82,7 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
     return Buffer.concat([elements, ...items.flatMap((item) => [item.key, item.value])]);
   }
 
-  function place(kind: 'branch' | 'leaf', items: readonly Item[]): number {
+  function writePage(kind: 'branch' | 'leaf', items: readonly Item[]): number {
     const body = image(kind, items);
     for (let left = gap(); left > 0; left -= 1) {
       const stale = Buffer.alloc(pageSize, body.subarray(0, pageSize));
@@ -90,12 +90,12 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
       free.push(pages.length);
       pages.push(stale);
     }
-    const id = placeBody(body);
+    const id = writeBody(body);
     kinds.set(id, kind);
     return id;
   }
 
-  function placeBody(body: Buffer): number {
+  function writeBody(body: Buffer): number {
     const id = pages.length;
     const run = Math.ceil(body.length / pageSize);
     const bytes = Buffer.concat([body, Buffer.alloc(run * pageSize - body.length)]);
@@ -105,24 +105,24 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
     return id;
   }
 
-  function placeFreelist(): number | undefined {
+  function writeFreelist(): number | undefined {
     if (freelist === 'absent') return undefined;
     const ids = freelist === 'large' ? [free.length, ...free] : free;
     const body = Buffer.alloc(16 + ids.length * 8);
     u16(body, 0x10, 8);
     u16(body, freelist === 'large' ? 0xffff : ids.length, 10);
     for (const [i, id] of ids.entries()) u64(body, BigInt(id), 16 + i * 8);
-    return placeBody(body);
+    return writeBody(body);
   }
 
   function tree(items: readonly Item[]): number {
     let level = chunk(items, fanout).map((part): Item => ({
       key: part[0]?.key ?? Buffer.alloc(0),
       value: Buffer.alloc(0),
-      child: place('leaf', part),
+      child: writePage('leaf', part),
     }));
     while (level.length > 1)
-      level = chunk(level, fanout).map((part) => ({ key: part[0]!.key, value: Buffer.alloc(0), child: place('branch', part) }));
+      level = chunk(level, fanout).map((part) => ({ key: part[0]!.key, value: Buffer.alloc(0), child: writePage('branch', part) }));
     return level[0]!.child!;
   }
 
@@ -154,7 +154,7 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
   const root = itemsOf(buckets, []);
   if (options.plainRootKey !== undefined) root.push({ key: Buffer.from(options.plainRootKey), value: Buffer.from('plain') });
   const rootId = tree(sorted(root));
-  const freelistId = placeFreelist();
+  const freelistId = writeFreelist();
   const highWater = pages.length;
   const bytes = Buffer.concat(pages.filter((page) => page !== undefined));
 

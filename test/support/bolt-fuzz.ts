@@ -16,35 +16,35 @@ export type Outcome = { readonly code: string } | { readonly code: undefined; re
 const HEADER = 16;
 
 /** Corrupts a file as disks, transfers and operators do: flips bits, truncates it, or moves or overwrites pages. */
-export function spoil(bytes: Buffer, pageSize: number, random: Random): Buffer {
-  const spoiled = Buffer.from(bytes);
+export function corruptFile(bytes: Buffer, pageSize: number, random: Random): Buffer {
+  const corrupted = Buffer.from(bytes);
   const pages = Math.floor(bytes.length / pageSize);
   const kind = random.below(8);
-  if (kind === 0) return spoiled.subarray(0, random.below(bytes.length));
+  if (kind === 0) return corrupted.subarray(0, random.below(bytes.length));
   if (kind === 1) {
     const [to, from] = [random.below(pages) * pageSize, random.below(pages) * pageSize];
-    spoiled.copyWithin(to, from, from + pageSize * (1 + random.below(3)));
-    return spoiled;
+    corrupted.copyWithin(to, from, from + pageSize * (1 + random.below(3)));
+    return corrupted;
   }
   if (kind === 2) {
     const at = random.below(pages) * pageSize;
-    spoiled.fill(random.below(2) * 0xff, at, at + pageSize);
-    return spoiled;
+    corrupted.fill(random.below(2) * 0xff, at, at + pageSize);
+    return corrupted;
   }
   for (let i = random.below(3); i >= 0; i -= 1) {
     // Prefer headers and element tables to values, because that is where the structure can be wrong.
     const within = kind < 6 ? random.below(HEADER * 5) : random.below(pageSize);
     const at = random.below(pages) * pageSize + within;
-    spoiled[at]! ^= 1 << random.below(8);
+    corrupted[at]! ^= 1 << random.below(8);
   }
-  return spoiled;
+  return corrupted;
 }
 
 /**
  * Checks a file and reads all of it. Fails on undocumented errors, on reads that are out of bounds or larger than the
  * file, and on endless work: the number of reads of a tree is bounded by its page count.
  */
-export async function examine(bytes: Buffer): Promise<Outcome> {
+export async function checkAndRead(bytes: Buffer): Promise<Outcome> {
   const inner = inMemory(bytes);
   let reads = 0;
   const file = {
@@ -55,14 +55,14 @@ export async function examine(bytes: Buffer): Promise<Outcome> {
       return inner.read(offset, length);
     },
   };
-  const read = await outcomeOf(async () => await contentsOf(await openBolt(file), 0));
-  const checked = await outcomeOf(() => check(file));
+  const read = await captureOutcome(async () => await readContents(await openBolt(file), 0));
+  const checked = await captureOutcome(() => check(file));
   if (checked.code !== undefined) return { code: checked.code };
   if (read.code !== undefined) throw new Error(`the file passes the check but cannot be read: ${read.code}`);
   return { code: undefined, contents: read.value! };
 }
 
-async function outcomeOf<T>(work: () => Promise<T>): Promise<{ readonly code?: string; readonly value?: T }> {
+async function captureOutcome<T>(work: () => Promise<T>): Promise<{ readonly code?: string; readonly value?: T }> {
   try {
     return { value: await work() };
   } catch (error) {
@@ -71,13 +71,13 @@ async function outcomeOf<T>(work: () => Promise<T>): Promise<{ readonly code?: s
   }
 }
 
-async function contentsOf(parent: BucketParent, depth: number): Promise<Contents> {
+async function readContents(parent: BucketParent, depth: number): Promise<Contents> {
   let [buckets, entries] = [0, 0];
   for (const name of await parent.bucketKeys()) {
     // A cyclic tree is endless for a reader, and `check` must detect it. Real buckets are nested only a few levels deep.
     const bucket = depth > 8 ? undefined : await parent.bucket(name);
     if (bucket === undefined) continue;
-    const below = await contentsOf(bucket, depth + 1);
+    const below = await readContents(bucket, depth + 1);
     buckets += 1 + below.buckets;
     entries += below.entries;
     for await (const batch of bucket.batches()) entries += batch.length;

@@ -29,6 +29,6 @@ export async function accessibilityProblems(page: Page): Promise<string[]> {
 }
 
 /** Returns how many pixels the page is wider than its window. */
-export function sidewaysScroll(page: Page): Promise<number> {
+export function horizontalOverflow(page: Page): Promise<number> {
   return page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth');
 }

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { decodeStream } from '../../src/archive/decode.ts';
 import { type Bolt, openBolt } from '../../src/boltdb/bolt.ts';
 import { buildAt } from '../../src/changes/build.ts';
-import { wholeEntries } from '../../src/changes/frames.ts';
+import { completeEntries } from '../../src/changes/frames.ts';
 import { chooseSegments, listSegments } from '../../src/changes/segments.ts';
 import { hashKv } from '../../src/mvcc/hash-kv.ts';
 import { readHead } from '../../src/mvcc/head.ts';
-import { recordsOf } from '../../src/mvcc/records.ts';
+import { openRecords } from '../../src/mvcc/records.ts';
 import type { Store } from '../../src/store/types.ts';
 import { inMemory } from './bolt-file.ts';
 import type { Cluster } from './cluster.ts';
@@ -19,8 +19,8 @@ export interface Base {
 }
 
 /** Takes a snapshot of a member's current data. */
-export async function takeBase(cluster: Cluster, folder: string): Promise<Base> {
-  const path = join(folder, 'base.db');
+export async function takeBase(cluster: Cluster, directory: string): Promise<Base> {
+  const path = join(directory, 'base.db');
   await cluster.etcdctl(['snapshot', 'save', path], { endpoints: cluster.endpoints.slice(0, 1) });
   const snapshot = readFileSync(path);
   const db = await openBolt(inMemory(snapshot.subarray(0, snapshot.length - 32)));
@@ -41,10 +41,10 @@ export async function builtHash(
     from,
     to: target,
     blocks: (async function* () {
-      for (const { key } of chosen) yield* wholeEntries(decodeStream(store, key, { signal }), key);
+      for (const { key } of chosen) yield* completeEntries(decodeStream(store, key, { signal }), key);
     })(),
     sink: { write: (offset, page) => void page.copy(pages, offset) },
     signal,
   });
-  return hashKv(await recordsOf(await openBolt(inMemory(pages.subarray(0, length)))), { revision: target, compactRevision: -1n });
+  return hashKv(await openRecords(await openBolt(inMemory(pages.subarray(0, length)))), { revision: target, compactRevision: -1n });
 }

@@ -1,12 +1,12 @@
 import { runCli } from '../../src/cli/run.ts';
 import { recordedOutput } from './recorded-output.ts';
-import { stateFolder } from './watchdog.ts';
+import { stateDirectory } from './watchdog.ts';
 
 export function withOwnState(env: Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> {
-  return { STATE_DIRECTORY: stateFolder(), ...env };
+  return { STATE_DIRECTORY: stateDirectory(), ...env };
 }
 
-export interface Called {
+export interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -18,13 +18,13 @@ export interface Called {
  * Runs a command line in this process, which saves a second of startup on a busy host. Tests of signal handling need a
  * separate process.
  */
-export async function called(
-  words: readonly string[],
+export async function runInProcess(
+  args: readonly string[],
   { env = {}, ask }: { readonly env?: Readonly<Record<string, string>>; readonly ask?: (question: string) => Promise<boolean> } = {},
-): Promise<Called> {
+): Promise<CliResult> {
   const output = recordedOutput();
-  const code = await runCli(words, { env: withOwnState(env), output, ...(ask === undefined ? {} : { ask }) });
-  const [stdout, stderr] = [output.printed.join('\n'), output.said.join('\n')];
+  const code = await runCli(args, { env: withOwnState(env), output, ...(ask === undefined ? {} : { prompt: ask }) });
+  const [stdout, stderr] = [output.printed.join('\n'), output.errLines.join('\n')];
   return {
     code,
     stdout,

@@ -8,16 +8,16 @@ import type { ClusterTls } from './cluster.ts';
  * Encodes X.509 certificates directly, because the test host may not have openssl. They follow RFC 5280, use ECDSA on
  * P-256 with SHA-256, and have only the extensions that Go and Node check.
  */
-export interface Issued {
+export interface IssuedCertificate {
   /** PEM */
   readonly certificate: string;
   /** PEM, PKCS #8 */
   readonly key: string;
 }
 
-export interface Authority {
+export interface CertificateAuthority {
   readonly certificate: string;
-  issue(options: IssueOptions): Issued;
+  issue(options: IssueOptions): IssuedCertificate;
 }
 
 export interface IssueOptions {
@@ -43,7 +43,7 @@ const OID = {
 } as const;
 
 /** @param intermediate whether the CA is signed by a discarded root, as is common with cert-manager and Vault */
-export function createAuthority(commonName = 'etcd-warden test CA', { intermediate = false } = {}): Authority {
+export function createCa(commonName = 'etcd-warden test CA', { intermediate = false } = {}): CertificateAuthority {
   const root = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const issuerKeyId = keyId(keys.publicKey);
@@ -61,7 +61,7 @@ export function createAuthority(commonName = 'etcd-warden test CA', { intermedia
     extensions,
   });
 
-  function issue({ commonName: subject, names = [], notBefore, notAfter }: IssueOptions): Issued {
+  function issue({ commonName: subject, names = [], notBefore, notAfter }: IssueOptions): IssuedCertificate {
     const leaf = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const leafExtensions = [
       extension(OID.basicConstraints, sequence(), true),
@@ -90,31 +90,34 @@ export function createAuthority(commonName = 'etcd-warden test CA', { intermedia
 }
 
 export interface TestCertificates {
-  readonly authority: Authority;
-  readonly folder: string;
+  readonly authority: CertificateAuthority;
+  readonly directory: string;
   /** For startCluster: a server certificate for 127.0.0.1 and localhost, and a client certificate. */
   readonly tls: ClusterTls;
   /** Writes a certificate and its key as NAME.crt and NAME.key (0600), overwriting existing files. */
-  readonly write: (name: string, issued: Issued) => { certFile: string; keyFile: string };
+  readonly write: (name: string, issued: IssuedCertificate) => { certFile: string; keyFile: string };
   /** The certificate of an unrelated CA that nothing here trusts. */
-  readonly strangeCaFile: string;
+  readonly untrustedCaFile: string;
 }
 
 /** Writes CA, server and client certificates to the directory: ca.crt, server.crt, server.key, client.crt and client.key. */
-export function writeCertificates(folder: string, options: { clientCertRequired?: boolean; clientName?: string } = {}): TestCertificates {
-  const authority = createAuthority();
-  function write(name: string, issued: Issued): { certFile: string; keyFile: string } {
-    const certFile = join(folder, `${name}.crt`);
-    const keyFile = join(folder, `${name}.key`);
+export function writeCertificates(
+  directory: string,
+  options: { clientCertRequired?: boolean; clientName?: string } = {},
+): TestCertificates {
+  const authority = createCa();
+  function write(name: string, issued: IssuedCertificate): { certFile: string; keyFile: string } {
+    const certFile = join(directory, `${name}.crt`);
+    const keyFile = join(directory, `${name}.key`);
     writeFileSync(certFile, issued.certificate);
     writeFileSync(keyFile, issued.key, { mode: 0o600 });
     chmodSync(keyFile, 0o600);
     return { certFile, keyFile };
   }
-  const caFile = join(folder, 'ca.crt');
+  const caFile = join(directory, 'ca.crt');
   writeFileSync(caFile, authority.certificate);
-  const strangeCaFile = join(folder, 'strange-ca.crt');
-  writeFileSync(strangeCaFile, createAuthority('an untrusted CA').certificate);
+  const untrustedCaFile = join(directory, 'strange-ca.crt');
+  writeFileSync(untrustedCaFile, createCa('an untrusted CA').certificate);
   const server = write('server', authority.issue({ commonName: 'etcd', names: ['127.0.0.1', 'localhost'] }));
   const client = write('client', authority.issue({ commonName: options.clientName ?? 'root' }));
   const tls: ClusterTls = {
@@ -124,7 +127,7 @@ export function writeCertificates(folder: string, options: { clientCertRequired?
     serverKeyFile: server.keyFile,
     clientCertRequired: options.clientCertRequired ?? false,
   };
-  return { authority, folder, tls, write, strangeCaFile };
+  return { authority, directory, tls, write, untrustedCaFile };
 }
 
 interface Contents {

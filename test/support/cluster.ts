@@ -1,15 +1,15 @@
 import { join } from 'node:path';
 import { program, type EtcdMinor } from '../../tools/programs.ts';
 import type { ClusterAccess } from '../../src/etcd/types.ts';
-import { patiently, readsOnly } from './elections.ts';
+import { retryDuringElections, readsOnly } from './elections.ts';
 import { startGrpcProxy, type GrpcProxy } from './grpc-proxy.ts';
 import { fill, startWriter, type Filled, type FillOptions, type Writer } from './load.ts';
-import { ANY_TIME, readAlarms, startMember, type AlarmRecord, type Member, type MemberSettings } from './member.ts';
+import { NO_RECONFIG_CHECK, readAlarms, startMember, type AlarmRecord, type Member, type MemberSettings } from './member.ts';
 import { peerNetwork } from './peer-network.ts';
 import { freePorts } from './ports.ts';
 import { run, until } from './processes.ts';
 import { authenticate, connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 import { encode, integer, type Message, messages } from './wire.ts';
 
 export interface ClusterTls extends TlsFiles {
@@ -109,7 +109,7 @@ export interface Cluster extends AsyncDisposable {
 }
 
 /** Flags for tests in which the leader must change only on request. A busy host can delay heartbeats by a second. */
-export const LASTING_LEADER: readonly string[] = ['--election-timeout=5000'];
+export const STABLE_LEADER: readonly string[] = ['--election-timeout=5000'];
 /** Saves half a second per start. Shorter heartbeats would keep an idle member busy. */
 const QUICK_ELECTION: readonly string[] = ['--heartbeat-interval=50', '--election-timeout=250'];
 const ROOT = { user: 'root', password: 'root' };
@@ -134,10 +134,14 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     // that failed late, and nothing resets that while both streams stay open). Only new ports and connections help. The
     // retry is logged to explain slow tests.
     process.stderr.write(`retrying the cluster start: ${String(error)}\n`);
-    return start(options).catch((again: unknown) => {
-      throw new AggregateError([error, again], `a cluster did not start: ${String(error)}\nThe retry failed too: ${String(again)}`, {
-        cause: error,
-      });
+    return start(options).catch((retryError: unknown) => {
+      throw new AggregateError(
+        [error, retryError],
+        `a cluster did not start: ${String(error)}\nThe retry failed too: ${String(retryError)}`,
+        {
+          cause: error,
+        },
+      );
     });
   }
 }
@@ -145,7 +149,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
 async function start(options: ClusterOptions): Promise<Cluster> {
   const { minor, tls } = options;
   const etcd = options.programs?.etcd ?? program('etcd', minor);
-  const folder = temporaryFolder('cluster', options.dataRoot);
+  const directory = temporaryDirectory('cluster', options.dataRoot);
   const scheme = tls === undefined ? 'http' : 'https';
   const members: Member[] = [];
   const learners = new Set<Member>();
@@ -163,7 +167,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       endpoint: proxies.get(name)?.endpoint ?? listen.client,
       peer: network === undefined ? listen.peer : await network.wire(name, listen.peer),
       metrics: `http://127.0.0.1:${metrics}`,
-      dataDir: options.dataDir ?? join(folder, name),
+      dataDir: options.dataDir ?? join(directory, name),
     };
   }
 
@@ -181,13 +185,13 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     await Promise.all(members.map((member) => (options.dataDir === undefined ? member.kill('SIGKILL') : member.stop())));
     for (const member of members) member.rpc.close();
     await Promise.all([network?.close(), ...[...proxies.values()].map((proxy) => proxy.close())]);
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 
   function etcdctl(args: readonly string[], given: EtcdctlOptions = {}): Promise<string> {
     const reads = readsOnly(args);
     if (args[0] === 'member' && !reads && given.endpoints === undefined) return changeMembers(args, given);
-    return patiently(() => etcdctlOnce(args, given), { reads });
+    return retryDuringElections(() => etcdctlOnce(args, given), { reads });
   }
 
   /**
@@ -197,7 +201,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
    */
   async function changeMembers(args: readonly string[], given: EtcdctlOptions = {}): Promise<string> {
     let turn = 0;
-    return patiently(
+    return retryDuringElections(
       () => {
         const voters = voting();
         return etcdctlOnce(args, { ...given, endpoints: [voters[turn++ % voters.length]!.direct] });
@@ -218,7 +222,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     if (tls?.certFile !== undefined) flags.push(`--cert=${tls.certFile}`, `--key=${tls.keyFile}`);
     if (token !== undefined) flags.push(`--user=${ROOT.user}:${ROOT.password}`);
     return run(options.programs?.etcdctl ?? program('etcdctl', minor), [...flags, ...args], {
-      env: { PATH: process.env['PATH'], HOME: folder },
+      env: { PATH: process.env['PATH'], HOME: directory },
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(input === undefined ? {} : { input }),
     });
@@ -249,13 +253,13 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     await until(
       async () => {
         // A learner may have been promoted in the meantime.
-        const asked = running().map(async (member) => {
+        const probes = running().map(async (member) => {
           // A paused member does not respond, and a member that just lost its leader reports none.
           const status = await member.status(2_000).catch(() => undefined);
           return status !== undefined && status.leader === status.memberId ? [{ member, term: status.raftTerm }] : [];
         });
         // A partitioned leader still considers itself the leader, but in an older term.
-        for (const one of (await Promise.all(asked)).flat()) if (found === undefined || one.term > found.term) found = one;
+        for (const one of (await Promise.all(probes)).flat()) if (found === undefined || one.term > found.term) found = one;
         return found !== undefined;
       },
       () => `no member is the leader:\n${logs()}`,
@@ -283,19 +287,19 @@ async function start(options: ClusterOptions): Promise<Cluster> {
 
   async function promote(learner: Member): Promise<void> {
     const memberId = (await learner.status()).memberId.toString(16);
-    let refusal = '';
+    let rejection = '';
     await until(
       () =>
         etcdctl(['member', 'promote', memberId]).then(
           () => true,
           (error: Error) => {
-            refusal = error.message;
+            rejection = error.message;
             // The learner lags briefly after it is added.
-            if (!refusal.includes('in sync with leader')) throw error;
+            if (!rejection.includes('in sync with leader')) throw error;
             return false;
           },
         ),
-      () => `${refusal}\n${logs()}`,
+      () => `${rejection}\n${logs()}`,
       { everyMs: 100 },
     );
     // The leader responds before the new voter has applied the change.
@@ -309,7 +313,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
 
   /** Even a read-only Alarm call goes through raft, so any election affects it. Raising and disarming alarms is idempotent. */
   function alarm(request: Buffer, through?: Member): Promise<Message> {
-    return patiently(async () => (through ?? (await leader())).rpc.call('etcdserverpb.Maintenance/Alarm', request));
+    return retryDuringElections(async () => (through ?? (await leader())).rpc.call('etcdserverpb.Maintenance/Alarm', request));
   }
 
   async function enableAuth(): Promise<void> {
@@ -335,7 +339,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     for (const member of voting()) {
       const rpc = connect(member.direct, { tls });
       try {
-        return await patiently(() => authenticate(rpc, ROOT.user, ROOT.password), { reads: false, timeoutMs: 5_000 });
+        return await retryDuringElections(() => authenticate(rpc, ROOT.user, ROOT.password), { reads: false, timeoutMs: 5_000 });
       } catch (error) {
         failure = error as Error;
       } finally {
@@ -376,7 +380,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     fill: (fillOptions) => fill(connections(), fillOptions),
     writer: (writerOptions) => startWriter(connections(), writerOptions),
     async revision() {
-      const reply = await patiently(() => members[0]!.rpc.call('etcdserverpb.KV/Range', encode([1, '/revision'], [9, 1])));
+      const reply = await retryDuringElections(() => members[0]!.rpc.call('etcdserverpb.KV/Range', encode([1, '/revision'], [9, 1])));
       return integer(messages(reply, 1)[0]!, 3);
     },
     alarms: async () => readAlarms(await alarm(Buffer.alloc(0))),
@@ -454,7 +458,7 @@ function commonFlags({
   flags = [],
 }: ClusterOptions): string[] {
   // A single member elects itself as soon as its timeout expires, and cannot lose a vote on a busy host.
-  const common = changing ? [ANY_TIME] : members === 1 && !growing ? [...QUICK_ELECTION] : [];
+  const common = changing ? [NO_RECONFIG_CHECK] : members === 1 && !growing ? [...QUICK_ELECTION] : [];
   if (quotaBackendBytes !== undefined) common.push(`--quota-backend-bytes=${quotaBackendBytes}`);
   // Use the lowest cost: the default takes 64 times as much work per authentication.
   if (auth) common.push('--bcrypt-cost=4');

@@ -5,11 +5,11 @@ import type { ClusterConfig, Config, MaintenanceConfig } from '../../src/config/
 import type { ProgressEvent } from '../../src/context.ts';
 import type { Clock } from '../../src/daemon/clock.ts';
 import type { ClusterContext } from '../../src/daemon/cluster-context.ts';
-import { ClusterRunner, type ClusterStatus } from '../../src/daemon/cluster-runner.ts';
+import { ClusterController, type ClusterStatus } from '../../src/daemon/cluster-runner.ts';
 import { JobQueue } from '../../src/daemon/job-queue.ts';
-import type { JobRequest, JobResult, Verb } from '../../src/daemon/jobs.ts';
+import type { JobRequest, JobResult, JobKind } from '../../src/daemon/jobs.ts';
 import type { ElectionState, LeadershipState } from '../../src/daemon/leadership.ts';
-import type { SurveyResult } from '../../src/backup/survey.ts';
+import type { BackupInventory } from '../../src/backup/survey.ts';
 import { WardenError } from '../../src/errors.ts';
 import type { Logger } from '../../src/telemetry/logger.ts';
 import { createMetrics } from '../../src/telemetry/metrics.ts';
@@ -66,7 +66,7 @@ export async function settle(): Promise<void> {
 export interface FakeJob {
   readonly job: JobRequest;
   readonly signal: AbortSignal;
-  readonly hurry: AbortSignal;
+  readonly yieldSignal: AbortSignal;
   progress(event: ProgressEvent): void;
   /** Reports that the job is blocked on a hung disk. */
   stuck(): void;
@@ -82,22 +82,22 @@ export function fakeJobs(auto: (job: JobRequest) => unknown = () => undefined) {
   const started: FakeJob[] = [];
   const run = (
     job: JobRequest,
-    hooks: { signal: AbortSignal; hurry?: AbortSignal; progress?: (event: ProgressEvent) => void; stuck?: () => void },
+    hooks: { signal: AbortSignal; yieldSignal?: AbortSignal; progress?: (event: ProgressEvent) => void; stuck?: () => void },
   ): Promise<unknown> => {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const { signal, hurry = signal } = hooks;
-    started.push({ job, signal, hurry, progress: (event) => hooks.progress?.(event), stuck: () => hooks.stuck?.(), resolve, reject });
+    const { signal, yieldSignal = signal } = hooks;
+    started.push({ job, signal, yieldSignal, progress: (event) => hooks.progress?.(event), stuck: () => hooks.stuck?.(), resolve, reject });
     hooks.signal.addEventListener('abort', () => reject(hooks.signal.reason as Error), { once: true });
     try {
-      const answer = auto(job);
-      if (answer !== undefined && answer !== NEVER) resolve(answer);
+      const result = auto(job);
+      if (result !== undefined && result !== NEVER) resolve(result);
     } catch (error) {
       reject(error);
     }
     return promise;
   };
-  const verbs = (): string[] => started.map(({ job }) => job.verb);
-  return { run, started, verbs, backups: () => started.filter(({ job }) => job.verb === 'backup') };
+  const jobKinds = (): string[] => started.map(({ job }) => job.verb);
+  return { run, started, verbs: jobKinds, backups: () => started.filter(({ job }) => job.verb === 'backup') };
 }
 
 /** The context passed to the parts of a cluster runner. This daemon is the active one unless the test changes that. */
@@ -105,7 +105,7 @@ export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: Fak
   const clock = fakeClock(startMs);
   const jobs = fakeJobs((job) => auto?.(job, clock));
   const metrics = createMetrics();
-  const { logger, lines, said } = recordingLogger();
+  const { logger, lines, logged } = recordingLogger();
   const queue = new JobQueue(jobs.run, clock, metrics);
   const stopping = new AbortController();
   let leadership: LeadershipState | undefined = { role: 'leader' };
@@ -127,7 +127,7 @@ export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: Fak
     queue,
     metrics,
     lines,
-    said,
+    said: logged,
     lead: (state: LeadershipState | undefined) => (leadership = state),
     stop: () => stopping.abort(),
     wakes: () => wakes,
@@ -135,7 +135,7 @@ export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: Fak
 }
 
 /** Results of jobs that find nothing to do. */
-export const EMPTY: { readonly [V in Verb]?: JobResult<V> } = {
+export const EMPTY: { readonly [V in JobKind]?: JobResult<V> } = {
   prune: { cluster: 'prod', dryRun: false, lines: [], skipped: [], remarks: [] },
   sweep: { removed: [], failed: [] },
   prove: { cluster: 'prod', lines: [] },
@@ -160,17 +160,25 @@ export async function runCluster(
     startMs: number;
   },
 ) {
-  const { context, clock, jobs, queue, metrics, lines, said } = fakeContext(options.startMs, (job, now) => {
-    const answer = options.answer?.(job, now);
-    if (answer !== undefined) return answer;
-    if (job.verb === 'survey') return surveyResult(options.newestMs ?? options.startMs - 30 * 60_000);
+  const {
+    context,
+    clock,
+    jobs,
+    queue,
+    metrics,
+    lines,
+    said: logged,
+  } = fakeContext(options.startMs, (job, now) => {
+    const result = options.answer?.(job, now);
+    if (result !== undefined) return result;
+    if (job.verb === 'survey') return inventoryResult(options.newestMs ?? options.startMs - 30 * 60_000);
     return EMPTY[job.verb];
   });
   const stop = new AbortController();
   let wake = new AbortController();
-  let looks = 0;
+  let probes = 0;
   let lead: (state: ElectionState) => void = () => {};
-  const runner = new ClusterRunner(options.config ?? clusterConfig(), stateDir, {
+  const runner = new ClusterController(options.config ?? clusterConfig(), stateDir, {
     ...context,
     wake: () => wake.abort(),
     startLeadership: (_cluster, _logger, onChange) => {
@@ -179,7 +187,7 @@ export async function runCluster(
       return () => Promise.resolve();
     },
     observe: () => {
-      looks += 1;
+      probes += 1;
       return Promise.reject(new Error('no member responds'));
     },
     readQuota: () => Promise.reject(new Error('no member responds')),
@@ -198,10 +206,10 @@ export async function runCluster(
     clock,
     jobs,
     lines,
-    said,
+    said: logged,
     lead: (state: ElectionState) => lead(state),
     /** Returns how often the runner probed the members. */
-    looks: () => looks,
+    looks: () => probes,
     metric: async (name: string, labels = ''): Promise<number | undefined> => {
       const line = (await metrics.text()).split('\n').find((one) => one.startsWith(`${name}{`) && one.includes(labels));
       return line === undefined ? undefined : Number(line.split(' ').at(-1));
@@ -216,7 +224,7 @@ export async function runCluster(
 
 /** A cluster with a backup at `newestMs` and nothing else to report. */
 export function clusterStatus(newestMs: number | undefined, part: Partial<ClusterStatus> = {}): ClusterStatus {
-  const { newest, newestComplete, unaccepted, proof } = surveyResult(newestMs);
+  const { newest, newestComplete, unaccepted, proof } = inventoryResult(newestMs);
   return {
     cluster: 'prod',
     leadership: { role: 'leader' },
@@ -225,7 +233,7 @@ export function clusterStatus(newestMs: number | undefined, part: Partial<Cluste
     running: undefined,
     newest,
     newestComplete,
-    survey: surveyResult(),
+    inventory: inventoryResult(),
     unaccepted,
     disagreement: proof.disagreement,
     consecutiveFailures: 0,
@@ -234,7 +242,7 @@ export function clusterStatus(newestMs: number | undefined, part: Partial<Cluste
     drills: { enabled: true, maxAgeMs: 3_600_000, nextMs: undefined, running: undefined, stores: [] },
     observation: undefined,
     forecast: undefined,
-    examination: undefined,
+    doctorRun: undefined,
     leaderChanges: { hour: 0, day: 0, newest: undefined },
     protectionSinceMs: undefined,
     ...part,
@@ -259,7 +267,7 @@ export function backupResult(part: Partial<BackupResult> = {}): BackupResult {
   };
 }
 
-export function surveyResult(newestMs?: number, part: Partial<SurveyResult> = {}): SurveyResult {
+export function inventoryResult(newestMs?: number, part: Partial<BackupInventory> = {}): BackupInventory {
   const newest =
     newestMs === undefined
       ? undefined
@@ -338,7 +346,7 @@ export function daemonConfig(stateDir: string, clusters: readonly ClusterConfig[
 export function recordingLogger(): {
   logger: Logger;
   lines: { level: string; message: string; fields: Readonly<Record<string, unknown>> }[];
-  said: (part: string) => boolean;
+  logged: (part: string) => boolean;
 } {
   const lines: { level: string; message: string; fields: Readonly<Record<string, unknown>> }[] = [];
   const make = (bound: Readonly<Record<string, unknown>>): Logger => {
@@ -352,5 +360,5 @@ export function recordingLogger(): {
       child: (fields) => make({ ...bound, ...fields }),
     };
   };
-  return { logger: make({}), lines, said: (part) => lines.some(({ message }) => message.includes(part)) };
+  return { logger: make({}), lines, logged: (part) => lines.some(({ message }) => message.includes(part)) };
 }

@@ -12,7 +12,7 @@ import { silentLogger } from '../../src/telemetry/logger.ts';
 
 const TRAILER = 32;
 
-export const WHOLE: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'none' };
+export const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'none' };
 
 export function restoreContext(signal: AbortSignal = new AbortController().signal): RestoreContext {
   return { logger: silentLogger, signal, progress: () => undefined, now: () => new Date() };
@@ -69,9 +69,9 @@ export async function buildDataDir(options: {
 }): Promise<BuiltDatabase> {
   const { source, dataDir, member, cluster, minor, content, acceptSuspect = false } = options;
   const [snap, wal] = [join(dataDir, 'member/snap'), join(dataDir, 'member/wal')];
-  for (const folder of [snap, wal]) mkdirSync(folder, { recursive: true, mode: 0o700 });
+  for (const directory of [snap, wal]) mkdirSync(directory, { recursive: true, mode: 0o700 });
   const path = join(snap, 'db');
-  const built = await buildDatabase({ source, path, cluster, content, minor, acceptSuspect, scratchFolder: dataDir }, restoreContext());
+  const built = await buildDatabase({ source, path, cluster, content, minor, acceptSuspect, scratchDirectory: dataDir }, restoreContext());
   const own = cluster.members.find(({ name }) => name === member)!;
   writeFileSync(join(wal, WAL_FILE_NAME), encodeWal(own, cluster, minor), { mode: 0o600 });
   truncateSync(join(wal, WAL_FILE_NAME), WAL_FILE_BYTES);

@@ -10,29 +10,29 @@ export interface DebianRoot {
   /** Runs a command chrooted in the root directory. */
   run(...command: string[]): Promise<string>;
   /** Returns the systemd commands that the scripts have run since the last call. */
-  asked(): string[];
+  systemdCalls(): string[];
 }
 
-const ASKED = '/run/asked';
+const CALL_LOG = '/run/asked';
 
 /** @param programs binaries on this host whose shared libraries the installed binary needs */
 export function debianRoot(root: string, programs: readonly string[]): DebianRoot {
   const path = (inside: string): string => join(root, inside);
-  const place = (from: string, inside: string): void => {
+  const copyIn = (from: string, inside: string): void => {
     mkdirSync(dirname(path(inside)), { recursive: true });
     if (!existsSync(path(inside))) copyFileSync(from, path(inside));
   };
   // This directory exists when systemd is running.
-  for (const folder of ['/run/systemd/system', '/var/lib/dpkg/info', '/var/lib/dpkg/updates', '/usr/bin', '/tmp'])
-    mkdirSync(path(folder), { recursive: true });
+  for (const directory of ['/run/systemd/system', '/var/lib/dpkg/info', '/var/lib/dpkg/updates', '/usr/bin', '/tmp'])
+    mkdirSync(path(directory), { recursive: true });
   writeFileSync(path('/var/lib/dpkg/status'), '');
-  place('/bin/sh', '/bin/sh');
-  place('/bin/rm', '/bin/rm');
-  place('/usr/bin/install', '/usr/bin/install');
+  copyIn('/bin/sh', '/bin/sh');
+  copyIn('/bin/rm', '/bin/rm');
+  copyIn('/usr/bin/install', '/usr/bin/install');
   for (const program of ['/bin/sh', '/bin/rm', '/usr/bin/install', ...programs])
-    for (const [, library] of execFileSync('ldd', [program], { encoding: 'utf8' }).matchAll(/(\/\S+) \(0x/g)) place(library!, library!);
+    for (const [, library] of execFileSync('ldd', [program], { encoding: 'utf8' }).matchAll(/(\/\S+) \(0x/g)) copyIn(library!, library!);
   for (const command of ['systemctl', 'deb-systemd-invoke']) {
-    writeFileSync(path(`/usr/bin/${command}`), `#!/bin/sh\necho ${command} "$@" >> ${ASKED}\n`);
+    writeFileSync(path(`/usr/bin/${command}`), `#!/bin/sh\necho ${command} "$@" >> ${CALL_LOG}\n`);
     chmodSync(path(`/usr/bin/${command}`), 0o755);
   }
   return {
@@ -40,9 +40,9 @@ export function debianRoot(root: string, programs: readonly string[]): DebianRoo
     // The libraries are not installed as packages here.
     dpkg: (...args) => run('dpkg', [`--root=${root}`, '--force-depends', ...args], { cwd: '/', env: process.env }),
     run: (...command) => run('chroot', [root, ...command], { cwd: '/', env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } }),
-    asked() {
-      const lines = existsSync(path(ASKED)) ? readFileSync(path(ASKED), 'utf8').split('\n').filter(Boolean) : [];
-      writeFileSync(path(ASKED), '');
+    systemdCalls() {
+      const lines = existsSync(path(CALL_LOG)) ? readFileSync(path(CALL_LOG), 'utf8').split('\n').filter(Boolean) : [];
+      writeFileSync(path(CALL_LOG), '');
       return lines;
     },
   };

@@ -16,7 +16,7 @@ export function testKey(kind: TestKey['kind'], name: string, letter = name): Tes
 }
 
 /** @param etcdKey the full key, which aesgcm authenticates */
-export function sealedValue({ kind, name, key }: TestKey, etcdKey: string, plain: Buffer): Buffer {
+export function encryptedValue({ kind, name, key }: TestKey, etcdKey: string, plain: Buffer): Buffer {
   const prefix = Buffer.from(`k8s:enc:${kind}:v1:${name}:`);
   if (kind === 'secretbox') {
     const nonce = randomBytes(24);

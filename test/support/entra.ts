@@ -9,7 +9,7 @@ export interface Entra extends AsyncDisposable {
   /** The value for AZURE_AUTHORITY_HOST. */
   readonly authority: string;
   /** The value for IDENTITY_ENDPOINT and AZURE_POD_IDENTITY_AUTHORITY_HOST. */
-  readonly machine: string;
+  readonly identityEndpoint: string;
   /** The received requests, with their paths and their query and body fields. */
   readonly requests: readonly { readonly path: string; readonly fields: Readonly<Record<string, string>> }[];
   /** Responds with this error instead of a token. */
@@ -20,7 +20,7 @@ export async function startEntra(certificate: { readonly cert: string; readonly 
   const requests: { path: string; fields: Record<string, string> }[] = [];
   let refusal: object | undefined;
 
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async function respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? '/', 'https://entra');
     const fields = Object.fromEntries([...url.searchParams, ...new URLSearchParams(await text(request))]);
     requests.push({ path: url.pathname, fields });
@@ -44,7 +44,7 @@ export async function startEntra(certificate: { readonly cert: string; readonly 
     response.end(JSON.stringify(isDocument ? document : (refusal ?? token)));
   }
 
-  const listener = (request: IncomingMessage, response: ServerResponse): void => void answer(request, response);
+  const listener = (request: IncomingMessage, response: ServerResponse): void => void respond(request, response);
   const servers = [createServer(certificate, listener), createPlainServer(listener)];
   const [port, plainPort] = await Promise.all(
     servers.map(async (server) => {
@@ -55,7 +55,7 @@ export async function startEntra(certificate: { readonly cert: string; readonly 
   const authority = `https://127.0.0.1:${port}`;
   return {
     authority,
-    machine: `http://127.0.0.1:${plainPort}`,
+    identityEndpoint: `http://127.0.0.1:${plainPort}`,
     requests,
     refuse: (error) => void (refusal = error),
     async [Symbol.asyncDispose]() {

@@ -65,7 +65,7 @@ export interface FakeMember extends AsyncDisposable {
   /** The MemberList response; by default only this member. */
   members: { readonly id: bigint; readonly name: string; readonly clientUrls: readonly string[]; readonly isLearner?: boolean }[];
   /** Overrides the default response per method (`etcdserverpb.KV/Range`). Throw a GrpcFailure to fail, or never resolve to hang. */
-  readonly answers: Map<string, (request: Message, metadata: Metadata) => Buffer | Promise<Buffer>>;
+  readonly handlers: Map<string, (request: Message, metadata: Metadata) => Buffer | Promise<Buffer>>;
   /** Every call so far, in the order of arrival. */
   readonly calls: readonly { readonly method: string; readonly request: Message; readonly metadata: Metadata }[];
   count(method: string): number;
@@ -101,7 +101,7 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
   const stopping = new AbortController();
   const memberId = options.memberId ?? 0x8e9e05c52164694dn;
 
-  const usual: Record<string, () => Buffer> = {
+  const defaultHandlers: Record<string, () => Buffer> = {
     'etcdserverpb.Maintenance/Status': () => statusReply(member),
     'etcdserverpb.Maintenance/Alarm': () => encode([1, member.header()]),
     'etcdserverpb.Maintenance/Defragment': () => encode([1, member.header()]),
@@ -127,16 +127,16 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
         done({ code: Code.UNAUTHENTICATED, details: 'etcdserver: invalid auth token' });
         return;
       }
-      void answerCall(done, async () => member.answers.get(method)?.(request, call.metadata) ?? usual[method]!());
+      void respondToCall(done, async () => member.handlers.get(method)?.(request, call.metadata) ?? defaultHandlers[method]!());
     };
   }
 
   async function streamSnapshot(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
     const method = 'etcdserverpb.Maintenance/Snapshot';
     calls.push({ method, request: decode(call.request), metadata: call.metadata });
-    await member.answers.get(method)?.(decode(call.request), call.metadata);
+    await member.handlers.get(method)?.(decode(call.request), call.metadata);
     if (member.snapshot === undefined) throw new GrpcFailure(Code.UNIMPLEMENTED, 'this fake has no snapshot');
-    await playSnapshot(call, member.snapshot, stopping.signal);
+    await sendSnapshot(call, member.snapshot, stopping.signal);
   }
 
   /** Every lease stays alive as long as this member runs. */
@@ -150,15 +150,15 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
   }
 
   const bytes = { requestSerialize: identity, requestDeserialize: identity, responseSerialize: identity, responseDeserialize: identity };
-  for (const service of new Set(Object.keys(usual).map((method) => method.split('/')[0]!))) {
-    const methods = Object.keys(usual).filter((method) => method.startsWith(`${service}/`));
+  for (const service of new Set(Object.keys(defaultHandlers).map((method) => method.split('/')[0]!))) {
+    const methods = Object.keys(defaultHandlers).filter((method) => method.startsWith(`${service}/`));
     const definition = methods.map((path) => [path, { path: `/${path}`, requestStream: false, responseStream: false, ...bytes }]);
     const handlers = methods.map((path) => [path, unary(path)]);
     if (service === 'etcdserverpb.Maintenance') {
       definition.push(['Snapshot', { path: `/${service}/Snapshot`, requestStream: false, responseStream: true, ...bytes }]);
       handlers.push([
         'Snapshot',
-        (call: ServerWritableStream<Buffer, Buffer>): void => void answerStream(call, streamSnapshot(call)),
+        (call: ServerWritableStream<Buffer, Buffer>): void => void respondToStream(call, streamSnapshot(call)),
       ] as never);
     }
     if (service === 'etcdserverpb.Lease') {
@@ -202,7 +202,7 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
     },
     token: undefined,
     members: [{ id: memberId, name, clientUrls: [endpoint] }],
-    answers: new Map(),
+    handlers: new Map(),
     calls,
     count: (method) => calls.filter((call) => call.method === method).length,
     header: () => encode([1, member.clusterId], [2, member.memberId], [3, member.revision], [4, member.status.raftTerm]),
@@ -212,7 +212,7 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
   return member;
 }
 
-async function playSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: SnapshotScript, signal: AbortSignal): Promise<void> {
+async function sendSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: SnapshotScript, signal: AbortSignal): Promise<void> {
   const {
     database,
     blobBytes = BLOB_BYTES,
@@ -233,7 +233,7 @@ async function playSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: 
     const fields: Field[] = [[2, script.constantRemaining ?? Math.max(0, remaining)]];
     if (blob.length > 0) fields.push([3, blob]);
     if (version !== undefined) fields.push([4, version]);
-    if (!call.write(encode(...fields)) && !call.cancelled) await room(call);
+    if (!call.write(encode(...fields)) && !call.cancelled) await waitForDrain(call);
     if (call.cancelled) throw new GrpcFailure(Code.CANCELLED, 'the client has gone');
   }
 
@@ -244,7 +244,7 @@ async function playSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: 
       for (let count = 0; count < emptyBlobs; count++) await send(Buffer.alloc(0), database.length - at);
     if (at === endAt) return;
     if (at === failAt?.bytes) throw new GrpcFailure(failAt.code ?? Code.UNAVAILABLE, failAt.details ?? 'the member is stopping');
-    if (at === stallAt) await gone(call, signal);
+    if (at === stallAt) await rejectOnDisconnect(call, signal);
     if (at >= sent.length) break;
     const to = Math.min(sent.length, at + blobBytes, ...stops.filter((stop) => stop > at));
     await send(sent.subarray(at, to), database.length - to);
@@ -253,15 +253,15 @@ async function playSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: 
   if (script.omitTrailer !== true) await send(script.trailer ?? createHash('sha256').update(database).digest(), 0);
 }
 
-async function answerCall(done: sendUnaryData<Buffer>, answer: () => Promise<Buffer>): Promise<void> {
+async function respondToCall(done: sendUnaryData<Buffer>, respond: () => Promise<Buffer>): Promise<void> {
   try {
-    done(null, await answer());
+    done(null, await respond());
   } catch (error) {
     done({ code: error instanceof GrpcFailure ? error.code : Code.UNKNOWN, details: (error as Error).message });
   }
 }
 
-async function answerStream(call: ServerWritableStream<Buffer, Buffer>, streaming: Promise<void>): Promise<void> {
+async function respondToStream(call: ServerWritableStream<Buffer, Buffer>, streaming: Promise<void>): Promise<void> {
   try {
     await streaming;
     call.end();
@@ -272,7 +272,7 @@ async function answerStream(call: ServerWritableStream<Buffer, Buffer>, streamin
 }
 
 /** Resolves when the client accepts more data or has disconnected. */
-function room(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
+function waitForDrain(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
   return new Promise((resolve) => {
     function done(): void {
       for (const event of ['drain', 'cancelled', 'close']) call.off(event, done);
@@ -282,7 +282,7 @@ function room(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
   });
 }
 
-function gone(call: ServerWritableStream<Buffer, Buffer>, signal: AbortSignal): Promise<void> {
+function rejectOnDisconnect(call: ServerWritableStream<Buffer, Buffer>, signal: AbortSignal): Promise<void> {
   return new Promise((_resolve, reject) => {
     const end = (): void => reject(new GrpcFailure(Code.CANCELLED, 'the client has gone'));
     call.once('cancelled', end);

@@ -2,7 +2,7 @@ import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 export interface FakeProcess {
-  readonly words: readonly string[];
+  readonly argv: readonly string[];
   /** Omit this to simulate an environment that only another user can read. */
   readonly environment?: readonly string[];
   /** The files in the process's root directory, which is also its working directory. */
@@ -12,20 +12,20 @@ export interface FakeProcess {
 }
 
 /** Writes a process's entries to a directory that stands in for /proc. */
-export function fakeProcess(proc: string, pid: number, { words, environment, files = {}, addresses }: FakeProcess): void {
-  const folder = join(proc, String(pid));
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(join(folder, 'files'), { recursive: true });
+export function fakeProcess(proc: string, pid: number, { argv, environment, files = {}, addresses }: FakeProcess): void {
+  const directory = join(proc, String(pid));
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(join(directory, 'files'), { recursive: true });
   const joined = (list: readonly string[]): string => list.map((one) => `${one}\0`).join('');
-  writeFileSync(join(folder, 'cmdline'), joined(words));
-  if (environment !== undefined) writeFileSync(join(folder, 'environ'), joined(environment));
+  writeFileSync(join(directory, 'cmdline'), joined(argv));
+  if (environment !== undefined) writeFileSync(join(directory, 'environ'), joined(environment));
   for (const [name, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, 'files', name)), { recursive: true });
-    writeFileSync(join(folder, 'files', name), content);
+    mkdirSync(dirname(join(directory, 'files', name)), { recursive: true });
+    writeFileSync(join(directory, 'files', name), content);
   }
-  for (const link of ['root', 'cwd']) symlinkSync('files', join(folder, link));
-  if (addresses === undefined) symlinkSync('../self/net', join(folder, 'net'));
-  else writeNetwork(folder, addresses);
+  for (const link of ['root', 'cwd']) symlinkSync('files', join(directory, link));
+  if (addresses === undefined) symlinkSync('../self/net', join(directory, 'net'));
+  else writeNetwork(directory, addresses);
 }
 
 /** Writes the network namespace of the process that reads the directory. */
@@ -33,9 +33,9 @@ export function fakeNetwork(proc: string, addresses: readonly string[]): void {
   writeNetwork(join(proc, 'self'), addresses);
 }
 
-function writeNetwork(folder: string, addresses: readonly string[]): void {
-  mkdirSync(join(folder, 'net'), { recursive: true });
-  writeFileSync(join(folder, 'net', 'dev'), '');
+function writeNetwork(directory: string, addresses: readonly string[]): void {
+  mkdirSync(join(directory, 'net'), { recursive: true });
+  writeFileSync(join(directory, 'net', 'dev'), '');
   const lines = ['127.0.0.1', ...addresses].map((address) => `     |-- ${address}\n        /32 host LOCAL\n`);
-  writeFileSync(join(folder, 'net', 'fib_trie'), `Local:\n${lines.join('')}`);
+  writeFileSync(join(directory, 'net', 'fib_trie'), `Local:\n${lines.join('')}`);
 }

@@ -24,19 +24,19 @@ export interface FakeSystemd extends AsyncDisposable {
   calls(): readonly string[];
 }
 
-export async function fakeSystemd(folder: string): Promise<FakeSystemd> {
-  const bin = join(folder, 'bin');
+export async function fakeSystemd(directory: string): Promise<FakeSystemd> {
+  const bin = join(directory, 'bin');
   mkdirSync(bin, { recursive: true });
-  const units = new Map<string, (words: readonly string[]) => Promise<Reply>>();
+  const units = new Map<string, (argv: readonly string[]) => Promise<Reply>>();
   const calls: string[] = [];
-  const server = await listening(async (words) => {
-    calls.push(words.join(' '));
-    const answer = [...units].find(([name]) => words.includes(name) || words.includes(name.replace(/\.service$/, '')))?.[1];
-    return answer === undefined ? { code: 4, out: 'LoadState=not-found\n' } : answer(words);
+  const server = await startServer(async (argv) => {
+    calls.push(argv.join(' '));
+    const respond = [...units].find(([name]) => argv.includes(name) || argv.includes(name.replace(/\.service$/, '')))?.[1];
+    return respond === undefined ? { code: 4, out: 'LoadState=not-found\n' } : respond(argv);
   });
   const { port } = server.address() as { port: number };
   for (const name of ['systemctl', 'journalctl']) {
-    writeFileSync(join(bin, name), askingScript(name, port));
+    writeFileSync(join(bin, name), clientScript(name, port));
     chmodSync(join(bin, name), 0o755);
   }
   return {
@@ -44,12 +44,12 @@ export async function fakeSystemd(folder: string): Promise<FakeSystemd> {
     calls: () => calls,
     unit(cluster, member, flags = [], name = `etcd-${units.size + 1}`) {
       const unit = `${name}.service`;
-      const environmentFile = join(folder, `${unit}.env`);
+      const environmentFile = join(directory, `${unit}.env`);
       writeFileSync(
         environmentFile,
         `# etcd\nETCD_NAME="${member.name}"\nETCD_INITIAL_CLUSTER="${initialClusterOf(cluster)}"\n# joins only with existing\nETCD_INITIAL_CLUSTER_STATE="new"\nETCD_HEARTBEAT_INTERVAL=100\n`,
       );
-      units.set(unit, (words) => act(words, environmentFile, cluster, member, flags));
+      units.set(unit, (argv) => runUnitCommand(argv, environmentFile, cluster, member, flags));
       return { unit, environmentFile };
     },
     [Symbol.asyncDispose]: async () => void server.close(),
@@ -61,15 +61,15 @@ interface Reply {
   readonly out: string;
 }
 
-async function act(
-  [called, verb]: readonly string[],
+async function runUnitCommand(
+  [tool, subcommand]: readonly string[],
   environmentFile: string,
   cluster: Cluster,
   member: Member,
   flags: readonly string[],
 ): Promise<Reply> {
   const running = member.running();
-  switch (called === 'journalctl' ? 'log' : verb) {
+  switch (tool === 'journalctl' ? 'log' : subcommand) {
     case 'log':
       return { code: 0, out: member.output() };
     case 'is-active':
@@ -79,7 +79,7 @@ async function act(
       return { code: 0, out: '' };
     case 'restart':
     case 'start': {
-      if (running && verb === 'start') return { code: 0, out: '' };
+      if (running && subcommand === 'start') return { code: 0, out: '' };
       // Only SIGKILL stops a paused process, and systemd eventually sends it too.
       if (running) await member.kill('SIGKILL');
       const environment = Object.fromEntries(
@@ -102,7 +102,7 @@ async function act(
  * The script sends its argument count and arguments, and receives an exit code and output. It uses Bash because the
  * product calls it often and Node starts slowly.
  */
-function askingScript(name: string, port: number): string {
+function clientScript(name: string, port: number): string {
   return `#!/bin/bash
 exec 3<>/dev/tcp/127.0.0.1/${port} || exit 1
 printf '%s\\0' $(($# + 1)) ${name} "$@" >&3
@@ -112,15 +112,15 @@ exit "$code"
 `;
 }
 
-async function listening(answer: (words: readonly string[]) => Promise<Reply>): Promise<Server> {
+async function startServer(respond: (argv: readonly string[]) => Promise<Reply>): Promise<Server> {
   const server = createServer((socket) => {
     let received = '';
     // The product kills a command that takes too long.
     socket.on('error', () => undefined);
     socket.setEncoding('utf8').on('data', (text: string) => {
-      const [count, ...words] = (received += text).split('\0').slice(0, -1);
-      if (words.length !== Number(count)) return;
-      answer(words).then(
+      const [count, ...argv] = (received += text).split('\0').slice(0, -1);
+      if (argv.length !== Number(count)) return;
+      respond(argv).then(
         ({ code, out }) => socket.end(`${code}\n${out}`),
         (error: Error) => socket.end(`1\n${error.message}`),
       );

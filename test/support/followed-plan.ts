@@ -44,8 +44,8 @@ export interface PrintedPlan extends Pick<RestorePlan, 'steps' | 'members'> {
 /** @param flags the flags needed to reach the members */
 export async function planFor(cluster: Cluster, { paste, store }: Shell, flags = ''): Promise<PrintedPlan> {
   const data = join(dirname(cluster.members[0]!.dataDir), '{member}');
-  const words = `--latest --plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
-  return JSON.parse(await paste(`etcd-warden restore ${words} ${flags}`)) as PrintedPlan;
+  const args = `--latest --plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
+  return JSON.parse(await paste(`etcd-warden restore ${args} ${flags}`)) as PrintedPlan;
 }
 
 export interface FollowedPlan extends AsyncDisposable {
@@ -64,7 +64,7 @@ export async function follow(
   { stop, flags = '', tls }: { readonly stop?: () => Promise<void>; readonly flags?: string; readonly tls?: TlsFiles } = {},
 ): Promise<FollowedPlan> {
   const started: Running[] = [];
-  const end = async (): Promise<void> => {
+  const stopAll = async (): Promise<void> => {
     await Promise.all(started.map((each) => each.stop()));
   };
   try {
@@ -76,7 +76,7 @@ export async function follow(
         else await paste(line);
     }
   } catch (error) {
-    await end();
+    await stopAll();
     throw error;
   }
   const rpc = connect(members[0]!.clientUrls[0]!, { tls });
@@ -84,7 +84,7 @@ export async function follow(
     rpc,
     async [Symbol.asyncDispose]() {
       rpc.close();
-      await end();
+      await stopAll();
     },
   };
 }

@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 /**
  * The shell exits with the test process, however that exits. A disk that stayed frozen would block processes in
  * uninterruptible sleep, so it is always unfrozen: after the tests, and after a timeout.
  */
-const KEEPER = `
+const DISK_SCRIPT = `
 trap '' INT TERM HUP
 truncate -s 64M "$1/image" && mkfs.ext4 -q "$1/image" && mount -o loop "$1/image" "$1/disk" && echo ready || exit 1
 thaw() { fsfreeze -u "$1/disk" 2>/dev/null; }
@@ -31,38 +31,38 @@ rm -rf "$1"
 export const canFreeze =
   process.geteuid?.() === 0 && spawnSync('losetup', ['--find']).status === 0 && spawnSync('fsfreeze', ['--version']).status === 0;
 
-export interface FrozenDisk extends AsyncDisposable {
+export interface FreezableDisk extends AsyncDisposable {
   /** The mount point of a dedicated ext4 file system. */
   readonly path: string;
   /** Makes writes to the disk hang in the kernel, as on a hung NFS mount. */
   freeze(): Promise<void>;
-  thaw(): Promise<void>;
+  resume(): Promise<void>;
 }
 
-/** @param longestSeconds the disk is unfrozen automatically after this time */
-export async function mountDisk(longestSeconds = 60): Promise<FrozenDisk> {
-  const folder = temporaryFolder('disk');
-  const path = join(folder, 'disk');
+/** @param timeoutSeconds the disk is unfrozen automatically after this time */
+export async function mountDisk(timeoutSeconds = 60): Promise<FreezableDisk> {
+  const directory = temporaryDirectory('disk');
+  const path = join(directory, 'disk');
   mkdirSync(path);
-  const keeper = spawn('bash', ['-c', KEEPER, 'bash', folder, String(longestSeconds)], {
+  const shell = spawn('bash', ['-c', DISK_SCRIPT, 'bash', directory, String(timeoutSeconds)], {
     stdio: ['pipe', 'pipe', 'inherit'],
     detached: true,
   });
-  const answers = createInterface(keeper.stdout)[Symbol.asyncIterator]();
-  if ((await answers.next()).value !== 'ready') throw new Error('the disk for this test could not be mounted');
-  const tell = async (order: string): Promise<void> => {
-    keeper.stdin.write(`${order}\n`);
-    await answers.next();
+  const replies = createInterface(shell.stdout)[Symbol.asyncIterator]();
+  if ((await replies.next()).value !== 'ready') throw new Error('the disk for this test could not be mounted');
+  const send = async (command: string): Promise<void> => {
+    shell.stdin.write(`${command}\n`);
+    await replies.next();
   };
   return {
     path,
-    freeze: () => tell('freeze'),
-    thaw: () => tell('thaw'),
+    freeze: () => send('freeze'),
+    resume: () => send('thaw'),
     async [Symbol.asyncDispose]() {
-      const ended = once(keeper, 'exit');
-      keeper.stdin.end();
-      await ended;
-      removeFolder(folder);
+      const exited = once(shell, 'exit');
+      shell.stdin.end();
+      await exited;
+      removeDirectory(directory);
     },
   };
 }

@@ -6,7 +6,7 @@ import type { S3StoreConfig } from '../../src/config/types.ts';
 import { program } from '../../tools/programs.ts';
 import type { ClusterTls } from './cluster.ts';
 import { freePorts, startProcess, until, type Running } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 export interface GatewayOptions {
   /** Keeps old object versions in buckets that enable versioning. Object lock requires it. */
@@ -57,9 +57,9 @@ export async function startGateway(options: GatewayOptions = {}): Promise<Gatewa
 }
 
 async function start({ versioning = false, tls, virtualDomain, keepAlive = false, dataRoot, readOnly }: GatewayOptions): Promise<Gateway> {
-  const folder = temporaryFolder('gateway', dataRoot);
-  const root = readOnly?.root ?? join(folder, 'buckets');
-  const versions = join(folder, 'versions');
+  const directory = temporaryDirectory('gateway', dataRoot);
+  const root = readOnly?.root ?? join(directory, 'buckets');
+  const versions = join(directory, 'versions');
   mkdirSync(root, { recursive: true });
   mkdirSync(versions);
   const [port] = (await freePorts(1)) as [number];
@@ -85,11 +85,11 @@ async function start({ versioning = false, tls, virtualDomain, keepAlive = false
     client.destroy();
     running.kill('SIGKILL');
     await running.exited.catch(() => undefined);
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 
   try {
-    await listening(running, client);
+    await waitUntilListening(running, client);
   } catch (error) {
     await stop();
     throw error;
@@ -113,7 +113,7 @@ async function start({ versioning = false, tls, virtualDomain, keepAlive = false
   };
 }
 
-async function listening(running: Running, client: S3Client): Promise<void> {
+async function waitUntilListening(running: Running, client: S3Client): Promise<void> {
   await until(
     async () => {
       if (running.result() !== undefined)

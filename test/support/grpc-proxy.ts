@@ -31,21 +31,21 @@ export interface GrpcProxy extends AsyncDisposable {
   /** Intercepts the method until `heal`. */
   intercept(method: string, interception: Interception): void;
   /** Holds this method's responses until `release`. Later responses pass immediately. */
-  hold(method: string): HeldAnswers;
+  hold(method: string): HeldResponses;
   /** Resets HTTP/1 connections until `heal`, like a member whose client address serves only gRPC. */
   closeMetrics(): void;
   heal(): void;
   close(): Promise<void>;
 }
 
-export interface HeldAnswers {
+export interface HeldResponses {
   /** Resolves when the member has responded to the first call. */
-  readonly answered: Promise<void>;
+  readonly responded: Promise<void>;
   release(): void;
 }
 
 /** Hop-by-hop headers, which are not forwarded. */
-const OF_THE_CONNECTION = new Set(['connection', 'host', 'keep-alive', 'transfer-encoding', 'proxy-connection', 'upgrade']);
+const HOP_BY_HOP_HEADERS = new Set(['connection', 'host', 'keep-alive', 'transfer-encoding', 'proxy-connection', 'upgrade']);
 
 export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
   let url = new URL(target);
@@ -79,7 +79,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     stream.on('error', () => undefined);
     await interception?.before?.();
     if (stream.destroyed || upstream.destroyed) return void stream.destroy();
-    if (interception?.instead !== undefined) return refuse(stream, interception.instead);
+    if (interception?.instead !== undefined) return respondWithError(stream, interception.instead);
 
     const request = upstream.request(forwarded(headers));
     request.on('error', () => undefined);
@@ -87,7 +87,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     stream.pipe(request);
     let trailers: IncomingHttpHeaders = {};
     request.on('trailers', (received) => (trailers = received));
-    const [answer, ended] = await responseOf(request).catch((error: unknown) => {
+    const [response, ended] = await readResponse(request).catch((error: unknown) => {
       if (stream.destroyed) interception?.abandoned?.();
       else interception?.lost?.();
       throw error;
@@ -97,10 +97,10 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     if (stream.destroyed) return;
     if (ended) {
       // A trailers-only response, which gRPC uses for errors.
-      stream.respond(forwarded(answer), { endStream: true });
+      stream.respond(forwarded(response), { endStream: true });
       return;
     }
-    stream.respond(forwarded(answer), { waitForTrailers: true });
+    stream.respond(forwarded(response), { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers(forwarded(trailers)));
     request.pipe(stream);
     request.on('close', () => {
@@ -124,13 +124,13 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
       });
     }
     member.once('connect', () => {
-      client.once('readable', () => tell(client, member));
+      client.once('readable', () => routeByProtocol(client, member));
       client.resume().pause();
     });
   });
 
   /** Detects the protocol from the first bytes. */
-  function tell(client: Socket, member: Socket): void {
+  function routeByProtocol(client: Socket, member: Socket): void {
     const first = client.read() as Buffer | null;
     if (first === null) return;
     client.unshift(first);
@@ -157,14 +157,14 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     },
     intercept: (method, interception) => void interceptions.set(method, interception),
     hold(method) {
-      const answered = Promise.withResolvers<void>();
+      const responded = Promise.withResolvers<void>();
       const released = Promise.withResolvers<void>();
       const after = async (): Promise<void> => {
-        answered.resolve();
+        responded.resolve();
         await released.promise;
       };
       interceptions.set(method, { after });
-      return { answered: answered.promise, release: released.resolve };
+      return { responded: responded.promise, release: released.resolve };
     },
     closeMetrics() {
       metricsClosed = true;
@@ -180,19 +180,19 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
 }
 
 /** @returns the response headers, and whether they end the stream */
-function responseOf(request: ReturnType<ClientHttp2Session['request']>): Promise<[IncomingHttpHeaders, boolean]> {
+function readResponse(request: ReturnType<ClientHttp2Session['request']>): Promise<[IncomingHttpHeaders, boolean]> {
   return new Promise((resolve, reject) => {
     request.once('response', (headers, flags) => resolve([headers, (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0]));
     request.once('close', () => reject(new Error('the member closed the stream')));
   });
 }
 
-function refuse(stream: ServerHttp2Stream, { code, message }: { readonly code: number; readonly message: string }): void {
+function respondWithError(stream: ServerHttp2Stream, { code, message }: { readonly code: number; readonly message: string }): void {
   // The message is encoded as grpc-js expects.
   const status = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': String(code), 'grpc-message': encodeURI(message) };
   stream.respond(status, { endStream: true });
 }
 
 function forwarded(headers: IncomingHttpHeaders): IncomingHttpHeaders {
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => !OF_THE_CONNECTION.has(name)));
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !HOP_BY_HOP_HEADERS.has(name)));
 }

@@ -8,15 +8,15 @@ export interface KmsPlugin extends AsyncDisposable {
 }
 
 export async function startKmsPlugin(socket: string, keyId: string): Promise<KmsPlugin> {
-  const turned = (content: Buffer): Buffer => Buffer.from(content.map((byte) => byte ^ 0xff));
-  const answers: Readonly<Record<string, (request: Message) => Buffer>> = {
+  const invert = (content: Buffer): Buffer => Buffer.from(content.map((byte) => byte ^ 0xff));
+  const responders: Readonly<Record<string, (request: Message) => Buffer>> = {
     Status: () => encode([1, 'v2'], [2, 'ok'], [3, keyId]),
-    Encrypt: (request) => encode([1, turned(bytes(request, 1))], [2, keyId]),
-    Decrypt: (request) => encode([1, turned(bytes(request, 1))]),
+    Encrypt: (request) => encode([1, invert(bytes(request, 1))], [2, keyId]),
+    Decrypt: (request) => encode([1, invert(bytes(request, 1))]),
   };
   const server = new Server();
   const raw = (message: Buffer): Buffer => message;
-  const methods = Object.keys(answers).map((name) => [
+  const methods = Object.keys(responders).map((name) => [
     name,
     {
       path: `/v2.KeyManagementService/${name}`,
@@ -28,9 +28,9 @@ export async function startKmsPlugin(socket: string, keyId: string): Promise<Kms
       responseDeserialize: raw,
     },
   ]);
-  const handlers = Object.entries(answers).map(([name, answer]) => [
+  const handlers = Object.entries(responders).map(([name, respond]) => [
     name,
-    ({ request }: ServerUnaryCall<Buffer, Buffer>, reply: sendUnaryData<Buffer>): void => reply(null, answer(decode(request))),
+    ({ request }: ServerUnaryCall<Buffer, Buffer>, reply: sendUnaryData<Buffer>): void => reply(null, respond(decode(request))),
   ]);
   server.addService(Object.fromEntries(methods), Object.fromEntries(handlers));
   const endpoint = `unix://${socket}`;

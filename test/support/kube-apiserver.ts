@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { program } from '../../tools/programs.ts';
 import { freePorts, run, startProcess, until } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 export interface ApiserverOptions {
   /** The client URLs of the etcd cluster that stores its objects. */
@@ -16,7 +16,7 @@ export interface ApiserverOptions {
   readonly flags?: readonly string[];
 }
 
-export interface Answer<T> {
+export interface ApiResponse<T> {
   readonly status: number;
   readonly body: T;
 }
@@ -45,11 +45,11 @@ export interface Apiserver extends AsyncDisposable {
   readonly env: NodeJS.ProcessEnv;
   /** Runs the kubectl of the same release as an administrator, and returns its standard output. */
   kubectl(args: readonly string[], options?: { readonly input?: string }): Promise<string>;
-  get<T>(path: string): Promise<Answer<T>>;
-  post<T>(path: string, body: string): Promise<Answer<T>>;
+  get<T>(path: string): Promise<ApiResponse<T>>;
+  post<T>(path: string, body: string): Promise<ApiResponse<T>>;
   /** Applies a merge patch. */
-  patch<T>(path: string, body: string): Promise<Answer<T>>;
-  delete<T>(path: string, body?: string): Promise<Answer<T>>;
+  patch<T>(path: string, body: string): Promise<ApiResponse<T>>;
+  delete<T>(path: string, body?: string): Promise<ApiResponse<T>>;
   /** The query in `path` must include `watch=true`. */
   watch(path: string): Promise<Watch>;
   output(): string;
@@ -58,8 +58,8 @@ export interface Apiserver extends AsyncDisposable {
 
 /** Starts a real Kubernetes API server on a test etcd. No controllers run, so nothing reacts to its objects. */
 export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Promise<Apiserver> {
-  const folder = temporaryFolder('apiserver');
-  const file = (name: string): string => join(folder, name);
+  const directory = temporaryDirectory('apiserver');
+  const file = (name: string): string => join(directory, name);
   const token = randomBytes(16).toString('hex');
   const [port] = (await freePorts(1)) as [number];
   const url = `https://127.0.0.1:${port}`;
@@ -75,7 +75,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
       `--secure-port=${port}`,
       // The API server's own Service cannot point to a loopback address.
       '--endpoint-reconciler-type=none',
-      `--cert-dir=${folder}`,
+      `--cert-dir=${directory}`,
       `--token-auth-file=${file('tokens.csv')}`,
       '--authorization-mode=RBAC',
       '--service-cluster-ip-range=10.0.0.0/24',
@@ -86,13 +86,13 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
       '--disable-admission-plugins=ServiceAccount',
       ...flags,
     ],
-    { cwd: folder },
+    { cwd: directory },
   );
 
   async function stop(): Promise<void> {
     running.kill('SIGKILL');
     await running.exited.catch(() => undefined);
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 
   async function open(path: string, options: RequestOptions = {}, body?: string): Promise<IncomingMessage> {
@@ -100,13 +100,13 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
     // Node sets Content-Length for a POST body, but not for a DELETE body.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const headers = { authorization: `Bearer ${token}`, 'content-type': type, ...length };
-    const asked = request(url + path, { ca: readFileSync(file('apiserver.crt')), agent: false, headers, ...options });
-    asked.end(body);
-    const [response] = (await once(asked, 'response')) as [IncomingMessage];
+    const outgoing = request(url + path, { ca: readFileSync(file('apiserver.crt')), agent: false, headers, ...options });
+    outgoing.end(body);
+    const [response] = (await once(outgoing, 'response')) as [IncomingMessage];
     return response;
   }
 
-  async function ask<T>(path: string, options?: RequestOptions, body?: string): Promise<Answer<T>> {
+  async function send<T>(path: string, options?: RequestOptions, body?: string): Promise<ApiResponse<T>> {
     const response = await open(path, { signal: AbortSignal.timeout(60_000), ...options }, body);
     const text = (await response.setEncoding('utf8').toArray()).join('');
     return { status: response.statusCode ?? 0, body: (text.startsWith('{') ? JSON.parse(text) : text) as T };
@@ -126,7 +126,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
       async () => {
         if (running.result() !== undefined) throw new Error(`kube-apiserver exited:\n${running.output().slice(-4_000)}`);
         if (!existsSync(file('apiserver.crt'))) return false;
-        return ask('/readyz').then(
+        return send('/readyz').then(
           ({ status }) => status === 200,
           () => false,
         );
@@ -146,14 +146,14 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
     'current-context': 'test',
   };
   writeFileSync(file('kubeconfig'), JSON.stringify(kubeconfig));
-  const env = { PATH: process.env['PATH'], HOME: folder, KUBECONFIG: file('kubeconfig') };
+  const env = { PATH: process.env['PATH'], HOME: directory, KUBECONFIG: file('kubeconfig') };
   return {
     env,
     kubectl: (args, options = {}) => run(program('kubectl'), args, { ...options, env }),
-    get: (path) => ask(path),
-    post: (path, body) => ask(path, { method: 'POST' }, body),
-    patch: (path, body) => ask(path, { method: 'PATCH' }, body),
-    delete: (path, body) => ask(path, { method: 'DELETE' }, body),
+    get: (path) => send(path),
+    post: (path, body) => send(path, { method: 'POST' }, body),
+    patch: (path, body) => send(path, { method: 'PATCH' }, body),
+    delete: (path, body) => send(path, { method: 'DELETE' }, body),
     watch,
     output: () => running.output(),
     stop,

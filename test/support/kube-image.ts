@@ -5,7 +5,7 @@ import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { program } from '../../tools/programs.ts';
 import { addNode } from './image-content.ts';
 import { run, startProcess, type Running } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 const CONTEXT = join(import.meta.dirname, '../..');
 
@@ -63,7 +63,7 @@ export function startContainer(
 }
 
 /** npm installs the packages in half a minute, or ten times that on a busy host. */
-const BUSY_MS = 300_000;
+const RUN_TIMEOUT_MS = 300_000;
 
 interface Stage {
   readonly root: string;
@@ -74,7 +74,7 @@ interface Stage {
 }
 
 export async function buildImage(): Promise<Image> {
-  const top = temporaryFolder('image', tmpdir());
+  const top = temporaryDirectory('image', tmpdir());
   const stages = new Map<string, Stage>();
   let stage: Stage | undefined;
   for (const [instruction, rest] of instructionsOf(readFileSync(join(CONTEXT, 'Dockerfile'), 'utf8'))) {
@@ -87,7 +87,7 @@ export async function buildImage(): Promise<Image> {
       else if (!base.startsWith('node:')) throw new Error(`the test has no replacement for the image ${base}`);
       stages.set(name, stage);
     } else if (stage === undefined) throw new Error(`${instruction} before FROM`);
-    else await follow(stage, instruction, rest, stages);
+    else await runInstruction(stage, instruction, rest, stages);
   }
   const image = stage!;
   const { ENTRYPOINT: entrypoint = [], HEALTHCHECK: healthcheck = [] } = image.lists;
@@ -98,11 +98,11 @@ export async function buildImage(): Promise<Image> {
     healthcheck,
     start,
     run: (args, ...rest) => start([...entrypoint, ...args], ...rest),
-    [Symbol.dispose]: () => removeFolder(top),
+    [Symbol.dispose]: () => removeDirectory(top),
   };
 }
 
-async function follow(stage: Stage, instruction: string, rest: string, stages: ReadonlyMap<string, Stage>): Promise<void> {
+async function runInstruction(stage: Stage, instruction: string, rest: string, stages: ReadonlyMap<string, Stage>): Promise<void> {
   const inside = (path: string): string => join(stage.root, resolve(stage.workdir, path));
   switch (instruction) {
     case 'WORKDIR':
@@ -110,13 +110,13 @@ async function follow(stage: Stage, instruction: string, rest: string, stages: R
       mkdirSync(inside('.'), { recursive: true });
       return;
     case 'COPY': {
-      const [, from, words = ''] = /^(?:--from=(\S+) )?(.*)$/.exec(rest) ?? [];
-      const paths = words.split(' ');
+      const [, from, args = ''] = /^(?:--from=(\S+) )?(.*)$/.exec(rest) ?? [];
+      const paths = args.split(' ');
       const target = paths.pop()!;
       for (const path of paths) {
         const source = from === undefined ? contextPath(path) : join(stages.get(from)!.root, path);
-        const intoFolder = target.endsWith('/') && !statSync(source).isDirectory();
-        cpSync(source, intoFolder ? join(inside(target), basename(path)) : inside(target), { recursive: true, verbatimSymlinks: true });
+        const intoDirectory = target.endsWith('/') && !statSync(source).isDirectory();
+        cpSync(source, intoDirectory ? join(inside(target), basename(path)) : inside(target), { recursive: true, verbatimSymlinks: true });
       }
       return;
     }
@@ -126,7 +126,7 @@ async function follow(stage: Stage, instruction: string, rest: string, stages: R
       // The host's commands stand in for those of the base image. Packages may come from the npm cache.
       const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
       const env = { ...process.env, NODE_ENV: undefined, ...stage.env, PATH, npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
-      await run('/bin/sh', ['-ec', rest], { cwd: inside('.'), env, timeoutMs: BUSY_MS });
+      await run('/bin/sh', ['-ec', rest], { cwd: inside('.'), env, timeoutMs: RUN_TIMEOUT_MS });
       return;
     }
     case 'ENV': {
@@ -173,8 +173,8 @@ function contextPath(path: string): string {
 
 /** Adds the package that the Dockerfile installs. */
 function addBusybox(root: string): void {
-  const licence = join(root, 'usr/share/doc/busybox-static/copyright');
-  for (const folder of ['usr/bin', dirname(licence)]) mkdirSync(resolve(root, folder), { recursive: true });
+  const license = join(root, 'usr/share/doc/busybox-static/copyright');
+  for (const directory of ['usr/bin', dirname(license)]) mkdirSync(resolve(root, directory), { recursive: true });
   cpSync(program('busybox'), join(root, 'usr/bin/busybox'));
-  writeFileSync(licence, '');
+  writeFileSync(license, '');
 }

@@ -5,7 +5,7 @@ export const LOCK = '/etcd-warden/lock';
 export const LEADER = '/etcd-warden/leader/main';
 
 /** Returns undefined if no process holds the key. */
-export async function leaseOf(cluster: Pick<Cluster, 'etcdctl'>, key: string): Promise<string | undefined> {
+export async function readLease(cluster: Pick<Cluster, 'etcdctl'>, key: string): Promise<string | undefined> {
   const [, lease] = /"lease":(\d+)/.exec(await cluster.etcdctl(['get', key, '--write-out=json'])) ?? [];
   return lease === undefined ? undefined : BigInt(lease).toString(16);
 }
@@ -18,9 +18,9 @@ export async function shortenLease(cluster: Pick<Cluster, 'etcdctl'>, key: strin
 }
 
 /** Simulates immediate lease expiry, which deletes the key. */
-export async function endLease(cluster: Pick<Cluster, 'etcdctl'>, ...keys: readonly string[]): Promise<void> {
+export async function expireLease(cluster: Pick<Cluster, 'etcdctl'>, ...keys: readonly string[]): Promise<void> {
   for (const key of keys) {
-    const lease = await leaseOf(cluster, key);
+    const lease = await readLease(cluster, key);
     // The lease may have just expired.
     if (lease !== undefined) await cluster.etcdctl(['lease', 'revoke', lease]).catch(() => undefined);
   }

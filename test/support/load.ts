@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { patiently } from './elections.ts';
+import { retryDuringElections } from './elections.ts';
 import { seeded, type Random } from './random.ts';
 import type { Rpc } from './rpc.ts';
 import { encode, integer, messages } from './wire.ts';
@@ -48,7 +48,7 @@ export async function fill(rpcs: readonly Rpc[], options: FillOptions): Promise<
         puts.push([2, encode([2, put])]);
       }
       // A retry writes the same keys and values, so it only adds a revision.
-      const reply = await patiently(() => rpc.call('etcdserverpb.KV/Txn', encode(...puts), { timeoutMs: 60_000 }));
+      const reply = await retryDuringElections(() => rpc.call('etcdserverpb.KV/Txn', encode(...puts), { timeoutMs: 60_000 }));
       const written = integer(messages(reply, 1)[0]!, 3);
       if (written > revision) revision = written;
       done += to - from;

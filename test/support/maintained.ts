@@ -5,10 +5,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
 import { maintain, type MaintainRequest } from '../../src/maintenance/maintain.ts';
 import type { JobContext } from '../../src/context.ts';
-import { PACE, type Pace } from '../../src/maintenance/steps/setting.ts';
+import { DEFAULT_TIMINGS, type StepTimings } from '../../src/maintenance/steps/setting.ts';
 import type { RoundResult } from '../../src/maintenance/types.ts';
 import type { Cluster } from './cluster.ts';
-import { patiently } from './elections.ts';
+import { retryDuringElections } from './elections.ts';
 import type { Member, Status } from './member.ts';
 import { until } from './processes.ts';
 import { product, type Product } from './product.ts';
@@ -30,24 +30,24 @@ const MAINTENANCE = {
 };
 
 /** Uses the product's timeouts, because members may be slow on a busy host. */
-const UNHURRIED: Pace = { ...PACE, pollMs: 200, tellMs: 1_000 };
+const DEFAULT_TEST_TIMING: StepTimings = { ...DEFAULT_TIMINGS, pollMs: 200, progressIntervalMs: 1_000 };
 
 /** Seconds instead of minutes, for rounds that fail because a member is dead or partitioned. */
-export const QUICK: Partial<Pace> = { deadMs: 1_500, leaderMs: 10_000, recoverMs: 20_000, patienceMs: 6_000 };
+export const QUICK: Partial<StepTimings> = { deadMs: 1_500, leaderMs: 10_000, recoverMs: 20_000, obstacleTimeoutMs: 6_000 };
 
 export interface MaintainedOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly cluster: Pick<Cluster, 'endpoints'>;
   /** Additional options for `maintenance` and for the cluster. */
   readonly maintenance?: Readonly<Record<string, unknown>>;
   readonly clusterOptions?: Readonly<Record<string, unknown>>;
-  readonly pace?: Partial<Pace>;
+  readonly pace?: Partial<StepTimings>;
 }
 
 export interface Maintained extends Product {
   maintain(
     work: MaintainRequest['work'],
-    changes?: Partial<JobContext> & { readonly elected?: boolean; readonly pace?: Partial<Pace>; readonly leaseSeconds?: number },
+    changes?: Partial<JobContext> & { readonly elected?: boolean; readonly pace?: Partial<StepTimings>; readonly leaseSeconds?: number },
   ): Promise<RoundResult>;
 }
 
@@ -55,7 +55,7 @@ export const ROUTINE = { kind: 'routine' } as const;
 /** The request that `defrag --all --yes` makes. */
 export const ALL = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const;
 
-export function maintained({ maintenance, clusterOptions, pace: usual, ...options }: MaintainedOptions): Maintained {
+export function maintained({ maintenance, clusterOptions, pace: defaultTiming, ...options }: MaintainedOptions): Maintained {
   const subject = product({
     ...options,
     clusterOptions: { requestTimeout: '2s', dialTimeout: '2s', ...clusterOptions, maintenance: { ...MAINTENANCE, ...maintenance } },
@@ -64,28 +64,28 @@ export function maintained({ maintenance, clusterOptions, pace: usual, ...option
     ...subject,
     maintain: (work, { elected = false, pace, leaseSeconds, ...changes } = {}) =>
       maintain({ cluster: 'main', work, elected }, subject.context(changes), {
-        pace: { ...UNHURRIED, ...usual, ...pace },
+        timings: { ...DEFAULT_TEST_TIMING, ...defaultTiming, ...pace },
         ...(leaseSeconds === undefined ? {} : { leaseSeconds }),
       }),
   };
 }
 
 /** Returns a running clock with this offset. */
-export function clockOff(ms: number): { now: () => Date } {
+export function offsetClock(ms: number): { now: () => Date } {
   return { now: () => new Date(Date.now() + ms) };
 }
 
-export interface Frozen {
+export interface DefragCall {
   readonly member: string;
   /** The member was the leader when it received the call. */
-  readonly led: boolean;
+  readonly wasLeader: boolean;
   /** Another member had not yet responded to its own Defragment call. */
   readonly overlapped: boolean;
 }
 
 export interface DefragWatch {
   /** Every Defragment call that a member received, in order. */
-  readonly frozen: Frozen[];
+  readonly calls: DefragCall[];
   /**
    * `before` runs after the call is recorded and before it is forwarded. `after` runs after the member responds and
    * before the client sees the response.
@@ -96,7 +96,7 @@ export interface DefragWatch {
 
 /** Starts recording every Defragment call in a cluster with `proxies`. */
 export function watchDefrags(cluster: Cluster): DefragWatch {
-  const watching: DefragWatch = { frozen: [], before: undefined, after: undefined };
+  const watching: DefragWatch = { calls: [], before: undefined, after: undefined };
   const inflight = new Map<Member, number>();
   for (const member of cluster.members) {
     const count = (change: number): void => void inflight.set(member, (inflight.get(member) ?? 0) + change);
@@ -109,7 +109,7 @@ export function watchDefrags(cluster: Cluster): DefragWatch {
           ({ leader, memberId }) => leader === memberId,
           () => false,
         );
-        watching.frozen.push({ member: member.name, led, overlapped });
+        watching.calls.push({ member: member.name, wasLeader: led, overlapped });
         await watching.before?.(member);
       },
       after: async () => {
@@ -118,21 +118,21 @@ export function watchDefrags(cluster: Cluster): DefragWatch {
       },
       lost: () => count(-1),
       // Killing the client does not stop the defragmentation.
-      abandoned: () => void thawed(member).then(() => count(-1)),
+      abandoned: () => void waitUntilUnblocked(member).then(() => count(-1)),
     });
   }
   return watching;
 }
 
 /** Waits until the member serves a linearizable read. The initial delay lets a call that just arrived start. */
-async function thawed(member: Member): Promise<void> {
+async function waitUntilUnblocked(member: Member): Promise<void> {
   await delay(50);
   await member.rpc.call('etcdserverpb.KV/Range', encode([1, 'thawed']), { timeoutMs: 60_000 }).catch(() => undefined);
 }
 
 /** Asserts what every round must guarantee: one member at a time, and never the leader. */
-export function expectCareful({ frozen }: DefragWatch): void {
-  expect(frozen.filter(({ led, overlapped }) => led || overlapped)).toEqual([]);
+export function expectSafeDefrags({ calls }: DefragWatch): void {
+  expect(calls.filter(({ wasLeader, overlapped }) => wasLeader || overlapped)).toEqual([]);
 }
 
 export interface Garbage {
@@ -143,8 +143,8 @@ export interface Garbage {
   readonly seed?: number;
 }
 
-/** Keeps enough data that copying it takes long enough for `whileFrozen`. */
-export const LONG_FREEZE: Garbage = { keptMib: 4, freedMib: 8 };
+/** Keeps enough data that copying it takes long enough for `duringDefrag`. */
+export const SLOW_DEFRAG: Garbage = { keptMib: 4, freedMib: 8 };
 
 /** Writes, deletes and compacts so that each member's database has free pages. Returns when all members have freed them. */
 export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6, seed = 1 }: Garbage = {}): Promise<void> {
@@ -160,7 +160,7 @@ export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6,
   await until(
     async () => {
       // Freed pages are counted at the commit after the one that freed them, and an idle etcd commits nothing.
-      await patiently(() => cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, '/kept/tick'], [2, 'x'])));
+      await retryDuringElections(() => cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, '/kept/tick'], [2, 'x'])));
       return (await Promise.all(running(cluster).map(freeShare))).every((share) => share > 0.5);
     },
     'a member has not freed the deleted data',
@@ -169,7 +169,7 @@ export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6,
 }
 
 /** Clears the maintenance record, including cooldowns and backoffs from earlier tests. */
-export async function forget(cluster: Cluster): Promise<void> {
+export async function clearMaintenanceRecord(cluster: Cluster): Promise<void> {
   await cluster.etcdctl(['del', '/etcd-warden/maintenance/', '--prefix']);
 }
 
@@ -183,7 +183,7 @@ async function freeShare(member: Member): Promise<number> {
  * directory (defrag in server/storage/backend/backend.go).
  * @returns a promise that resolves after `act`, or never if the member is not defragmented during the test
  */
-export function whileFrozen(member: Member, act: () => Promise<unknown> | void): Promise<void> {
+export function duringDefrag(member: Member, act: () => Promise<unknown> | void): Promise<void> {
   return new Promise((resolve, reject) => {
     const watcher = watch(join(member.dataDir, 'member/snap'), (_event, name) => {
       if (name?.startsWith('db.tmp') !== true) return;
@@ -226,7 +226,7 @@ export async function expectHealthy(cluster: Cluster): Promise<void> {
   await Promise.all(cluster.members.map((member) => member.waitHealthy()));
   expect(await cluster.alarms()).toEqual([]);
   for (const member of cluster.members)
-    await patiently(() => member.rpc.call('etcdserverpb.KV/Put', encode([1, `/healthy/${member.name}`], [2, member.name])));
+    await retryDuringElections(() => member.rpc.call('etcdserverpb.KV/Put', encode([1, `/healthy/${member.name}`], [2, member.name])));
   let statuses: Status[] = [];
   await until(
     async () => {
@@ -240,7 +240,7 @@ export async function expectHealthy(cluster: Cluster): Promise<void> {
   // Hashes differ temporarily while only some members have finished a compaction.
   await until(
     async () => {
-      hashes = await Promise.all(cluster.members.map((member) => hashOf(member, revision)));
+      hashes = await Promise.all(cluster.members.map((member) => readHash(member, revision)));
       return new Set(hashes).size === 1;
     },
     () => `the members have different data: ${hashes.join(', ')}`,
@@ -249,16 +249,16 @@ export async function expectHealthy(cluster: Cluster): Promise<void> {
 }
 
 /** Returns the hash and the compact revision at a revision. */
-async function hashOf(member: Member, revision: bigint): Promise<string> {
+async function readHash(member: Member, revision: bigint): Promise<string> {
   const reply = await member.rpc.call('etcdserverpb.Maintenance/HashKV', encode([1, revision]));
   return `${integer(reply, 2).toString(16)} after ${integer(reply, 3)}`;
 }
 
 /** Whether the member accepts a put, which it does not while NOSPACE is active. */
-export async function takesPuts(member: Member): Promise<boolean> {
+export async function acceptsPuts(member: Member): Promise<boolean> {
   const rpc = connect(member.direct);
   try {
-    await patiently(() => rpc.call('etcdserverpb.KV/Put', encode([1, '/takes-puts'], [2, 'x'])));
+    await retryDuringElections(() => rpc.call('etcdserverpb.KV/Put', encode([1, '/takes-puts'], [2, 'x'])));
     return true;
   } catch (error) {
     if (!(error as Error).message.includes('database space exceeded')) throw error;
@@ -270,7 +270,7 @@ export async function takesPuts(member: Member): Promise<boolean> {
 
 /** Returns the IDs in the member list, in hex. */
 export async function memberIds(cluster: Cluster): Promise<string[]> {
-  const reply = await patiently(async () => (await cluster.leader()).rpc.call('etcdserverpb.Cluster/MemberList', EMPTY));
+  const reply = await retryDuringElections(async () => (await cluster.leader()).rpc.call('etcdserverpb.Cluster/MemberList', EMPTY));
   return messages(reply, 2).map((member) => integer(member, 1).toString(16));
 }
 
@@ -295,10 +295,10 @@ export async function exhaustByHistory(cluster: Cluster): Promise<void> {
 
 /** Asserts the round's outcome. The failure message includes everything that the round reported. */
 export function expectOutcome(round: RoundResult, ...outcomes: readonly RoundResult['outcome'][]): void {
-  const said = [
+  const report = [
     ...round.actions.map(({ message }) => message),
     ...round.plan.refusals.map(({ rule, member, message }) => `${rule} (${member ?? 'cluster'}): ${message}`),
     round.failure === undefined ? '' : `${round.failure.code}: ${round.failure.message}`,
   ];
-  expect(outcomes, said.join('\n')).toContain(round.outcome);
+  expect(outcomes, report.join('\n')).toContain(round.outcome);
 }

@@ -8,7 +8,7 @@ import { seededBytes } from './manifests.ts';
 
 /** A backup in a directory, such as a VersityGW bucket. */
 export interface FoundBackup {
-  readonly folder: string;
+  readonly directory: string;
   readonly manifest: Manifest;
 }
 
@@ -17,11 +17,11 @@ export interface FoundBackup {
  * @param store the store's directory
  */
 export function backupIn(store: string, cluster: string): FoundBackup {
-  const folder = join(store, cluster);
-  const [name] = readdirSync(folder).filter((each) => each.endsWith('.json'));
-  const decoded = decodeManifest(readFileSync(join(folder, name!)));
+  const directory = join(store, cluster);
+  const [name] = readdirSync(directory).filter((each) => each.endsWith('.json'));
+  const decoded = decodeManifest(readFileSync(join(directory, name!)));
   if (decoded.kind !== 'manifest') throw new Error(`${name} cannot be read`);
-  return { folder: store, manifest: decoded.manifest };
+  return { directory: store, manifest: decoded.manifest };
 }
 
 /** Writes a complete manifest with a few bytes of data, for code that only lists backups. */
@@ -30,7 +30,7 @@ export function writeBackup(store: string, manifest: Manifest): FoundBackup {
   mkdirSync(join(store, cluster), { recursive: true });
   writeFileSync(join(store, dataKey(cluster, id, stored.encryption)), Buffer.alloc(stored.bytes));
   writeFileSync(join(store, manifestKey(cluster, id, revision)), encodeManifest(manifest));
-  return { folder: store, manifest };
+  return { directory: store, manifest };
 }
 
 /**
@@ -39,9 +39,9 @@ export function writeBackup(store: string, manifest: Manifest): FoundBackup {
  * @param times Unix times in ms, oldest first
  * @param store the store directory for the copies; by default that of the backup
  */
-export function copyAs({ folder, manifest }: FoundBackup, cluster: string, times: readonly number[], store = folder): Manifest[] {
+export function copyAs({ directory, manifest }: FoundBackup, cluster: string, times: readonly number[], store = directory): Manifest[] {
   const random = seededBytes(cluster.length + times.length);
-  const from = join(folder, dataKey(manifest.cluster, manifest.id, manifest.stored.encryption));
+  const from = join(directory, dataKey(manifest.cluster, manifest.id, manifest.stored.encryption));
   mkdirSync(join(store, cluster), { recursive: true });
   let parent: string | undefined;
   return times.map((timeMs, index) => {

@@ -1,6 +1,6 @@
 import { get } from 'node:http';
 import { env } from 'node:process';
-import { freeze, IN_TEST, startProcess, until, type Running } from './processes.ts';
+import { pauseProcess, IN_TEST, startProcess, until, type Running } from './processes.ts';
 import { connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
 import { integer, messages, text, type Message } from './wire.ts';
 
@@ -71,7 +71,7 @@ export interface MemberSettings {
  * Allows members to be added, promoted and removed immediately. Otherwise etcd requires all members to have been
  * connected for five seconds (mayAddMember in server.go).
  */
-export const ANY_TIME = '--strict-reconfig-check=false';
+export const NO_RECONFIG_CHECK = '--strict-reconfig-check=false';
 
 /** In tests, many members share two cores. Spinning Go threads would use a third of an idle member's CPU time. */
 const ONE_THREAD = IN_TEST ? { GOMAXPROCS: '1' } : {};
@@ -139,19 +139,19 @@ export function startMember(settings: MemberSettings): Member {
       if (wait) await this.waitHealthy();
     },
     pause() {
-      if (process.result() === undefined) freeze(process.pid);
+      if (process.result() === undefined) pauseProcess(process.pid);
     },
     resume: () => process.kill('SIGCONT'),
     async waitHealthy(timeoutMs = 60_000) {
-      let answer = 'no response';
+      let response = 'no response';
       await until(
         async () => {
           if (process.result() !== undefined)
             throw new Error(`${name} exited with ${JSON.stringify(process.result())}:\n${process.output().slice(-4_000)}`);
-          answer = await health(metrics);
-          return /"health":\s*"true"/.test(answer);
+          response = await fetchHealth(metrics);
+          return /"health":\s*"true"/.test(response);
         },
-        () => `${name} is not healthy (${answer}):\n${process.output().slice(-4_000)}`,
+        () => `${name} is not healthy (${response}):\n${process.output().slice(-4_000)}`,
         { timeoutMs },
       );
       await rpc?.rpc.ready(30_000);
@@ -183,7 +183,7 @@ export function readAlarms(reply: Message): AlarmRecord[] {
   return messages(reply, 2).map((alarm) => ({ memberId: integer(alarm, 1), type: integer(alarm, 2) === 2n ? 'CORRUPT' : 'NOSPACE' }));
 }
 
-function health(metrics: string): Promise<string> {
+function fetchHealth(metrics: string): Promise<string> {
   return new Promise((resolve) => {
     const request = get(`${metrics}/health?exclude=NOSPACE&exclude=CORRUPT`, { agent: false, timeout: 5_000 }, (response) => {
       let body = '';

@@ -3,7 +3,7 @@ import type { MemberStatus, ClusterView, Member } from '../../src/etcd/types.ts'
 
 export const CLUSTER = 0xc1n;
 
-export interface Told {
+export interface MemberOverrides {
   readonly name?: string;
   readonly learner?: boolean;
   readonly peerUrls?: readonly string[];
@@ -15,8 +15,11 @@ export interface Told {
   readonly is?: 'healthy' | 'deaf' | 'down' | 'unstarted';
 }
 
-export function seen(id: bigint, { name = `m${id}`, learner = false, is = 'healthy', lag = 0n, ...told }: Told = {}): Member {
-  const answers = is === 'healthy' || is === 'deaf';
+export function memberView(
+  id: bigint,
+  { name = `m${id}`, learner = false, is = 'healthy', lag = 0n, ...overrides }: MemberOverrides = {},
+): Member {
+  const responds = is === 'healthy' || is === 'deaf';
   const host = `10.0.0.${id}`;
   const status: MemberStatus = {
     endpoint: `http://${host}:2379`,
@@ -24,8 +27,8 @@ export function seen(id: bigint, { name = `m${id}`, learner = false, is = 'healt
     memberId: id,
     name,
     role: learner ? 'learner' : id === 1n ? 'leader' : 'follower',
-    leader: told.leader ?? 1n,
-    version: told.version ?? '3.6.16',
+    leader: overrides.leader ?? 1n,
+    version: overrides.version ?? '3.6.16',
     storageVersion: undefined,
     dbSize: 1_000_000,
     dbSizeInUse: 900_000,
@@ -40,21 +43,21 @@ export function seen(id: bigint, { name = `m${id}`, learner = false, is = 'healt
   return {
     id,
     name: is === 'unstarted' ? '' : name,
-    peerUrls: told.peerUrls ?? [`http://${host}:2380`],
+    peerUrls: overrides.peerUrls ?? [`http://${host}:2380`],
     clientUrls: is === 'unstarted' ? [] : [status.endpoint],
     learner,
     started: is !== 'unstarted',
-    reachable: answers,
-    status: answers ? status : undefined,
-    endpoint: answers ? status.endpoint : undefined,
+    reachable: responds,
+    status: responds ? status : undefined,
+    endpoint: responds ? status.endpoint : undefined,
     askedAt: is === 'unstarted' ? undefined : status.endpoint,
     error: is === 'healthy' ? undefined : { code: 'unreachable', message: `${name} is ${is}` },
     readMs: is === 'healthy' && !learner ? 1 : undefined,
-    lag: answers ? lag : undefined,
+    lag: responds ? lag : undefined,
   };
 }
 
-export function sightOf(members: readonly Member[], part: Partial<ClusterView> = {}): ClusterView {
+export function clusterViewOf(members: readonly Member[], part: Partial<ClusterView> = {}): ClusterView {
   const voters = members.filter(({ learner }) => !learner);
   const healthy = voters.filter(({ readMs }) => readMs !== undefined).length;
   return {
@@ -95,7 +98,7 @@ export function memberOf(status: MemberStatus | undefined, { name = status?.name
 /** Builds the view of a cluster whose members respond with these statuses. */
 export function viewOfStatuses(statuses: readonly MemberStatus[], part: Partial<ClusterView> = {}): ClusterView {
   const alarms = new Map(statuses.flatMap((one) => one.alarms).map((alarm) => [`${alarm.type} ${alarm.memberId}`, alarm]));
-  return sightOf(
+  return clusterViewOf(
     statuses.map((status) => memberOf(status)),
     { clusterId: statuses[0]?.clusterId ?? 0n, quorum: true, alarms: [...alarms.values()], ...part },
   );

@@ -2,7 +2,7 @@
 import { keyText, type ConditionalPut, type KeysClient, type LiveKey, type PutOutcome } from '../../src/etcd/keys.ts';
 import type { KeyDirectory, KeyEntry } from '../../src/inspect/types.ts';
 
-export interface MemoryKeys extends Pick<KeysClient, 'read' | 'put' | 'leaseLives'> {
+export interface MemoryKeys extends Pick<KeysClient, 'read' | 'put' | 'isLeaseAlive'> {
   readonly keys: Map<string, LiveKey>;
   readonly leases: Set<bigint>;
   /** The requested transactions, in order. */
@@ -11,7 +11,7 @@ export interface MemoryKeys extends Pick<KeysClient, 'read' | 'put' | 'leaseLive
   set(key: string, value: string, lease?: bigint): void;
   remove(key: string): void;
   /** Intercepts each later transaction. If it returns undefined, the transaction is applied normally. */
-  before: ((puts: readonly ConditionalPut[], carryOut: () => PutOutcome) => PutOutcome | undefined) | undefined;
+  before: ((puts: readonly ConditionalPut[], apply: () => PutOutcome) => PutOutcome | undefined) | undefined;
 }
 
 export function memoryKeys(): MemoryKeys {
@@ -34,9 +34,9 @@ export function memoryKeys(): MemoryKeys {
     },
     async put(puts) {
       self.transactions.push(puts);
-      return self.before?.(puts, () => carryOut(puts)) ?? carryOut(puts);
+      return self.before?.(puts, () => apply(puts)) ?? apply(puts);
     },
-    async leaseLives(lease) {
+    async isLeaseAlive(lease) {
       return self.leases.has(lease);
     },
   };
@@ -44,7 +44,7 @@ export function memoryKeys(): MemoryKeys {
     const found = keys.get(keyText(key));
     if (found !== undefined) yield [keyText(key), found];
   }
-  function carryOut(puts: readonly ConditionalPut[]): PutOutcome {
+  function apply(puts: readonly ConditionalPut[]): PutOutcome {
     if (puts.some(({ key, modRevision }) => (keys.get(keyText(key))?.modRevision ?? 0n) !== modRevision)) return { outcome: 'changed' };
     self.revision++;
     for (const { key, value, lease } of puts) {

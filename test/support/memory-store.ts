@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import { WardenError } from '../../src/errors.ts';
 import type { DeleteResult, ObjectInfo, Store, StoredObject, SweepReport } from '../../src/store/types.ts';
 
-export type StoreVerb = 'check' | 'put' | 'upload' | 'get' | 'stream' | 'head' | 'list' | 'delete' | 'sweep';
+export type StoreOperation = 'check' | 'put' | 'upload' | 'get' | 'stream' | 'head' | 'list' | 'delete' | 'sweep';
 
 /**
  * An in-memory store for unit tests of code that uses stores. It implements the contract in src/store/types.ts and
@@ -17,7 +17,7 @@ export interface MemoryStore extends Store {
   /** The modification time of new objects. Tests may change it. */
   now: Date;
   /** Makes each call of this operation fail with `error` if its key or prefix contains `part`. */
-  fail(verb: StoreVerb, error: Error, part?: string): void;
+  fail(verb: StoreOperation, error: Error, part?: string): void;
   /** Clears all injected failures. */
   heal(): void;
   /** Denies deletes of this key, like an object lock. */
@@ -30,9 +30,9 @@ export function memoryStore(name: string, now = new Date('2026-11-22T12:00:00.00
   const objects: MemoryStore['objects'] = new Map();
   const locks = new Map<string, Date | undefined>();
   const calls: string[] = [];
-  let failures: { verb: StoreVerb; error: Error; part: string }[] = [];
+  let failures: { verb: StoreOperation; error: Error; part: string }[] = [];
 
-  function enter(verb: StoreVerb, key: string, signal: AbortSignal): void {
+  function enter(verb: StoreOperation, key: string, signal: AbortSignal): void {
     signal.throwIfAborted();
     calls.push(`${verb} ${key}`);
     const failure = failures.find((each) => each.verb === verb && key.includes(each.part));
@@ -55,7 +55,7 @@ export function memoryStore(name: string, now = new Date('2026-11-22T12:00:00.00
     name,
     kind: 'local',
     location: `memory:${name}`,
-    spoolFolder: undefined,
+    spoolDirectory: undefined,
     objects,
     calls,
     now,
@@ -73,9 +73,9 @@ export function memoryStore(name: string, now = new Date('2026-11-22T12:00:00.00
     },
     async upload(key, source, { signal, accepted, onProgress }) {
       enter('upload', key, signal);
-      const figures = await source.finished;
-      const body = (await readFile(source.path, { signal })).subarray(0, figures.length);
-      if (createHash('sha256').update(body).digest('hex') !== figures.sha256) {
+      const stats = await source.finished;
+      const body = (await readFile(source.path, { signal })).subarray(0, stats.length);
+      if (createHash('sha256').update(body).digest('hex') !== stats.sha256) {
         throw new WardenError('verification-failed', `the spool ${source.path} does not hold what was announced`);
       }
       onProgress?.(body.length);

@@ -4,12 +4,12 @@ import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { readManifest, usable } from '../../tools/setup/find.cjs';
-import { expandPrograms, namedPrograms } from '../../tools/programs.ts';
+import { expandPrograms, declaredPrograms } from '../../tools/programs.ts';
 import { startProcess } from './processes.ts';
 
 const SETUP = join(import.meta.dirname, '../../tools/setup.cjs');
 
-const named = namedPrograms(readFileSync(expect.getState().testPath!, 'utf8'));
+const named = declaredPrograms(readFileSync(expect.getState().testPath!, 'utf8'));
 // Child processes of the test inherit this.
 process.env['ETCD_WARDEN_NAMED'] = named.join(' ');
 const programs = readManifest();

@@ -4,9 +4,9 @@ import { program } from '../../tools/programs.ts';
 import type { Cluster } from './cluster.ts';
 import { startMember, type Member } from './member.ts';
 import { freePorts } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
-export interface Newcomer {
+export interface JoiningMember {
   readonly name: string;
   readonly peerUrl: string;
   readonly clientUrl: string;
@@ -16,11 +16,11 @@ export interface Newcomer {
   stop(): Promise<void>;
 }
 
-export async function newcomer(cluster: Pick<Cluster, 'minor'>, name: string): Promise<Newcomer> {
-  const folder = temporaryFolder('newcomer');
+export async function prepareJoiningMember(cluster: Pick<Cluster, 'minor'>, name: string): Promise<JoiningMember> {
+  const directory = temporaryDirectory('newcomer');
   const [client, peer, metrics] = (await freePorts(3)) as [number, number, number];
   const listen = { client: `http://127.0.0.1:${client}`, peer: `http://127.0.0.1:${peer}` };
-  const dataDir = join(folder, name);
+  const dataDir = join(directory, name);
   let member: Member | undefined;
   return {
     name,
@@ -44,7 +44,7 @@ export async function newcomer(cluster: Pick<Cluster, 'minor'>, name: string): P
     async stop() {
       await member?.kill('SIGKILL');
       member?.rpc.close();
-      removeFolder(folder);
+      removeDirectory(directory);
     },
   };
 }

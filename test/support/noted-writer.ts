@@ -3,7 +3,7 @@ import type { Rpc } from './rpc.ts';
 import { bytes, encode, integer, messages } from './wire.ts';
 import type { Cluster } from './cluster.ts';
 
-export interface NotedWrite {
+export interface RecordedWrite {
   readonly key: string;
   readonly value: string;
   readonly revision: bigint;
@@ -11,8 +11,8 @@ export interface NotedWrite {
   readonly lease: bigint;
 }
 
-export interface NotedWriter {
-  readonly noted: readonly NotedWrite[];
+export interface RecordingWriter {
+  readonly writes: readonly RecordedWrite[];
   /** Resolves when no request is in flight. */
   stop(): Promise<void>;
 }
@@ -22,10 +22,10 @@ const KEYS = 7;
 const LEASE = 77n;
 
 /** Each worker overwrites only its own keys, so it knows their versions. Every second write has a lease. */
-export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
+export async function startRecordingWriter(cluster: Cluster): Promise<RecordingWriter> {
   const rpcs = cluster.members.map((member) => member.rpc);
   await rpcs[0]!.call('etcdserverpb.Lease/LeaseGrant', encode([1, 3600], [2, LEASE]));
-  const noted: NotedWrite[] = [];
+  const writes: RecordedWrite[] = [];
   const stopping = new AbortController();
   async function work(worker: number): Promise<void> {
     const rpc = rpcs[worker % rpcs.length]!;
@@ -41,12 +41,12 @@ export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
       if (reply === undefined) return;
       const version = (versions.get(key) ?? 0n) + 1n;
       versions.set(key, version);
-      noted.push({ key, value, revision: integer(messages(reply, 1)[0]!, 3), version, lease });
+      writes.push({ key, value, revision: integer(messages(reply, 1)[0]!, 3), version, lease });
     }
   }
   const working = Promise.all(Array.from({ length: WORKERS }, (_, worker) => work(worker)));
   return {
-    noted,
+    writes,
     async stop() {
       stopping.abort();
       await working;
@@ -55,9 +55,9 @@ export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
 }
 
 /** @returns the recorded writes that the member lacks or has with different contents */
-export async function missingWrites(rpc: Rpc, noted: readonly NotedWrite[]): Promise<NotedWrite[]> {
-  const missing: NotedWrite[] = [];
-  for (const write of noted) {
+export async function missingWrites(rpc: Rpc, writes: readonly RecordedWrite[]): Promise<RecordedWrite[]> {
+  const missing: RecordedWrite[] = [];
+  for (const write of writes) {
     const reply = await rpc.call('etcdserverpb.KV/Range', encode([1, write.key], [4, write.revision]));
     const [found] = messages(reply, 2);
     const same =

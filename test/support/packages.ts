@@ -23,7 +23,7 @@ const COPIED = [
 export interface Packages {
   /** The copy of the checkout. */
   readonly source: string;
-  readonly folder: string;
+  readonly directory: string;
   /** Returns the path of the package whose name has this suffix. */
   file(ending: string): string;
 }
@@ -36,14 +36,14 @@ export async function buildPackages(source: string, ...args: string[]): Promise<
     env: process.env,
     timeoutMs: 290_000,
   });
-  const folder = join(source, 'packages');
+  const directory = join(source, 'packages');
   return {
     source,
-    folder,
+    directory,
     file(ending) {
-      const name = readdirSync(folder).find((each) => each.endsWith(ending));
+      const name = readdirSync(directory).find((each) => each.endsWith(ending));
       if (name === undefined) throw new Error(`no package ends with ${ending}`);
-      return join(folder, name);
+      return join(directory, name);
     },
   };
 }

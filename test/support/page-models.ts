@@ -31,7 +31,7 @@ export function clusterOf(name: string, part: Partial<PageCluster> = {}, ageMs =
     verdict: 'ok',
     sinceMs: NOW - 63 * DAY,
     findings: [],
-    examinedMs: NOW - 4 * MINUTE,
+    doctorRunMs: NOW - 4 * MINUTE,
     backups: {
       newestMs: NOW - ageMs,
       maxAgeMs: 8 * HOUR,
@@ -75,7 +75,7 @@ export function modelOf(clusters: readonly PageCluster[], part: Partial<PageMode
 /** One cluster is at risk, one has a warning, and one is known only from the stores. */
 export function troubled(): PageModel {
   const prod = clusterOf('prod', {
-    running: [{ verb: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', share: 0.62 }],
+    running: [{ kind: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }],
   });
   const payments = clusterOf('payments', {}, 19 * HOUR);
   const staging = clusterOf('staging', {}, 40 * MINUTE);
@@ -129,7 +129,7 @@ export function troubled(): PageModel {
       },
       configured: false,
       etcd: undefined,
-      examinedMs: undefined,
+      doctorRunMs: undefined,
       role: undefined,
       sinceMs: undefined,
     },
@@ -138,7 +138,7 @@ export function troubled(): PageModel {
 
 export function calm(): PageModel {
   return modelOf([
-    clusterOf('prod', { running: [{ verb: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', share: 0.62 }] }),
+    clusterOf('prod', { running: [{ kind: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }] }),
     clusterOf('staging', {}, 40 * MINUTE),
   ]);
 }

@@ -46,7 +46,7 @@ export function peerNetwork(): PeerNetwork {
   }
 
   /** Forwards chunks in order. */
-  function carrier(wire: Wire, target: Socket): (chunk: Buffer) => boolean {
+  function forwarder(wire: Wire, target: Socket): (chunk: Buffer) => boolean {
     let last = Promise.resolve();
     let late = 0;
     return (chunk) => {
@@ -76,7 +76,7 @@ export function peerNetwork(): PeerNetwork {
         });
       }
       if (cut(wire)) return;
-      const [toMember, toCaller] = [carrier(wire, member), carrier(wire, caller)];
+      const [toMember, toCaller] = [forwarder(wire, member), forwarder(wire, caller)];
       caller.on('data', (chunk: Buffer) => {
         // A request starts a chunk, because Go writes its headers in one piece. Later requests on the connection come
         // from the same member.

@@ -194,7 +194,7 @@ export const requests: fc.Arbitrary<RoundRequest> = fc.oneof(
 );
 
 /** Events that are not part of the plan. */
-export type Surprise =
+export type ExternalEvent =
   | 'none'
   | 'leader-moves'
   | 'down'
@@ -209,11 +209,11 @@ export type Surprise =
   | 'clock-back'
   | 'clock-ahead';
 
-export const surprises: fc.Arbitrary<Surprise> = fc.oneof(
-  { weight: 5, arbitrary: fc.constant<Surprise>('none') },
+export const externalEvents: fc.Arbitrary<ExternalEvent> = fc.oneof(
+  { weight: 5, arbitrary: fc.constant<ExternalEvent>('none') },
   {
     weight: 1,
-    arbitrary: fc.constantFrom<Surprise[]>(
+    arbitrary: fc.constantFrom<ExternalEvent[]>(
       'leader-moves',
       'down',
       'up',
@@ -239,7 +239,7 @@ function withMembers(state: ClusterState, change: (member: MemberState) => Parti
 }
 
 /** Returns the state after a successful action. */
-export function carriedOut(action: Action, state: ClusterState): ClusterState {
+export function applyAction(action: Action, state: ClusterState): ClusterState {
   const atMs = state.nowMs + 10;
   const later = { ...state, nowMs: atMs + 10 };
   switch (action.kind) {
@@ -278,9 +278,9 @@ export function carriedOut(action: Action, state: ClusterState): ClusterState {
 }
 
 /** `which` chooses the affected member. */
-export function surprised(surprise: Surprise, which: number, state: ClusterState): ClusterState {
+export function applyEvent(event: ExternalEvent, which: number, state: ClusterState): ClusterState {
   const { id } = state.members[which % state.members.length]!;
-  switch (surprise) {
+  switch (event) {
     case 'none':
       return state;
     case 'leader-moves':
@@ -303,22 +303,22 @@ export function surprised(surprise: Surprise, which: number, state: ClusterState
     case 'corrupt':
       return { ...state, alarms: [...state.alarms, { type: 'CORRUPT', memberId: id }] };
     case 'frozen':
-      return changed(state, id, ({ gauges: seen }) => ({
+      return changed(state, id, ({ gauges: current }) => ({
         reachable: false,
         readMs: undefined,
         leader: '',
-        gauges: seen === undefined ? undefined : { ...seen, defragInflight: true },
+        gauges: current === undefined ? undefined : { ...current, defragInflight: true },
       }));
     case 'thawed': {
       const other = state.members.find(({ reachable }) => reachable);
-      return withMembers(state, ({ gauges: seen, reachable, leader, raftTerm }) =>
-        seen?.defragInflight === true
+      return withMembers(state, ({ gauges: current, reachable, leader, raftTerm }) =>
+        current?.defragInflight === true
           ? {
               reachable: true,
               readMs: 3,
               leader: other?.leader ?? '',
               raftTerm: other?.raftTerm ?? 5n,
-              gauges: { ...seen, defragInflight: false },
+              gauges: { ...current, defragInflight: false },
             }
           : { reachable, leader, raftTerm },
       );

@@ -75,7 +75,7 @@ export function verdictOf({ gates }: Pick<Plan, 'gates'>, rule: Rule): string | 
 }
 
 /** The action of a plan as text: `defrag 2a`, `move 1a>3a`, `compact 4000`. */
-export function inShort({ action }: Pick<Plan, 'action'>): string | undefined {
+export function actionText({ action }: Pick<Plan, 'action'>): string | undefined {
   switch (action?.kind) {
     case undefined:
       return undefined;
@@ -95,5 +95,5 @@ export function inShort({ action }: Pick<Plan, 'action'>): string | undefined {
 }
 
 export function stepsOf({ steps }: Pick<Plan, 'steps'>): (string | undefined)[] {
-  return steps.map(({ action }) => inShort({ action }));
+  return steps.map(({ action }) => actionText({ action }));
 }

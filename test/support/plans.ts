@@ -1,10 +1,10 @@
 /** Maintenance observations and plans as plain objects, for tests of their output. */
-import type { Action, ClusterState, MemberState, Past, Plan } from '../../src/maintenance/planner/types.ts';
-import type { RoundResult, Sight } from '../../src/maintenance/types.ts';
+import type { Action, ClusterState, MemberState, MaintenanceHistory, Plan } from '../../src/maintenance/planner/types.ts';
+import type { RoundResult, Observation } from '../../src/maintenance/types.ts';
 
 const MIB = 1024 * 1024;
 export const NOW_MS = Date.parse('2026-11-22T12:00:00.000Z');
-export const EMPTY_PAST: Past = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
+export const EMPTY_PAST: MaintenanceHistory = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
 
 /** `m2` has the ID `2a`. The first member is the leader. */
 export function memberState(name: string, changes: Partial<MemberState> = {}): MemberState {
@@ -55,7 +55,7 @@ export function clusterState(members: readonly MemberState[], changes: Partial<C
   };
 }
 
-export function sightOf(names: readonly string[], changes: Partial<ClusterState> = {}): Sight {
+export function observationOf(names: readonly string[], changes: Partial<ClusterState> = {}): Observation {
   return {
     state: clusterState(
       names.map((name) => memberState(name)),

@@ -30,7 +30,7 @@ const TRACED = [
   'fsync,fdatasync,sync,syncfs,rename,renameat,renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,mkdir,mkdirat,rmdir',
 ].join(',');
 /** The largest single write in the traced runs is a 1 MiB frame plus adjacent data. */
-const LONGEST_WRITE = 8 << 20;
+const MAX_WRITE_BYTES = 8 << 20;
 
 /**
  * Runs a single-process command to completion under strace.
@@ -47,7 +47,7 @@ export async function traceCalls(
     '-qq',
     '-xx',
     '-s',
-    String(LONGEST_WRITE),
+    String(MAX_WRITE_BYTES),
     '-e',
     'signal=none',
     '-e',
@@ -120,7 +120,7 @@ interface FileNode {
   durableVersion: number;
 }
 
-interface FolderNode {
+interface DirectoryNode {
   readonly kind: 'folder';
   readonly now: Map<string, Node>;
   readonly durable: Map<string, Node>;
@@ -128,7 +128,7 @@ interface FolderNode {
   pending: Change[];
 }
 
-type Node = FileNode | FolderNode;
+type Node = FileNode | DirectoryNode;
 
 interface Change {
   readonly name: string;
@@ -150,36 +150,36 @@ export interface DiskState {
 }
 
 /** With more changes than this, only these combinations are tried: none, all, each alone, and all but each. */
-const ALL_COMBINATIONS_OF = 7;
+const MAX_EXHAUSTIVE_CHANGES = 7;
 
 /** Models a directory both as processes see it and as the disk holds it. */
-export class PoweredDisk {
+export class DiskModel {
   readonly #root: string;
-  readonly #tree: FolderNode = newFolder();
+  readonly #tree: DirectoryNode = newDirectory();
   readonly #descriptors = new Map<number, { node: Node; offset: number }>();
   readonly #begun = new Map<number, { node: Node; bytes: Buffer | undefined; version: number; changes: readonly Change[] }>();
   #files = 0;
   /** Whether the process has written to its standard output. */
   reported = false;
 
-  readonly #deafTo: Node['kind'] | undefined;
+  readonly #ignoreSyncOf: Node['kind'] | undefined;
 
   /**
    * The current contents of `root` are considered durable.
-   * @param deafTo ignores syncs of this kind of node, to simulate code that omits them
+   * @param ignoreSyncOf ignores syncs of this kind of node, to simulate code that omits them
    */
-  constructor(root: string, deafTo?: Node['kind']) {
+  constructor(root: string, ignoreSyncOf?: Node['kind']) {
     this.#root = realpathSync(root);
-    this.#deafTo = deafTo;
+    this.#ignoreSyncOf = ignoreSyncOf;
     this.#load(this.#root, this.#tree);
   }
 
-  #load(path: string, folder: FolderNode): void {
+  #load(path: string, directory: DirectoryNode): void {
     for (const entry of readdirSync(path, { withFileTypes: true })) {
-      const node: Node = entry.isDirectory() ? newFolder() : this.#newFile(readFileSync(join(path, entry.name)));
+      const node: Node = entry.isDirectory() ? newDirectory() : this.#newFile(readFileSync(join(path, entry.name)));
       if (node.kind === 'folder') this.#load(join(path, entry.name), node);
-      folder.now.set(entry.name, node);
-      folder.durable.set(entry.name, node);
+      directory.now.set(entry.name, node);
+      directory.durable.set(entry.name, node);
     }
   }
 
@@ -211,7 +211,7 @@ export class PoweredDisk {
         return this.#truncate(this.#descriptors.get(descriptor)?.node, Number(numbers[1]));
       case 'mkdir':
       case 'mkdirat':
-        return this.#change(first.toString(), newFolder());
+        return this.#change(first.toString(), newDirectory());
       case 'link':
       case 'linkat':
         return this.#change(second.toString(), this.#find(first.toString()));
@@ -226,8 +226,8 @@ export class PoweredDisk {
         const node = this.#find(from);
         if (dirname(from) === dirname(to)) return this.#change(to, node, basename(from));
         // A rename between two directories is not guaranteed to be atomic on disk.
-        const came = this.#change(to, node);
-        return this.#change(from, undefined) || came;
+        const added = this.#change(to, node);
+        return this.#change(from, undefined) || added;
       }
       default:
         if (this.#descriptors.has(descriptor) || strings.some((path) => this.#names(path.toString()) !== undefined))
@@ -286,7 +286,7 @@ export class PoweredDisk {
     this.#begun.delete(id);
     if (begun === undefined || result < 0) return false;
     const { node, bytes, version, changes } = begun;
-    if (node.kind === this.#deafTo) return false;
+    if (node.kind === this.#ignoreSyncOf) return false;
     if (node.kind === 'file') {
       if (version < node.durableVersion) return false;
       node.durable = bytes!;
@@ -340,16 +340,16 @@ export class PoweredDisk {
 }
 
 /** Writes a state to an empty directory. */
-export function materialise(state: DiskState, folder: string): void {
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
+export function materialize(state: DiskState, directory: string): void {
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
   for (const [path, bytes] of state.files) {
-    if (bytes === null) mkdirSync(join(folder, path));
-    else writeFileSync(join(folder, path), bytes);
+    if (bytes === null) mkdirSync(join(directory, path));
+    else writeFileSync(join(directory, path), bytes);
   }
 }
 
-function newFolder(): FolderNode {
+function newDirectory(): DirectoryNode {
   return { kind: 'folder', now: new Map(), durable: new Map(), pending: [] };
 }
 
@@ -360,15 +360,15 @@ function put(entries: Map<string, Node>, { name, node, leaves }: Change): void {
 }
 
 /** Includes directories whose own entry is not durable, because that entry may reach the disk independently. */
-function* pendingIn(folder: FolderNode, seen = new Set<Node>()): Generator<Change> {
-  if (seen.has(folder)) return;
-  seen.add(folder);
-  yield* folder.pending;
-  for (const node of [...folder.durable.values(), ...folder.now.values()]) if (node.kind === 'folder') yield* pendingIn(node, seen);
+function* pendingIn(directory: DirectoryNode, seen = new Set<Node>()): Generator<Change> {
+  if (seen.has(directory)) return;
+  seen.add(directory);
+  yield* directory.pending;
+  for (const node of [...directory.durable.values(), ...directory.now.values()]) if (node.kind === 'folder') yield* pendingIn(node, seen);
 }
 
 function* choices(pending: readonly Change[]): Generator<Change[]> {
-  if (pending.length <= ALL_COMBINATIONS_OF) {
+  if (pending.length <= MAX_EXHAUSTIVE_CHANGES) {
     for (let bits = 0; bits < 2 ** pending.length; bits++) yield pending.filter((_, index) => (bits >> index) % 2 === 1);
     return;
   }
@@ -380,16 +380,16 @@ function* choices(pending: readonly Change[]): Generator<Change[]> {
   }
 }
 
-interface Collecting {
+interface CollectContext {
   readonly chosen: ReadonlySet<Change>;
   readonly data: (typeof DATA)[number];
   readonly files: Map<string, Buffer | null>;
   readonly keys: string[];
 }
 
-function collect(folder: FolderNode, below: string, into: Collecting): void {
-  const entries = new Map(folder.durable);
-  for (const change of folder.pending) if (into.chosen.has(change)) put(entries, change);
+function collect(directory: DirectoryNode, below: string, into: CollectContext): void {
+  const entries = new Map(directory.durable);
+  for (const change of directory.pending) if (into.chosen.has(change)) put(entries, change);
   for (const [name, node] of [...entries].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const path = below + name;
     if (node.kind === 'folder') {

@@ -96,7 +96,7 @@ export async function run(
  * Pauses a process and returns when all its threads have stopped. On a busy host, threads can keep running after the
  * signal and still respond.
  */
-export function freeze(pid: number): void {
+export function pauseProcess(pid: number): void {
   process.kill(pid, 'SIGSTOP');
   const runs = (thread: string): boolean => {
     try {
@@ -119,8 +119,8 @@ export function processesWith(text: string): string[] {
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
       try {
-        const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
-        return words.includes(text) ? [words] : [];
+        const commandLine = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
+        return commandLine.includes(text) ? [commandLine] : [];
       } catch {
         // The process has already exited.
         return [];
@@ -140,10 +140,10 @@ export async function until(
 ): Promise<void> {
   const started = performance.now();
   for (;;) {
-    const answer = condition();
-    if (await answer) return;
+    const outcome = condition();
+    if (await outcome) return;
     const waitedMs = performance.now() - started;
     if (waitedMs > timeoutMs) throw new Error(`${typeof failure === 'string' ? failure : failure()} (waited ${timeoutMs} ms)`);
-    await delay(everyMs ?? (answer instanceof Promise ? Math.min(25 + waitedMs / 8, 250) : 25));
+    await delay(everyMs ?? (outcome instanceof Promise ? Math.min(25 + waitedMs / 8, 250) : 25));
   }
 }

@@ -11,7 +11,7 @@ import type { Cluster } from './cluster.ts';
 import type { Gateway } from './gateway.ts';
 
 export interface ProductOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly cluster: Pick<Cluster, 'endpoints'>;
   /** Adds a store `s3` in this bucket. */
   readonly s3?:
@@ -41,14 +41,14 @@ export interface Product {
 
 /** Configures a cluster `main` and the stores `disk` and `s3`. The files are written to `folder` with mode 0600. */
 export function product(options: ProductOptions): Product {
-  const { folder, s3 } = options;
-  mkdirSync(folder, { recursive: true });
-  const disk = join(folder, 'backups');
+  const { directory, s3 } = options;
+  mkdirSync(directory, { recursive: true });
+  const disk = join(directory, 'backups');
   const secret = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text, { mode: 0o600 });
-    return join(folder, name);
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
   };
-  const configPath = join(folder, 'config.yaml');
+  const configPath = join(directory, 'config.yaml');
   const file = {
     clusters: { main: { endpoints: options.cluster.endpoints, ...options.clusterOptions } },
     stores: {
@@ -69,7 +69,7 @@ export function product(options: ProductOptions): Product {
             },
           }),
     },
-    stateDir: join(folder, 'state'),
+    stateDir: join(directory, 'state'),
     http: { listen: 'off' },
     ...options.options,
   };

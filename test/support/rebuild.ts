@@ -4,16 +4,16 @@ import { program, type EtcdMinor } from '../../tools/programs.ts';
 import type { Config } from '../../src/config/types.ts';
 import { MemberClient } from '../../src/etcd/member.ts';
 import type { MemberHash } from '../../src/etcd/types.ts';
-import { sourceOfFile } from '../../src/restore/source.ts';
+import { openFileSource } from '../../src/restore/source.ts';
 import { buildMembers } from '../../src/restore/build.ts';
 import { deriveToken, newCluster, parseInitialCluster } from '../../src/restore/identity.ts';
 import type { Builder, BuildResult, Content, RestoreContext } from '../../src/restore/types.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
 import { initialClusterOf, type Site } from './restored.ts';
 
-export const WHOLE: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'none' };
+export const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'none' };
 
-export interface Rebuilding {
+export interface RebuildOptions {
   readonly file: string;
   readonly minor: EtcdMinor;
   /** All members of the new cluster. */
@@ -31,15 +31,15 @@ export async function rebuild({
   sites,
   make = sites,
   builder = 'native',
-  content: wish = {},
+  content: overrides = {},
   attempt = 1,
-}: Rebuilding): Promise<BuildResult> {
+}: RebuildOptions): Promise<BuildResult> {
   const { signal } = new AbortController();
   const context: RestoreContext = { logger: silentLogger, signal, progress: () => {}, now: () => new Date() };
   // No other part of the configuration is used.
   const config = { stateDir: tmpdir() } as Config;
-  const content = { ...WHOLE, ...wish };
-  const source = await sourceOfFile(file, undefined, { ...context, config });
+  const content = { ...FULL_CONTENT, ...overrides };
+  const source = await openFileSource(file, undefined, { ...context, config });
   try {
     const initialCluster = parseInitialCluster(initialClusterOf(sites));
     return await buildMembers(
@@ -55,7 +55,7 @@ export async function rebuild({
         owner: undefined,
         acceptSuspect: false,
         attempt,
-        scratchFolder: tmpdir(),
+        scratchDirectory: tmpdir(),
       },
       context,
     );
@@ -68,13 +68,13 @@ export async function rebuild({
 export async function hashAt(
   endpoint: string,
   revision: bigint,
-  login?: { readonly user: string; readonly password: string },
+  credentials?: { readonly user: string; readonly password: string },
 ): Promise<MemberHash> {
   const client = new MemberClient(
     {
       name: 'hash',
       endpoints: [endpoint],
-      ...(login === undefined ? {} : { user: login.user, password: () => login.password }),
+      ...(credentials === undefined ? {} : { user: credentials.user, password: () => credentials.password }),
       requestTimeoutMs: 5_000,
       dialTimeoutMs: 5_000,
       streamIdleTimeoutMs: 5_000,

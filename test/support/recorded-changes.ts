@@ -32,7 +32,7 @@ const random = seededBytes(11);
  * Options for a cluster whose daemon only records the change log. Leader election is off, because it would wait for a
  * killed daemon's lease to expire.
  */
-export function recordsOnly(folder: string) {
+export function recordsOnly(directory: string) {
   const [off, never] = [{ schedule: 'off' }, { enabled: false }];
   return {
     coordinate: false,
@@ -42,7 +42,7 @@ export function recordsOnly(folder: string) {
     verify: off,
     doctor: off,
     maintenance: never,
-    changes: { keep: '1h', every: '1s', folder },
+    changes: { keep: '1h', every: '1s', folder: directory },
   };
 }
 
@@ -79,9 +79,9 @@ export async function recordChanges(
     endpoint,
     from: from + 1n,
     signal: AbortSignal.timeout(60_000),
-    askEveryMs: 10_000,
-    onAnswer(answer) {
-      const taken = chain.take(answer);
+    progressIntervalMs: 10_000,
+    onResponse(response) {
+      const taken = chain.take(response);
       if (taken.broken !== undefined) throw new Error(`the chain of changes is broken: ${taken.broken.reason}`);
       entries.push(...taken.entries);
       records += taken.records;

@@ -4,7 +4,7 @@ export interface RecordedOutput extends Output {
   /** Each result as it was printed. */
   readonly printed: string[];
   /** Each line of stderr. */
-  readonly said: string[];
+  readonly errLines: string[];
   /** Each state of the live line. */
   readonly drawn: string[];
 }
@@ -12,18 +12,18 @@ export interface RecordedOutput extends Output {
 /** An output that records everything. By default it behaves like a pipe. */
 export function recordedOutput(facts: Partial<Pick<Output, 'width' | 'errWidth' | 'live'>> = {}): RecordedOutput {
   const printed: string[] = [];
-  const said: string[] = [];
+  const errLines: string[] = [];
   const drawn: string[] = [];
   return {
     printed,
-    said,
+    errLines,
     drawn,
     out: (text) => printed.push(text),
     write: (piece) => {
       printed.push(piece.toString());
       return Promise.resolve();
     },
-    err: (text) => said.push(text),
+    err: (text) => errLines.push(text),
     rewrite: (text) => drawn.push(text),
     terminal: false,
     width: Infinity,

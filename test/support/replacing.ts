@@ -7,12 +7,12 @@ import { program } from '../../tools/programs.ts';
 import { openReplace, type ReplaceRequest, type ReplaceTask } from '../../src/member/replace/replace.ts';
 import type { JobContext } from '../../src/context.ts';
 import { compareHashes } from '../../src/etcd/hashes.ts';
-import type { Replaced } from '../../src/member/replace/run.ts';
+import type { ReplaceOutcome } from '../../src/member/replace/run.ts';
 import type { Cluster } from './cluster.ts';
 import type { Member } from './member.ts';
 import { run, until } from './processes.ts';
 import type { Product } from './product.ts';
-import { lookAtCluster } from '../../src/etcd/look.ts';
+import { probeCluster } from '../../src/etcd/look.ts';
 
 /** Returns the flags of the original cluster start, for a member that restarts with a different initial cluster. */
 export function joinFlags(
@@ -41,8 +41,8 @@ export interface FakeKubelet extends AsyncDisposable {
 }
 
 /** Like the kubelet, runs etcd with the flags in a static pod manifest for as long as the manifest is in the directory. */
-export function fakeKubelet(folder: string, member: Member, manifest: string): FakeKubelet {
-  const manifests = join(folder, 'manifests');
+export function fakeKubelet(directory: string, member: Member, manifest: string): FakeKubelet {
+  const manifests = join(directory, 'manifests');
   const path = join(manifests, 'etcd.yaml');
   mkdirSync(manifests, { recursive: true });
   writeFileSync(path, manifest);
@@ -52,8 +52,8 @@ export function fakeKubelet(folder: string, member: Member, manifest: string): F
     if (!present && member.running()) await member.kill('SIGTERM');
     if (!present || member.running()) return;
     const pod = parse(readFileSync(path, 'utf8')) as { spec: { containers: { command: string[] }[] } };
-    const flags = pod.spec.containers[0]!.command.filter((word) =>
-      /^--(initial-cluster|initial-cluster-state|initial-cluster-token|unsafe-no-fsync)\b/.test(word),
+    const flags = pod.spec.containers[0]!.command.filter((arg) =>
+      /^--(initial-cluster|initial-cluster-state|initial-cluster-token|unsafe-no-fsync)\b/.test(arg),
     );
     await member.restart({ flags, wait: false });
   };
@@ -70,34 +70,34 @@ export function fakeKubelet(folder: string, member: Member, manifest: string): F
 }
 
 /** Ways to break a member. Each leaves the member as an operator would find it. */
-export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, folder: string) => Promise<void>>> = {
+export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, directory: string) => Promise<void>>> = {
   'its disk is gone': async (member) => {
     await member.kill('SIGKILL');
     rmSync(member.dataDir, { recursive: true });
     mkdirSync(member.dataDir, { mode: 0o700 });
   },
-  'the database of its raft snapshot is missing': async (member, cluster, folder) => {
+  'the database of its raft snapshot is missing': async (member, cluster, directory) => {
     await member.stop();
-    copyFileSync(join(member.dataDir, 'member/snap/db'), join(folder, 'older.db'));
+    copyFileSync(join(member.dataDir, 'member/snap/db'), join(directory, 'older.db'));
     await member.restart();
     const snapshots = (): number => readdirSync(join(member.dataDir, 'member/snap')).filter((name) => name.endsWith('.snap')).length;
     const before = snapshots();
     for (let turn = 0; turn < 400 && snapshots() === before; turn++) await cluster.fill({ keys: 5, valueBytes: 10, seed: turn });
     await until(() => snapshots() > before, 'no raft snapshot was made');
     await member.stop();
-    copyFileSync(join(folder, 'older.db'), join(member.dataDir, 'member/snap/db'));
+    copyFileSync(join(directory, 'older.db'), join(member.dataDir, 'member/snap/db'));
     await startBroken(member);
   },
   'its write-ahead log is damaged': async (member) => {
     await member.stop();
-    const folder = join(member.dataDir, 'member/wal');
-    const last = readdirSync(folder)
+    const directory = join(member.dataDir, 'member/wal');
+    const last = readdirSync(directory)
       .filter((name) => name.endsWith('.wal'))
       .toSorted()
       .at(-1)!;
-    const bytes = readFileSync(join(folder, last));
+    const bytes = readFileSync(join(directory, last));
     bytes[insideRecord(bytes)]! ^= 0x5a;
-    writeFileSync(join(folder, last), bytes);
+    writeFileSync(join(directory, last), bytes);
     await startBroken(member);
   },
   'its database is damaged': async (member) => {
@@ -113,8 +113,8 @@ export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, 
     rmSync(member.dataDir, { recursive: true });
     await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: `${member.name}=${member.peer}` }) });
   },
-  'it was restored alone from a backup': async (member, cluster, folder) => {
-    const file = join(folder, 'alone.db');
+  'it was restored alone from a backup': async (member, cluster, directory) => {
+    const file = join(directory, 'alone.db');
     await cluster.etcdctl(['snapshot', 'save', file], { endpoints: [(await cluster.leader()).direct] });
     await member.kill('SIGKILL');
     rmSync(member.dataDir, { recursive: true });
@@ -194,44 +194,44 @@ async function startBroken(member: Member): Promise<void> {
 }
 
 /** Asserts that there are three healthy voters with the same history, and that the old member ID is gone. */
-export async function expectWhole(cluster: Cluster, gone: bigint): Promise<void> {
+export async function expectReplaced(cluster: Cluster, gone: bigint): Promise<void> {
   const access = cluster.access();
   const { signal } = new AbortController();
-  const sight = await lookAtCluster(access, { signal, reads: true });
-  const seen = sight.members.map(
+  const view = await probeCluster(access, { signal, reads: true });
+  const seen = view.members.map(
     ({ name, learner, readMs }) => `${name} ${learner ? 'learner' : 'voter'} ${readMs === undefined ? 'unreachable' : 'responds'}`,
   );
   expect(seen.toSorted()).toEqual(['m1', 'm2', 'm3'].map((name) => `${name} voter responds`));
-  expect(sight.members.map(({ id }) => id)).not.toContain(gone);
-  const hashes = await compareHashes(sight, { access, context: { signal, progress: () => {} } });
+  expect(view.members.map(({ id }) => id)).not.toContain(gone);
+  const hashes = await compareHashes(view, { access, context: { signal, progress: () => {} } });
   expect(hashes.verdict, hashes.message).toBe('agree');
   expect(hashes.members).toHaveLength(3);
 }
 
 /** Returns the data directories that earlier replacements of the member set aside. */
 export function oldData(member: Member): string[] {
-  const folder = dirname(member.dataDir);
-  return readdirSync(folder)
+  const directory = dirname(member.dataDir);
+  return readdirSync(directory)
     .filter((name) => name.startsWith(`${member.name}.replaced-`))
-    .map((name) => join(folder, name));
+    .map((name) => join(directory, name));
 }
 
-export interface Replacing {
+export interface ReplacementOptions {
   readonly product: Pick<Product, 'context'>;
   readonly member: string;
   readonly request?: Partial<ReplaceRequest>;
-  readonly tell?: (text: string) => void;
+  readonly print?: (text: string) => void;
   readonly ask?: (question: string) => Promise<boolean>;
   readonly context?: Partial<JobContext>;
 }
 
-export function opened({ product, member, request = {}, context = {} }: Replacing): Promise<ReplaceTask> {
+export function openReplacement({ product, member, request = {}, context = {} }: ReplacementOptions): Promise<ReplaceTask> {
   return openReplace(
     {
       cluster: 'main',
       member,
       peerUrls: undefined,
-      place: undefined,
+      dataPaths: undefined,
       managedBy: undefined,
       healthy: false,
       degraded: false,
@@ -245,10 +245,12 @@ export function opened({ product, member, request = {}, context = {} }: Replacin
   );
 }
 
-export async function replaced(replacing: Replacing): Promise<{ readonly task: ReplaceTask; readonly result: Replaced }> {
-  const task = await opened(replacing);
+export async function runReplacement(
+  options: ReplacementOptions,
+): Promise<{ readonly task: ReplaceTask; readonly result: ReplaceOutcome }> {
+  const task = await openReplacement(options);
   try {
-    const result = await task.run({ tell: replacing.tell ?? (() => {}), ask: replacing.ask, onStep: () => {} });
+    const result = await task.run({ print: options.print ?? (() => {}), confirm: options.ask, onStep: () => {} });
     return { task, result };
   } finally {
     await task.close();

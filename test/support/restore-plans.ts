@@ -5,7 +5,7 @@ import type { Content } from '../../src/restore/types.ts';
 
 export const PLANNED_ID = '20261122T100000123Z-k3f9qa';
 
-export const WHOLE: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
+export const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
 
 export function plannedSource(changes: Partial<PlanSource> = {}): PlanSource {
   return {
@@ -42,7 +42,7 @@ export function plannedInput(
   members = 'm1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',
 ): PlanInput {
   const initialCluster = parseInitialCluster(members);
-  const content = changes.content ?? WHOLE;
+  const content = changes.content ?? FULL_CONTENT;
   const attempt = changes.attempt ?? 1;
   const source = changes.source ?? plannedSource();
   const token = deriveToken({ identity: source.name, initialCluster, attempt, content });
@@ -56,7 +56,7 @@ export function plannedInput(
     minor: '3.6',
     minorReason: 'the backup is of 3.6.16',
     builder: { name: 'native', reason: 'no etcdutl was found' },
-    builderAsked: 'auto',
+    requestedBuilder: 'auto',
     platform: 'systemd',
     platformReason: 'etcd.service is in /lib/systemd/system',
     unit: undefined,

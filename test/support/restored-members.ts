@@ -1,12 +1,12 @@
 /** The responses of a restored cluster's members, for tests that query no real members. */
 import type { ListedMember, MemberStatus } from '../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../src/format/types.ts';
-import type { Look, Seen } from '../../src/restore/check/look.ts';
+import type { RestoredClusterProbe, ObservedMember } from '../../src/restore/check/look.ts';
 
 /** Every member matches the record. The first member is the leader. */
-export function soundLook(record: RestoreRecord): Look {
+export function healthyProbe(record: RestoreRecord): RestoredClusterProbe {
   return {
-    seen: record.members.map((_, index) => soundMember(record, index)),
+    observed: record.members.map((_, index) => healthyMember(record, index)),
     members: [],
     leader: undefined,
     strays: [],
@@ -15,7 +15,7 @@ export function soundLook(record: RestoreRecord): Look {
   };
 }
 
-export function soundMember(record: RestoreRecord, index: number, changes: Partial<MemberStatus> = {}): Seen {
+export function healthyMember(record: RestoreRecord, index: number, changes: Partial<MemberStatus> = {}): ObservedMember {
   const { id, name } = record.members[index]!;
   const status: MemberStatus = {
     endpoint: `https://10.0.0.${index + 1}:2379`,
@@ -37,10 +37,10 @@ export function soundMember(record: RestoreRecord, index: number, changes: Parti
     latencyMs: 1,
     ...changes,
   };
-  return { status, listed: soundList(record), failures: [] };
+  return { status, listed: healthyMemberList(record), failures: [] };
 }
 
-export function soundList(record: RestoreRecord): ListedMember[] {
+export function healthyMemberList(record: RestoreRecord): ListedMember[] {
   return record.members.map(({ id, name, peerUrls }, index) => ({
     id: BigInt(`0x${id}`),
     name,

@@ -3,8 +3,8 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { program, type EtcdMinor } from '../../tools/programs.ts';
 import type { ClusterAccess } from '../../src/etcd/types.ts';
-import { patiently, readsOnly } from './elections.ts';
-import { ANY_TIME, startMember, type Member } from './member.ts';
+import { retryDuringElections, readsOnly } from './elections.ts';
+import { NO_RECONFIG_CHECK, startMember, type Member } from './member.ts';
 import { freePorts } from './ports.ts';
 import { run, until } from './processes.ts';
 
@@ -17,8 +17,8 @@ export interface Site {
   readonly dataDir: string;
 }
 
-export async function newSites(count: number, folder: string): Promise<Site[]> {
-  mkdirSync(folder, { recursive: true });
+export async function newSites(count: number, directory: string): Promise<Site[]> {
+  mkdirSync(directory, { recursive: true });
   const ports = await freePorts(3 * count);
   return Array.from({ length: count }, (_, index): Site => {
     const [client, peer, metrics] = ports.slice(3 * index, 3 * index + 3).map((port) => `http://127.0.0.1:${port}`) as [
@@ -26,7 +26,7 @@ export async function newSites(count: number, folder: string): Promise<Site[]> {
       string,
       string,
     ];
-    return { name: `m${index + 1}`, client, peer, metrics, dataDir: join(folder, `m${index + 1}`) };
+    return { name: `m${index + 1}`, client, peer, metrics, dataDir: join(directory, `m${index + 1}`) };
   });
 }
 
@@ -65,7 +65,7 @@ export interface RestoredOptions {
 /** Starts the members as an operator would after a restore, and waits until they serve clients. */
 export async function startRestored(options: RestoredOptions): Promise<RestoredCluster> {
   const { minor, sites, auth } = options;
-  const common = [...(minor === '3.4' ? [] : ['--unsafe-no-fsync']), ANY_TIME, ...(options.flags ?? [])];
+  const common = [...(minor === '3.4' ? [] : ['--unsafe-no-fsync']), NO_RECONFIG_CHECK, ...(options.flags ?? [])];
   let running: EtcdMinor = minor;
   const launch = (site: Site, initialCluster: string, state: 'new' | 'existing', etcd: EtcdMinor = running): Member =>
     startMember({
@@ -97,21 +97,21 @@ export async function startRestored(options: RestoredOptions): Promise<RestoredC
       endpoints = members.filter((member) => member.running()).map((member) => member.direct),
     }: { readonly endpoints?: readonly string[] } = {},
   ): Promise<string> {
-    const login = auth === undefined ? [] : [`--user=${auth.user}:${auth.password}`];
-    const flags = [`--endpoints=${endpoints.join(',')}`, '--command-timeout=60s', ...login];
-    return patiently(() => run(program('etcdctl', running), [...flags, ...args]), { reads: readsOnly(args) });
+    const authFlags = auth === undefined ? [] : [`--user=${auth.user}:${auth.password}`];
+    const flags = [`--endpoints=${endpoints.join(',')}`, '--command-timeout=60s', ...authFlags];
+    return retryDuringElections(() => run(program('etcdctl', running), [...flags, ...args]), { reads: readsOnly(args) });
   }
 
   async function grow(site: Site): Promise<Member> {
     await etcdctl(['member', 'add', site.name, `--peer-urls=${site.peer}`]);
     const member = launch(site, `${members.map(({ name, peer }) => `${name}=${peer}`).join(',')},${site.name}=${site.peer}`, 'existing');
     members.push(member);
-    await serving(member);
+    await waitUntilServing(member);
     return member;
   }
 
   /** The metrics listener is up and healthy before the client listener is. */
-  async function serving(member: Member): Promise<void> {
+  async function waitUntilServing(member: Member): Promise<void> {
     await member.waitHealthy();
     await until(
       () =>
@@ -130,13 +130,13 @@ export async function startRestored(options: RestoredOptions): Promise<RestoredC
       member.rpc.close();
       const site: Site = { name: member.name, client: member.direct, peer: member.peer, metrics: member.metrics, dataDir: member.dataDir };
       members[index] = launch(site, members.map(({ name, peer }) => `${name}=${peer}`).join(','), 'existing', to);
-      await serving(members[index]);
+      await waitUntilServing(members[index]);
     }
     running = to;
   }
 
   try {
-    if (options.wait !== false) await Promise.all(members.map((member) => serving(member)));
+    if (options.wait !== false) await Promise.all(members.map((member) => waitUntilServing(member)));
   } catch (error) {
     await stop();
     throw error;

@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { freePorts, until } from './processes.ts';
-import { guardProcess, removeFolder, stateFolder, temporaryFolder } from './watchdog.ts';
+import { guardProcess, removeDirectory, stateDirectory, temporaryDirectory } from './watchdog.ts';
 
 /** How long a daemon may take to exit after SIGTERM. */
-const STOP_MS = 120_000;
-const MADE = process.env['ETCD_WARDEN_TESTED'];
+const STOP_TIMEOUT_MS = 120_000;
+const BUILT_CLI = process.env['ETCD_WARDEN_TESTED'];
 /** The CLI script: in tests, the one that the global setup built; otherwise, the one in this checkout. */
-export const WARDEN = MADE ?? join(import.meta.dirname, '../../bin/etcd-warden');
+export const WARDEN = BUILT_CLI ?? join(import.meta.dirname, '../../bin/etcd-warden');
 /** Node's compile cache. Without it, every command recompiles all of its code. */
-export const COMPILED = join(dirname(WARDEN), MADE === undefined ? '../.tmp/compiled' : '../compiled');
+export const COMPILE_CACHE = join(dirname(WARDEN), BUILT_CLI === undefined ? '../.tmp/compiled' : '../compiled');
 
 export interface WardenOptions {
   /** Added to an environment with only PATH and a private HOME. Nothing is inherited from the caller's shell. */
@@ -51,7 +51,7 @@ export function runWarden(args: readonly string[], options: WardenOptions = {}):
 
 /** Starts a command, so that a test can signal it while it runs. */
 export function startWarden(args: readonly string[], options: WardenOptions = {}): RunningWarden {
-  const home = temporaryFolder('home');
+  const home = temporaryDirectory('home');
   const { program = process.execPath, executable = WARDEN } = options;
   const child = spawn(program, options.program === undefined ? [executable, ...args] : [...args], {
     cwd: options.cwd ?? home,
@@ -61,14 +61,14 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
       XDG_CACHE_HOME: join(home, '.cache'),
       TZ: 'UTC',
       // The daemon changes a V8 flag at runtime, so it and the commands would reject and overwrite each other's cache entries.
-      NODE_COMPILE_CACHE: args[0] === 'run' ? join(COMPILED, 'daemon') : COMPILED,
-      STATE_DIRECTORY: stateFolder(),
+      NODE_COMPILE_CACHE: args[0] === 'run' ? join(COMPILE_CACHE, 'daemon') : COMPILE_CACHE,
+      STATE_DIRECTORY: stateDirectory(),
       ...options.env,
     },
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   guardProcess(child);
-  const late = setTimeout(() => child.kill('SIGKILL'), options.timeoutMs ?? 120_000);
+  const deadline = setTimeout(() => child.kill('SIGKILL'), options.timeoutMs ?? 120_000);
   const stdout: Buffer[] = [];
   const stderr: Buffer[] = [];
   child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
@@ -80,8 +80,8 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
 
   async function finish(): Promise<WardenResult> {
     const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
-    clearTimeout(late);
-    removeFolder(home);
+    clearTimeout(deadline);
+    removeDirectory(home);
     const out = text(stdout);
     return {
       code,
@@ -131,7 +131,7 @@ export interface Daemon extends AsyncDisposable {
 export type WardenConfig = Readonly<Record<string, unknown>> | string;
 
 /** Turns doctor runs off unless the test schedules them, because each takes seconds of CPU time. */
-function quiet(config: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+function withoutDoctor(config: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const clusters = config['clusters'];
   if (typeof clusters !== 'object' || clusters === null) return config;
   const entries = Object.entries(clusters as Readonly<Record<string, object>>);
@@ -143,22 +143,24 @@ function quiet(config: Readonly<Record<string, unknown>>): Readonly<Record<strin
  * configuration has none.
  */
 export async function startDaemon(config: WardenConfig, options: WardenOptions & { args?: readonly string[] } = {}): Promise<Daemon> {
-  const folder = temporaryFolder('daemon');
-  const configFile = join(folder, 'config.yaml');
+  const directory = temporaryDirectory('daemon');
+  const configFile = join(directory, 'config.yaml');
   const [port] = (await freePorts(1)) as [number];
   const listen = `127.0.0.1:${port}`;
   function write(wanted: WardenConfig): void {
     // JSON is valid YAML.
     writeFileSync(
       configFile,
-      typeof wanted === 'string' ? wanted : JSON.stringify({ http: { listen }, stateDir: join(folder, 'state'), ...quiet(wanted) }),
+      typeof wanted === 'string'
+        ? wanted
+        : JSON.stringify({ http: { listen }, stateDir: join(directory, 'state'), ...withoutDoctor(wanted) }),
     );
   }
   write(config);
   const running = startWarden(['run', '--config', configFile, ...(options.args ?? [])], { timeoutMs: 600_000, ...options });
   let ended: WardenResult | undefined;
   const done = running.done.then((result) => {
-    removeFolder(folder);
+    removeDirectory(directory);
     ended = result;
     // A growing number of listeners is a leak.
     if (output().includes('MaxListenersExceeded') || output().includes('memory leak detected'))
@@ -174,12 +176,12 @@ export async function startDaemon(config: WardenConfig, options: WardenOptions &
   async function stop(): Promise<WardenResult> {
     running.kill('SIGTERM');
     // Fail before the test timeout, which would not show what the daemon is waiting for.
-    const late = AbortSignal.timeout(STOP_MS);
+    const deadline = AbortSignal.timeout(STOP_TIMEOUT_MS);
     return Promise.race([
       done,
-      once(late, 'abort').then(() => {
+      once(deadline, 'abort').then(() => {
         running.kill('SIGKILL');
-        throw new Error(`the daemon is still running ${STOP_MS / 1000} s after SIGTERM:\n${output()}`);
+        throw new Error(`the daemon is still running ${STOP_TIMEOUT_MS / 1000} s after SIGTERM:\n${output()}`);
       }),
     ]);
   }

@@ -14,13 +14,13 @@ export interface S3FaultProxy extends AsyncDisposable {
   fail(rule: FaultRule): AppliedRule;
   /** Removes all rules and resets stalled requests. */
   clear(): void;
-  count(verb: S3Verb): number;
+  count(verb: S3Operation): number;
   /** Returns the highest number of concurrent calls of an operation. */
-  concurrent(verb: S3Verb): number;
+  concurrent(verb: S3Operation): number;
   close(): Promise<void>;
 }
 
-export type S3Verb =
+export type S3Operation =
   | 'PutObject'
   | 'Copy'
   | 'Create'
@@ -37,7 +37,7 @@ export type S3Verb =
   | 'Other';
 
 export interface S3Request {
-  readonly verb: S3Verb;
+  readonly verb: S3Operation;
   readonly method: string;
   /** Bucket, key and query, as sent. */
   readonly path: string;
@@ -49,7 +49,7 @@ export interface S3Request {
 }
 
 export interface FaultRule {
-  readonly verb: S3Verb;
+  readonly verb: S3Operation;
   /** The first call that fails, counted from now on; 1 by default. */
   readonly nth?: number;
   /** How many consecutive calls fail; 1 by default. */
@@ -108,18 +108,18 @@ export type Quirk = (
   request: Pick<S3Request, 'verb' | 'method' | 'path' | 'headers'>,
 ) => { readonly status: number; readonly code: string; readonly message?: string } | Promise<void> | undefined;
 
-type Seen = { -readonly [Field in keyof S3Request]: S3Request[Field] };
+type RecordedRequest = { -readonly [Field in keyof S3Request]: S3Request[Field] };
 
 export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<S3FaultProxy> {
   const upstream = new URL(target);
   const agent = new Agent({ keepAlive: true });
-  const requests: Seen[] = [];
+  const requests: RecordedRequest[] = [];
   const rules: (FaultRule & { calls: number; hits: number })[] = [];
-  const running = new Map<S3Verb, { now: number; most: number }>();
+  const running = new Map<S3Operation, { now: number; most: number }>();
   const stalled = new Set<IncomingMessage>();
   let lastPage: Buffer | undefined;
 
-  function faultFor(verb: S3Verb, path: string): FaultAction | undefined {
+  function faultFor(verb: S3Operation, path: string): FaultAction | undefined {
     for (const rule of rules) {
       if (rule.verb !== verb || (rule.path !== undefined && !decodeURIComponent(path).includes(rule.path))) continue;
       rule.calls++;
@@ -135,23 +135,23 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // A client that uses this as its HTTP proxy sends an absolute URL.
     const path = (request.url ?? '/').replace(/^http:\/\/[^/]+/, '');
-    const verb = verbOf(request.method ?? 'GET', path, request.headers);
+    const verb = operationOf(request.method ?? 'GET', path, request.headers);
     const fault = faultFor(verb, path);
-    const seen: Seen = { verb, method: request.method ?? 'GET', path, headers: request.headers, status: undefined, fault };
-    requests.push(seen);
+    const recorded: RecordedRequest = { verb, method: request.method ?? 'GET', path, headers: request.headers, status: undefined, fault };
+    requests.push(recorded);
     const load = running.get(verb) ?? { now: 0, most: 0 };
     running.set(verb, { now: load.now + 1, most: Math.max(load.most, load.now + 1) });
     response.once('close', () => {
       const { now, most } = running.get(verb)!;
       running.set(verb, { now: now - 1, most });
     });
-    response.once('finish', () => (seen.status = response.statusCode));
+    response.once('finish', () => (recorded.status = response.statusCode));
 
-    const odd = quirk?.(seen);
-    await odd;
-    if (odd !== undefined && 'status' in odd) {
+    const quirkResult = quirk?.(recorded);
+    await quirkResult;
+    if (quirkResult !== undefined && 'status' in quirkResult) {
       await drain(request);
-      answer(response, odd.status, errorDocument(odd.code, odd.message));
+      respond(response, quirkResult.status, errorDocument(quirkResult.code, quirkResult.message));
     } else if (fault === 'reset-before') {
       reset(request.socket);
     } else if (fault === 'stall') {
@@ -159,10 +159,10 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
       request.resume();
     } else if (typeof fault === 'object' && 'status' in fault && fault.after !== true) {
       await drain(request);
-      answer(response, fault.status, errorDocument(fault.code, fault.message), fault.headers);
+      respond(response, fault.status, errorDocument(fault.code, fault.message), fault.headers);
     } else if (typeof fault === 'object' && 'errorBody200' in fault) {
       await drain(request);
-      answer(response, 200, errorDocument(fault.errorBody200));
+      respond(response, 200, errorDocument(fault.errorBody200));
     } else {
       if (typeof fault === 'object' && 'delayMs' in fault) await delay(fault.delayMs);
       await forward(request, response, fault, verb);
@@ -174,7 +174,12 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     request.once('close', () => stalled.delete(request));
   }
 
-  async function forward(request: IncomingMessage, response: ServerResponse, fault: FaultAction | undefined, verb: S3Verb): Promise<void> {
+  async function forward(
+    request: IncomingMessage,
+    response: ServerResponse,
+    fault: FaultAction | undefined,
+    verb: S3Operation,
+  ): Promise<void> {
     const { expect: _, ...headers } = request.headers;
     const outgoing = httpRequest({
       agent,
@@ -184,37 +189,37 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
       path: (request.url ?? '/').replace(/^http:\/\/[^/]+/, ''),
       headers,
     });
-    const answered = new Promise<IncomingMessage>((resolve, reject) => outgoing.once('response', resolve).once('error', reject));
+    const responded = new Promise<IncomingMessage>((resolve, reject) => outgoing.once('response', resolve).once('error', reject));
     // Attach a handler immediately, because the error may occur while the body is still being sent.
-    answered.catch(() => undefined);
+    responded.catch(() => undefined);
     response.once('close', () => outgoing.destroy());
     const uploading = verb === 'PutObject' || verb === 'UploadPart';
-    const spoilt = uploading ? spoilers(fault, Number(request.headers['content-length'] ?? 0)) : [];
-    await pipeline([request, ...spoilt, outgoing]).catch(() => undefined);
-    const reply = await answered;
+    const transforms = uploading ? faultTransforms(fault, Number(request.headers['content-length'] ?? 0)) : [];
+    await pipeline([request, ...transforms, outgoing]).catch(() => undefined);
+    const reply = await responded;
 
     if (fault === 'reset-after' || fault === 'stall-after' || (typeof fault === 'object' && 'status' in fault)) {
       await drain(reply);
       if (fault === 'reset-after') reset(request.socket);
       else if (fault === 'stall-after') stall(request);
-      else answer(response, fault.status, errorDocument(fault.code, fault.message), fault.headers);
+      else respond(response, fault.status, errorDocument(fault.code, fault.message), fault.headers);
     } else if (verb === 'List') {
-      await answerPage(reply, response, fault);
+      await forwardPage(reply, response, fault);
     } else {
-      await answerBody(reply, response, uploading ? undefined : fault, request);
+      await forwardBody(reply, response, uploading ? undefined : fault, request);
     }
   }
 
-  async function answerPage(reply: IncomingMessage, response: ServerResponse, fault: FaultAction | undefined): Promise<void> {
+  async function forwardPage(reply: IncomingMessage, response: ServerResponse, fault: FaultAction | undefined): Promise<void> {
     const page = await drain(reply);
     let shown = page;
     if (fault === 'repeat-page' && lastPage !== undefined) shown = lastPage;
     if (fault === 'unsorted-page') shown = reversed(page);
     lastPage = page;
-    answer(response, reply.statusCode ?? 200, shown);
+    respond(response, reply.statusCode ?? 200, shown);
   }
 
-  async function answerBody(
+  async function forwardBody(
     reply: IncomingMessage,
     response: ServerResponse,
     fault: FaultAction | undefined,
@@ -227,7 +232,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     // A stall in the middle of the body ends when the rules are cleared.
     if (typeof fault === 'object' && 'stallAt' in fault) stall(request);
     try {
-      await pipeline([reply, ...spoilers(fault, length), response]);
+      await pipeline([reply, ...faultTransforms(fault, length), response]);
     } catch {
       // The stream was cut on purpose, or one side disconnected. The other side must find out.
       reset(request.socket);
@@ -270,7 +275,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
  * Supports only path-style addressing (/bucket/key).
  * https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations_Amazon_Simple_Storage_Service.html
  */
-function verbOf(method: string, path: string, headers: IncomingMessage['headers']): S3Verb {
+function operationOf(method: string, path: string, headers: IncomingMessage['headers']): S3Operation {
   const url = new URL(path, 'http://s3');
   const query = url.searchParams;
   const key = url.pathname.split('/').slice(2).join('/');
@@ -281,17 +286,17 @@ function verbOf(method: string, path: string, headers: IncomingMessage['headers'
   }
   if (query.has('uploads') && method === 'POST') return 'Create';
   if (query.has('uploadId')) {
-    const verbs: Record<string, S3Verb> = { PUT: 'UploadPart', POST: 'Complete', DELETE: 'Abort', GET: 'ListParts' };
-    return verbs[method] ?? 'Other';
+    const operations: Record<string, S3Operation> = { PUT: 'UploadPart', POST: 'Complete', DELETE: 'Abort', GET: 'ListParts' };
+    return operations[method] ?? 'Other';
   }
   for (const subresource of ['retention', 'legal-hold', 'tagging', 'acl', 'attributes']) if (query.has(subresource)) return 'Other';
   if (method === 'PUT' && headers['x-amz-copy-source'] !== undefined) return 'Copy';
-  const verbs: Record<string, S3Verb> = { PUT: 'PutObject', GET: 'Get', HEAD: 'Head', DELETE: 'Delete' };
-  return verbs[method] ?? 'Other';
+  const operations: Record<string, S3Operation> = { PUT: 'PutObject', GET: 'Get', HEAD: 'Head', DELETE: 'Delete' };
+  return operations[method] ?? 'Other';
 }
 
 /** Returns the transforms that inject the fault into a body. */
-function spoilers(fault: FaultAction | undefined, length: number): Transform[] {
+function faultTransforms(fault: FaultAction | undefined, length: number): Transform[] {
   if (fault === 'flip-byte') return [flip(Math.floor(length / 2))];
   if (typeof fault !== 'object') return [];
   if ('drip' in fault) return [drip(fault.drip)];
@@ -311,9 +316,9 @@ function flip(at: number): Transform {
         done(null, chunk);
         return;
       }
-      const spoilt = Buffer.from(chunk);
-      spoilt[offset]! ^= 0x10;
-      done(null, spoilt);
+      const corrupted = Buffer.from(chunk);
+      corrupted[offset]! ^= 0x10;
+      done(null, corrupted);
     },
   });
 }
@@ -352,7 +357,7 @@ async function drain(stream: Readable): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-function answer(response: ServerResponse, status: number, body: Buffer | string, headers: Record<string, string> = {}): void {
+function respond(response: ServerResponse, status: number, body: Buffer | string, headers: Record<string, string> = {}): void {
   response.writeHead(status, { 'content-type': 'application/xml', 'content-length': Buffer.byteLength(body), ...headers });
   // A HEAD response has no body, regardless of Content-Length.
   response.end(response.req.method === 'HEAD' ? undefined : body);

@@ -14,10 +14,14 @@ export interface ServiceProfile {
   readonly versioned?: boolean;
 }
 
-const NOT_DONE = { status: 501, code: 'NotImplemented', message: 'A header you provided implies functionality that is not implemented.' };
+const NOT_IMPLEMENTED = {
+  status: 501,
+  code: 'NotImplemented',
+  message: 'A header you provided implies functionality that is not implemented.',
+};
 
 const hasQuery = (path: string, name: string): boolean => new URL(path, 'http://s3').searchParams.has(name);
-const asksForWholeCrc: Quirk = ({ headers }) => (headers['x-amz-checksum-type'] === 'FULL_OBJECT' ? NOT_DONE : undefined);
+const rejectFullObjectCrc: Quirk = ({ headers }) => (headers['x-amz-checksum-type'] === 'FULL_OBJECT' ? NOT_IMPLEMENTED : undefined);
 const isConditional = ({ method, headers }: Parameters<Quirk>[0]): boolean => method !== 'GET' && headers['if-none-match'] !== undefined;
 
 export const DOMAIN = 'oss.example.test';
@@ -27,13 +31,14 @@ export const SERVICES: readonly ServiceProfile[] = [
     // developers.cloudflare.com/r2/api/s3/api: checksum types; GetBucketVersioning and Object Lock are not implemented.
     name: 'Cloudflare R2',
     quirk: () => (request) =>
-      asksForWholeCrc(request) ?? (['versioning', 'object-lock'].some((query) => hasQuery(request.path, query)) ? NOT_DONE : undefined),
+      rejectFullObjectCrc(request) ??
+      (['versioning', 'object-lock'].some((query) => hasQuery(request.path, query)) ? NOT_IMPLEMENTED : undefined),
   },
   {
     // backblaze.com/docs/cloud-storage-s3-compatible-api; Backblaze/b2-sdk-python#558: If-None-Match.
     name: 'Backblaze B2',
     versioned: true,
-    quirk: () => (request) => (isConditional(request) ? NOT_DONE : undefined),
+    quirk: () => (request) => (isConditional(request) ? NOT_IMPLEMENTED : undefined),
   },
   {
     // help.aliyun.com, "SecondLevelDomainForbidden"; conditional writes as B2.
@@ -41,7 +46,7 @@ export const SERVICES: readonly ServiceProfile[] = [
     quirk: () => (request) => {
       if (request.headers.host?.endsWith(`.${DOMAIN}`) !== true)
         return { status: 403, code: 'SecondLevelDomainForbidden', message: 'Please use virtual hosted style to access.' };
-      return isConditional(request) ? NOT_DONE : undefined;
+      return isConditional(request) ? NOT_IMPLEMENTED : undefined;
     },
   },
   {
@@ -58,7 +63,7 @@ export const SERVICES: readonly ServiceProfile[] = [
     // garagehq.deuxfleurs.fr/documentation/reference-manual/s3-compatibility: checksums of parts only; no versions, no locks.
     name: 'Garage',
     quirk: () => (request) =>
-      asksForWholeCrc(request) ??
+      rejectFullObjectCrc(request) ??
       (['versioning', 'object-lock', 'lifecycle'].some((query) => hasQuery(request.path, query))
         ? { status: 501, code: 'NotImplemented', message: 'Unimplemented: this action.' }
         : undefined),
@@ -67,7 +72,9 @@ export const SERVICES: readonly ServiceProfile[] = [
     // docs.ceph.com/en/latest/radosgw/s3: a user without permission to read locks gets AccessDenied.
     name: 'Ceph',
     quirk: () => (request) =>
-      hasQuery(request.path, 'object-lock') ? { status: 403, code: 'AccessDenied', message: 'Access denied.' } : asksForWholeCrc(request),
+      hasQuery(request.path, 'object-lock')
+        ? { status: 403, code: 'AccessDenied', message: 'Access denied.' }
+        : rejectFullObjectCrc(request),
   },
   {
     // minio/minio#20845: FULL_OBJECT was added in 2025.

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createSealer, type SealedFigures } from '../../src/archive/sealer.ts';
+import { createArchiveWriter, type ArchiveSummary } from '../../src/archive/sealer.ts';
 import type { Manifest } from '../../src/format/types.ts';
 import { encodeRevision } from '../../src/mvcc/revision.ts';
 import { keyOfData, seedBackup } from './backups.ts';
@@ -13,7 +13,7 @@ import type { ManifestFields } from './manifests.ts';
 import type { MemoryStore } from './memory-store.ts';
 import { seeded } from './random.ts';
 
-export interface SealedSnapshot {
+export interface EncodedSnapshot {
   readonly history: ModelHistory;
   /** The database and its trailer. */
   readonly plain: Buffer;
@@ -32,17 +32,22 @@ export interface SnapshotOptions {
   readonly storageVersion?: string;
 }
 
-export async function sealedSnapshot({ seed = 3, recipients = [], damage, storageVersion }: SnapshotOptions = {}): Promise<SealedSnapshot> {
+export async function encodedSnapshot({
+  seed = 3,
+  recipients = [],
+  damage,
+  storageVersion,
+}: SnapshotOptions = {}): Promise<EncodedSnapshot> {
   const history = randomHistory({ random: seeded(seed), steps: 60, compaction: 'finished' });
   const database = databaseOf(history, storageVersion);
   damage?.(database);
   const plain = Buffer.concat([database, createHash('sha256').update(database).digest()]);
-  const { stored, figures } = await seal(plain, recipients);
-  return { history, plain, stored, fields: fieldsOf(history, plain, figures) };
+  const { stored, stats } = await encodeArchive(plain, recipients);
+  return { history, plain, stored, fields: fieldsOf(history, plain, stats) };
 }
 
 /** Writes the snapshot and its manifest to each store. */
-export function seedSnapshot(stores: readonly MemoryStore[], { stored, fields }: SealedSnapshot, more: ManifestFields = {}): Manifest {
+export function seedSnapshot(stores: readonly MemoryStore[], { stored, fields }: EncodedSnapshot, more: ManifestFields = {}): Manifest {
   const manifest = seedBackup(stores, { ...fields, ...more });
   for (const store of stores) store.objects.set(keyOfData(manifest), { body: Buffer.from(stored), modified: new Date(manifest.time) });
   return manifest;
@@ -58,33 +63,33 @@ function databaseOf(history: ModelHistory, storageVersion: string | undefined): 
   return boltFile({ key, meta, alarm: [] }, { fanout: 4, inlineBytes: 0 }).bytes;
 }
 
-async function seal(plain: Buffer, recipients: readonly string[]): Promise<{ stored: Buffer; figures: SealedFigures }> {
-  const folder = mkdtempSync(join(tmpdir(), 'sealed-'));
+async function encodeArchive(plain: Buffer, recipients: readonly string[]): Promise<{ stored: Buffer; stats: ArchiveSummary }> {
+  const directory = mkdtempSync(join(tmpdir(), 'sealed-'));
   try {
     const { signal } = new AbortController();
-    const sealer = await createSealer({ spoolPath: join(folder, 'spool'), maxPlainBytes: plain.length, recipients, signal });
-    await sealer.write(plain);
-    const figures = await sealer.finish();
-    const stored = readFileSync(sealer.spool.path);
-    await sealer.abort();
-    return { stored, figures };
+    const writer = await createArchiveWriter({ spoolPath: join(directory, 'spool'), maxPlainBytes: plain.length, recipients, signal });
+    await writer.write(plain);
+    const stats = await writer.finish();
+    const stored = readFileSync(writer.spool.path);
+    await writer.abort();
+    return { stored, stats };
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
-function fieldsOf({ records, changes, revision, compactRevision }: ModelHistory, plain: Buffer, figures: SealedFigures): ManifestFields {
+function fieldsOf({ records, changes, revision, compactRevision }: ModelHistory, plain: Buffer, stats: ArchiveSummary): ManifestFields {
   const compact = compactRevision === 0n ? -1n : compactRevision;
   return {
     revision: String(revision),
     compactRevision: String(compactRevision),
-    plain: { bytes: plain.length, sha256: figures.plainSha256, databaseSha256: plain.subarray(-32).toString('hex') },
+    plain: { bytes: plain.length, sha256: stats.plainSha256, databaseSha256: plain.subarray(-32).toString('hex') },
     stored: {
-      bytes: figures.storedBytes,
-      sha256: figures.storedSha256,
-      crc32: figures.storedCrc32,
+      bytes: stats.storedBytes,
+      sha256: stats.storedSha256,
+      crc32: stats.storedCrc32,
       compression: 'zstd-seekable',
-      encryption: figures.encryption,
+      encryption: stats.encryption,
     },
     keyCount: stateAt(changes, revision).size,
     proof: {

@@ -4,7 +4,7 @@ import { CreateBucketCommand, ListBucketsCommand, S3Client } from '@aws-sdk/clie
 import { program } from '../../tools/programs.ts';
 import { freePorts } from './ports.ts';
 import { startProcess, until } from './processes.ts';
-import { removeFolder, temporaryFolder } from './watchdog.ts';
+import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 
 export interface Seaweedfs extends AsyncDisposable {
   readonly endpoint: string;
@@ -19,10 +19,10 @@ const KEYS = { accessKey: 'warden-test', secretKey: 'warden-test-secret' };
 
 /** Starts all SeaweedFS components in one process, on loopback. */
 export async function startSeaweedfs(): Promise<Seaweedfs> {
-  const folder = temporaryFolder('seaweedfs');
-  const data = join(folder, 'data');
+  const directory = temporaryDirectory('seaweedfs');
+  const data = join(directory, 'data');
   mkdirSync(data);
-  const config = join(folder, 's3.json');
+  const config = join(directory, 's3.json');
   writeFileSync(
     config,
     JSON.stringify({ identities: [{ name: 'test', credentials: [KEYS], actions: ['Admin', 'Read', 'Write', 'List', 'Tagging'] }] }),
@@ -56,7 +56,7 @@ export async function startSeaweedfs(): Promise<Seaweedfs> {
     client.destroy();
     running.kill('SIGKILL');
     await running.exited.catch(() => undefined);
-    removeFolder(folder);
+    removeDirectory(directory);
   }
   try {
     await until(

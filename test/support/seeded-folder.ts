@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { memoryStore, type MemoryStore } from './memory-store.ts';
 
 /** Writes the objects that `seed` creates to a directory in the layout of a local store, which provides backups without an etcd. */
-export function seedFolder(path: string, seed: (stores: readonly MemoryStore[]) => void, name = 'local'): void {
+export function seedDirectory(path: string, seed: (stores: readonly MemoryStore[]) => void, name = 'local'): void {
   const store = memoryStore(name);
   seed([store]);
   for (const [key, { body }] of store.objects) {

@@ -55,6 +55,6 @@ export const SIGNATURE =
 export const FILE_SIGNATURE =
   'U1NIU0lHAAAAAQAAADMAAAALc3NoLWVkMjU1MTkAAAAgDr6Ygyy4vOf/M316jaBFgomlV75mI39qsmX8juN5weMAAAAEZmlsZQAAAAAAAAAGc2hhNTEyAAAAUwAAAAtzc2gtZWQyNTUxOQAAAECtujKlKz9zUoJ6rtbmv30G0sFry3yTuwF6XfiuZDI4SavVETSLLpvUbb6kze493ij1ob1htcWW9MhO7wXdwXMO';
 
-export const ours = createSigner(parsePrivateKey(OPENSSH_KEY));
+export const trustedSigner = createSigner(parsePrivateKey(OPENSSH_KEY));
 /** A signer whose key is not trusted. */
-export const theirs = createSigner(parsePrivateKey(PEM_KEY));
+export const untrustedSigner = createSigner(parsePrivateKey(PEM_KEY));

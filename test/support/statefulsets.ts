@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import { readManifests } from '../../src/kubernetes/read-manifests.ts';
 import type { JsonObject } from '../../src/kubernetes/types.ts';
 import { findEtcd } from '../../src/platform/statefulset/read.ts';
-import { type GivenPlaces, membersOf, targetsOf } from '../../src/restore/plan/statefulset/members.ts';
+import { type MemberOverrides, membersOf, targetsOf } from '../../src/restore/plan/statefulset/members.ts';
 import { planStatefulSet } from '../../src/restore/plan/statefulset/plan.ts';
 import type { StatefulSetInput } from '../../src/restore/plan/statefulset/types.ts';
-import { wardenIn } from '../../src/restore/plan/statefulset/warden.ts';
+import { findWardenContainer } from '../../src/restore/plan/statefulset/warden.ts';
 import type { PlanInput } from '../../src/restore/plan/types.ts';
 import { plannedInput, plannedSource } from './restore-plans.ts';
 
-const NOWHERE: GivenPlaces = { initialCluster: undefined, dataDir: undefined, walDir: undefined };
+const NO_LOCATIONS: MemberOverrides = { initialCluster: undefined, dataDir: undefined, walDir: undefined };
 
 /** Returns the manifest that the chart renders in `sidecar` mode. */
 export function sidecarManifest(): string {
@@ -71,7 +71,7 @@ ${extra}
  * Returns a custom StatefulSet.
  * @param container the container's YAML lines, such as `command: [...]`
  */
-export function ownManifest(container: string, { replicas = 3, spec = 'podManagementPolicy: Parallel' } = {}): string {
+export function customManifest(container: string, { replicas = 3, spec = 'podManagementPolicy: Parallel' } = {}): string {
   return `
 apiVersion: apps/v1
 kind: StatefulSet
@@ -94,14 +94,14 @@ spec:
 export function podsIn(
   text: string,
   changes: Partial<StatefulSetInput> = {},
-  given: Partial<GivenPlaces> = {},
+  given: Partial<MemberOverrides> = {},
 ): StatefulSetInput & { initialCluster: string } {
   const objects: JsonObject[] = readManifests(text, 'the manifest');
   const set = findEtcd(objects);
-  const warden = wardenIn(objects, set);
+  const warden = findWardenContainer(objects, set);
   return {
     set,
-    ...membersOf(set, { ...NOWHERE, ...given }),
+    ...membersOf(set, { ...NO_LOCATIONS, ...given }),
     warden,
     image: warden?.image ?? 'registry.example.org/etcd-warden:0.1.0',
     owner: undefined,

@@ -34,21 +34,21 @@ let state: string | undefined;
 export function guardProcess(child: ChildProcess): void {
   const { pid } = child;
   if (pid === undefined) return;
-  tell(`kill ${pid}`);
+  send(`kill ${pid}`);
   // The PID may be reused once the process has been reaped.
-  child.once('exit', () => tell(`forget ${pid}`));
+  child.once('exit', () => send(`forget ${pid}`));
 }
 
 /** Creates an empty directory, in memory if the host has enough space. It is removed when this process exits, at the latest. */
-export function temporaryFolder(purpose: string, root: string = memoryFolder()): string {
-  const folder = mkdtempSync(join(root, `etcd-warden-${purpose}-`));
-  guardFolder(folder);
-  return folder;
+export function temporaryDirectory(purpose: string, root: string = memoryDirectory()): string {
+  const directory = mkdtempSync(join(root, `etcd-warden-${purpose}-`));
+  guardDirectory(directory);
+  return directory;
 }
 
 /** The state directory for all commands of a test file. Without one, root would use the host's state directory. */
-export function stateFolder(): string {
-  return (state ??= temporaryFolder('state'));
+export function stateDirectory(): string {
+  return (state ??= temporaryDirectory('state'));
 }
 
 /** Kills the guarded processes and removes the guarded directories now, as on process exit. */
@@ -61,27 +61,27 @@ export async function cleanUp(): Promise<void> {
   await once(ending, 'exit');
 }
 
-export function guardFolder(folder: string): void {
-  tell(`remove ${folder}`);
+export function guardDirectory(directory: string): void {
+  send(`remove ${directory}`);
 }
 
-export function removeFolder(folder: string): void {
-  rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
+export function removeDirectory(directory: string): void {
+  rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
 }
 
 /**
  * Returns a memory-backed directory if it is large enough. A container has only 64 MiB there by default, and each etcd
  * preallocates twice that for its WAL.
  */
-export function memoryFolder(): string {
+export function memoryDirectory(): string {
   if (!existsSync('/dev/shm')) return tmpdir();
   const { blocks, bsize } = statfsSync('/dev/shm');
   return blocks * bsize >= MEMORY_BYTES ? '/dev/shm' : tmpdir();
 }
 
-function tell(order: string): void {
+function send(command: string): void {
   watchdog ??= startWatchdog();
-  watchdog.stdin.write(`${order}\n`);
+  watchdog.stdin.write(`${command}\n`);
 }
 
 function startWatchdog(): ChildProcessByStdio<Writable, null, null> {

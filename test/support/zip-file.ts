@@ -40,7 +40,7 @@ export function zipFile(
     local.writeUInt16LE(flags, 6);
     local.writeUInt16LE(method, 8);
     local.writeUInt16LE(Buffer.byteLength(name), 26);
-    add(local, Buffer.from(name), stored, behind(sum, stored.length, plainBytes, zip64));
+    add(local, Buffer.from(name), stored, dataDescriptor(sum, stored.length, plainBytes, zip64));
     const central = Buffer.alloc(46);
     central.writeUInt32LE(0x02014b50, 0);
     central.writeUInt16LE(flags, 8);
@@ -54,15 +54,15 @@ export function zipFile(
     const extra = zip64 ? Buffer.concat([u16(1), u16(24), u64(plainBytes), u64(stored.length), u64(offset)]) : Buffer.alloc(0);
     directory.push(central, Buffer.from(name), extra);
   }
-  const place = at;
+  const directoryOffset = at;
   add(...directory);
-  const length = at - place;
+  const length = at - directoryOffset;
   if (zip64) {
     const record = Buffer.alloc(56);
     record.writeUInt32LE(0x06064b50, 0);
     record.writeBigUInt64LE(BigInt(contents.length), 32);
     record.writeBigUInt64LE(BigInt(length), 40);
-    record.writeBigUInt64LE(BigInt(place), 48);
+    record.writeBigUInt64LE(BigInt(directoryOffset), 48);
     const locator = Buffer.alloc(20);
     locator.writeUInt32LE(0x07064b50, 0);
     locator.writeBigUInt64LE(BigInt(at), 8);
@@ -72,13 +72,13 @@ export function zipFile(
   end.writeUInt32LE(0x06054b50, 0);
   end.writeUInt16LE(zip64 ? 0xffff : contents.length, 10);
   end.writeUInt32LE(zip64 ? 0xffffffff : length, 12);
-  end.writeUInt32LE(zip64 ? 0xffffffff : place, 16);
+  end.writeUInt32LE(zip64 ? 0xffffffff : directoryOffset, 16);
   end.writeUInt16LE(comment.length, 20);
   add(end, Buffer.from(comment));
   return Buffer.concat(parts);
 }
 
-function behind(sum: number, storedBytes: number, plainBytes: number, zip64: boolean): Buffer {
+function dataDescriptor(sum: number, storedBytes: number, plainBytes: number, zip64: boolean): Buffer {
   const sizes = zip64 ? [u64(storedBytes), u64(plainBytes)] : [u32(storedBytes), u32(plainBytes)];
   return Buffer.concat([u32(0x08074b50), u32(sum), ...sizes]);
 }

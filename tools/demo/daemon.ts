@@ -23,18 +23,18 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const listeners = new Set<(line: LogLine) => void>();
-  const fates = new Set<(error: Error) => void>();
+  const exitHandlers = new Set<(error: Error) => void>();
   let errors = '';
   const exited = new Promise<void>((resolve) => child.once('close', () => resolve()));
   child.stderr.on('data', (chunk: Buffer) => {
     errors = (errors + chunk.toString()).slice(-4000);
   });
-  for (const stream of [child.stdout, child.stderr]) createInterface({ input: stream }).on('line', hear);
+  for (const stream of [child.stdout, child.stderr]) createInterface({ input: stream }).on('line', handleLine);
   void exited.then(() => {
-    for (const fail of fates) fail(new Error(`the daemon exited with code ${child.exitCode}: ${errors.trim()}`));
+    for (const fail of exitHandlers) fail(new Error(`the daemon exited with code ${child.exitCode}: ${errors.trim()}`));
   });
 
-  function hear(text: string): void {
+  function handleLine(text: string): void {
     const line = parse(text);
     if (line !== undefined) for (const listener of listeners) listener(line);
   }
@@ -45,7 +45,7 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
       new Promise((resolve, reject) => {
         const done = (): void => {
           listeners.delete(listen);
-          fates.delete(reject);
+          exitHandlers.delete(reject);
           signal.removeEventListener('abort', abort);
         };
         const listen = (line: LogLine): void => {
@@ -64,7 +64,7 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
           );
         };
         listeners.add(listen);
-        fates.add(reject);
+        exitHandlers.add(reject);
         signal.addEventListener('abort', abort);
         if (signal.aborted) abort();
       }),
@@ -76,8 +76,8 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
 }
 
 /** Runs a command to completion and returns its output. */
-export async function runCommand(words: readonly string[], signal: AbortSignal): Promise<string> {
-  const child = spawn(process.execPath, [EXECUTABLE, ...words], {
+export async function runCommand(args: readonly string[], signal: AbortSignal): Promise<string> {
+  const child = spawn(process.execPath, [EXECUTABLE, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
     signal,
     env: { ...process.env, COLUMNS: '200' },
@@ -90,7 +90,7 @@ export async function runCommand(words: readonly string[], signal: AbortSignal):
     child.once('error', reject);
     child.once('close', resolve);
   });
-  if (code !== 0) throw new Error(`etcd-warden ${words[0]} exited with code ${code}`);
+  if (code !== 0) throw new Error(`etcd-warden ${args[0]} exited with code ${code}`);
   return text.trimEnd();
 }
 

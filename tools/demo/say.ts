@@ -1,10 +1,10 @@
 const started = performance.now();
 
 /** Prints one line, prefixed with the seconds since the start. */
-export function say(text: string): void {
+export function printLine(text: string): void {
   process.stdout.write(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${text}\n`);
 }
 
-export function title(text: string): void {
+export function printTitle(text: string): void {
   process.stdout.write(`\n${text}\n`);
 }

@@ -16,7 +16,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const CHART = join(ROOT, 'deploy/helm/etcd-warden');
 const EXAMPLES = join(CHART, 'examples');
 /** These values are passed through to Kubernetes, which validates them. */
-const FREE = /^(?:affinity|nodeSelector|.*(?:resources|labels|podLabels|annotations|podAnnotations|seLinuxOptions))$/;
+const PASS_THROUGH_VALUES = /^(?:affinity|nodeSelector|.*(?:resources|labels|podLabels|annotations|podAnnotations|seLinuxOptions))$/;
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -30,7 +30,10 @@ type Files = Readonly<Record<string, string>>;
 
 /** Returns all generated files, keyed by their path from the project root. */
 export function chartFiles(): Files {
-  return { ...filesInChart(), ...Object.fromEntries(readdirSync(EXAMPLES).map((file) => [`deploy/kubernetes/${file}`, manifests(file)])) };
+  return {
+    ...filesInChart(),
+    ...Object.fromEntries(readdirSync(EXAMPLES).map((file) => [`deploy/kubernetes/${file}`, renderManifests(file)])),
+  };
 }
 
 function filesInChart(): Files {
@@ -43,7 +46,7 @@ function filesInChart(): Files {
 }
 
 /** Renders the manifests that `helm install` would apply, including the template comments. */
-function manifests(example: string): string {
+function renderManifests(example: string): string {
   const args = ['template', 'etcd-warden', CHART, '--namespace=etcd-warden', `--values=${join(EXAMPLES, example)}`];
   const rendered = execFileSync(program('helm'), args, { encoding: 'utf8' });
   const [head] = /^(?:#.*\n)+/.exec(readFileSync(join(EXAMPLES, example), 'utf8'))!;
@@ -57,11 +60,11 @@ function manifests(example: string): string {
 /** Returns the leaves of values.yaml. Each comment describes the value that follows it. */
 function valuesOf(text: string): Value[] {
   const visit = (node: unknown, path: string, doc: string): Value[] => {
-    if (isMap(node) && node.items.length > 0 && !FREE.test(path) && path !== 'config' && path !== 'clusterDefaults')
+    if (isMap(node) && node.items.length > 0 && !PASS_THROUGH_VALUES.test(path) && path !== 'config' && path !== 'clusterDefaults')
       return (node.items as Pair<Scalar<string>>[]).flatMap(({ key, value }, index) => {
         // This parser attaches the first comment in a map to the map itself.
         const comment = key.commentBefore ?? (index === 0 ? node.commentBefore : undefined);
-        return visit(value, path === '' ? key.value : `${path}.${key.value}`, sentence(comment));
+        return visit(value, path === '' ? key.value : `${path}.${key.value}`, descriptionOf(comment));
       });
     const value = isCollection(node) ? node.toJSON() : isScalar(node) ? node.value : undefined;
     return [{ path, default: value, doc }];
@@ -69,7 +72,7 @@ function valuesOf(text: string): Value[] {
   return visit(parseDocument(text).contents, '', '');
 }
 
-function sentence(comment: string | null | undefined): string {
+function descriptionOf(comment: string | null | undefined): string {
   const last = (comment ?? '').split('\n\n').at(-1) ?? '';
   return last.trim().replaceAll(/\s*\n\s*/g, ' ');
 }
@@ -79,7 +82,7 @@ function chartSchema(values: readonly Value[]): Schema {
     clusters: { type: 'object', additionalProperties: { anyOf: [clusterSchema(), { type: 'null' }] } },
     stores: { type: 'object', additionalProperties: { anyOf: [storeSchema(), { type: 'null' }] } },
   });
-  const own = values.map((value): Entry => {
+  const valueEntries = values.map((value): Entry => {
     if (value.path === 'config') return [value.path, config];
     if (value.path === 'clusterDefaults') return [value.path, clusterSchema()];
     return [value.path, { description: value.doc, ...typeOf(value) }];
@@ -87,13 +90,13 @@ function chartSchema(values: readonly Value[]): Schema {
   // Parent charts may pass `global` and `enabled`.
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',
-    ...objectOf(own, { global: { type: 'object' }, enabled: { type: 'boolean' } }),
+    ...objectOf(valueEntries, { global: { type: 'object' }, enabled: { type: 'boolean' } }),
   };
 }
 
 function typeOf({ path, default: value }: Value): Schema {
   if (Array.isArray(value)) return { type: 'array' };
-  if (typeof value === 'object' || FREE.test(path)) return { type: 'object' };
+  if (typeof value === 'object' || PASS_THROUGH_VALUES.test(path)) return { type: 'object' };
   return typeof value === 'number' ? { type: 'integer', minimum: 0 } : { type: typeof value };
 }
 

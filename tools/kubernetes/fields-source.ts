@@ -22,7 +22,7 @@ export interface GoStruct {
   /** True if it has apiVersion and kind. */
   readonly kind: boolean;
   /** True if it has a custom MarshalJSON function. */
-  readonly ownJson: boolean;
+  readonly hasCustomJson: boolean;
 }
 
 export function messagesOf(text: string): Map<string, ProtoField[]> {
@@ -46,17 +46,17 @@ export function structsOf(code: string): Map<string, GoStruct> {
     Array.from(structs, ([, name = '', body = '']) => {
       const lines = body.matchAll(/^\t(?:(\w+)\s+)?([^\s`/]+)\s+`([^`]*)`/gm);
       const fields = new Map(Array.from(lines).flatMap(([, own = '', type = '', tags = '']) => goField(own, type, tags)));
-      return [name, { fields, kind: /^\t(?:\w+\.)?TypeMeta\s+`(?!.*protobuf)/m.test(body), ownJson: ownJson.has(name) }];
+      return [name, { fields, kind: /^\t(?:\w+\.)?TypeMeta\s+`(?!.*protobuf)/m.test(body), hasCustomJson: ownJson.has(name) }];
     }),
   );
 }
 
-function goField(own: string, type: string, tags: string): [number, GoField][] {
+function goField(goName: string, type: string, tags: string): [number, GoField][] {
   const number = /protobuf:"\w+,(\d+)/.exec(tags)?.[1];
   if (number === undefined) return [];
   const [tag = '', ...options] = (/json:"([^"]*)"/.exec(tags)?.[1] ?? '').split(',');
   // JSON omits fields tagged `-`, but the serializers of special types need them.
   const name = tag === '-' ? '' : tag;
   const omits = { omitEmpty: options.includes('omitempty'), omitZero: options.includes('omitzero') };
-  return [[Number(number), { name: name || own, pointer: type.startsWith('*'), ...omits }]];
+  return [[Number(number), { name: name || goName, pointer: type.startsWith('*'), ...omits }]];
 }

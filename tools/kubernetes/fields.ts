@@ -50,25 +50,25 @@ const messages = new Map<string, Message>();
 /** Maps each package to its name in the table, such as `k8s.io.api.apps.v1` to `apps/v1`. */
 const packages = new Map<string, string>();
 
-for (const release of RELEASES) for (const module of MODULES) readModule(module, folderOf(module, release));
-writeFileSync(TARGET, table());
+for (const release of RELEASES) for (const module of MODULES) readModule(module, downloadModule(module, release));
+writeFileSync(TARGET, formatTable());
 
-function folderOf(module: string, release: string): string {
-  const answer = execFileSync('go', ['mod', 'download', '-json', `${module}@${release}`], { cwd: tmpdir(), encoding: 'utf8' });
-  return (JSON.parse(answer) as { Dir: string }).Dir;
+function downloadModule(module: string, release: string): string {
+  const output = execFileSync('go', ['mod', 'download', '-json', `${module}@${release}`], { cwd: tmpdir(), encoding: 'utf8' });
+  return (JSON.parse(output) as { Dir: string }).Dir;
 }
 
-function readModule(module: string, folder: string): void {
-  for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()) {
+function readModule(module: string, directory: string): void {
+  for (const path of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
     if (basename(path) !== 'generated.proto' || /testapigroup|meta\/v1beta1|vendor|example/.test(path)) continue;
-    const place = join(folder, dirname(path));
-    const sources = readdirSync(place).filter((name) => name.endsWith('.go') && !/_test\.go$|^generated\.|^zz_/.test(name));
-    const code = sources.map((name) => readFileSync(join(place, name), 'utf8')).join('\n');
+    const packageDirectory = join(directory, dirname(path));
+    const sources = readdirSync(packageDirectory).filter((name) => name.endsWith('.go') && !/_test\.go$|^generated\.|^zz_/.test(name));
+    const code = sources.map((name) => readFileSync(join(packageDirectory, name), 'utf8')).join('\n');
     const group = /\bGroupName\s*=\s*"(.*)"/.exec(code)?.[1];
     const name = `${module}/${dirname(path)}`.replaceAll('/', '.');
-    packages.set(name, group === undefined || group === 'meta.k8s.io' ? 'meta' : join(group, basename(place)));
+    packages.set(name, group === undefined || group === 'meta.k8s.io' ? 'meta' : join(group, basename(packageDirectory)));
     const structs = structsOf(code);
-    for (const [message, fields] of messagesOf(readFileSync(join(folder, path), 'utf8'))) {
+    for (const [message, fields] of messagesOf(readFileSync(join(directory, path), 'utf8'))) {
       // `type MatchCondition v1.MatchCondition` has the fields of the stable version.
       const stable = new RegExp(`^type ${message} v1\\.(\\w+)$`, 'm').exec(code)?.[1];
       const struct = structs.get(message) ?? messages.get(`${name.replace(/\w+$/, 'v1')}.${stable}`)?.struct;
@@ -89,27 +89,29 @@ function addMessage(name: string, struct: GoStruct | undefined, protoFields: rea
 }
 
 /** Formats one line per message, in the format that src/kubernetes/fields.ts reads. */
-function table(): string {
+function formatTable(): string {
   const reached = new Set(
-    [...messages].flatMap(([name, { struct }]) => (struct?.kind === true || lastOf(name) === 'WatchEvent' ? [name] : [])),
+    [...messages].flatMap(([name, { struct }]) => (struct?.kind === true || shortNameOf(name) === 'WatchEvent' ? [name] : [])),
   );
   const lines = new Map<string, string[]>();
   for (const name of reached) {
     const { struct, fields } = messages.get(name) ?? { struct: undefined, fields: [] };
     const untagged = fields.some(({ number, dropped }) => dropped !== true && struct?.fields.has(number) === false);
     if (struct === undefined && fields.length !== 1) throw new Error(`cannot find the Go struct or the protobuf message for ${name}`);
-    if ((struct?.ownJson === true || untagged) && !SPECIAL.has(lastOf(name)))
+    if ((struct?.hasCustomJson === true || untagged) && !SPECIAL.has(shortNameOf(name)))
       throw new Error(`${name} has a custom JSON format: implement it in src/kubernetes/special.ts`);
     for (const { type } of fields) if (SCALARS[type] === undefined) reached.add(fullName(type, name));
-    const home = packages.get(packageOf(name)) ?? '';
-    const line = [lastOf(name), ...fields.map((field, index) => written(field, fields[index - 1]?.number ?? 0, name))];
-    lines.set(home, [...(lines.get(home) ?? []), line.join(' ')]);
+    const packageName = packages.get(packageOf(name)) ?? '';
+    const line = [shortNameOf(name), ...fields.map((field, index) => formatField(field, fields[index - 1]?.number ?? 0, name))];
+    lines.set(packageName, [...(lines.get(packageName) ?? []), line.join(' ')]);
   }
-  const sorted = [...lines].sort(([one], [other]) => (one < other ? -1 : 1)).map(([home, text]) => [home, text.sort()] as const);
+  const sorted = [...lines]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .map(([packageName, text]) => [packageName, text.sort()] as const);
   return `${JSON.stringify(Object.fromEntries(sorted), null, 2)}\n`;
 }
 
-function written(field: Field, previous: number, message: string): string {
+function formatField(field: Field, previous: number, message: string): string {
   const number = field.number === previous + 1 ? '' : `=${field.number}`;
   const scalar = SCALARS[field.type];
   const single = field.form === 'one';
@@ -124,12 +126,12 @@ function written(field: Field, previous: number, message: string): string {
 /** Omits the package if the message is in the same package, in `meta` or in `v1`, which are searched in that order. */
 function reference(type: string, message: string): string {
   const full = fullName(type, message);
-  const name = lastOf(full);
-  const home = packages.get(packageOf(full)) ?? '';
-  const found = [packages.get(packageOf(message)), 'meta', 'v1'].find((place) =>
-    [...packages].some(([proto, version]) => version === place && messages.has(`${proto}.${name}`)),
+  const name = shortNameOf(full);
+  const packageName = packages.get(packageOf(full)) ?? '';
+  const found = [packages.get(packageOf(message)), 'meta', 'v1'].find((candidate) =>
+    [...packages].some(([proto, version]) => version === candidate && messages.has(`${proto}.${name}`)),
   );
-  return found === home ? name : `${home}.${name}`;
+  return found === packageName ? name : `${packageName}.${name}`;
 }
 
 function fullName(type: string, message: string): string {
@@ -140,6 +142,6 @@ function packageOf(name: string): string {
   return name.slice(0, name.lastIndexOf('.'));
 }
 
-function lastOf(name: string): string {
+function shortNameOf(name: string): string {
   return name.slice(name.lastIndexOf('.') + 1);
 }

@@ -14,7 +14,7 @@ const TARGET = join(ROOT, 'src/kubernetes/resources-table.ts');
 const SAMPLES = 'test/integration/etcd/data.go';
 const NAMESPACE = 'samples';
 
-interface Served {
+interface ApiResource {
   readonly name: string;
   readonly kind: string;
   readonly singularName: string;
@@ -23,7 +23,7 @@ interface Served {
   readonly verbs: readonly string[];
 }
 
-interface Kind extends Served {
+interface Kind extends ApiResource {
   readonly group: string;
   /** The preferred version comes first. */
   readonly versions: readonly string[];
@@ -41,7 +41,7 @@ await using server = await startApiserver({
 await create(server, '/api/v1/namespaces', { metadata: { name: NAMESPACE } });
 const samples = readSamples();
 const rows: string[] = [];
-for (const kind of await storedKinds(server)) rows.push(rowOf(kind, await pathOf(kind, samples, server, cluster)));
+for (const kind of await fetchStoredKinds(server)) rows.push(rowOf(kind, await probeStoragePath(kind, samples, server, cluster)));
 const { gitVersion } = (await server.get<{ gitVersion: string }>('/version')).body;
 writeFileSync(
   TARGET,
@@ -57,7 +57,7 @@ export const TABLE: readonly Row[] = [${rows.join(',\n')}];
 execFileSync(join(ROOT, 'node_modules/.bin/oxfmt'), [TARGET]);
 
 /** Returns the kinds in the server's order, which is their priority order. */
-async function storedKinds(from: Apiserver): Promise<Kind[]> {
+async function fetchStoredKinds(from: Apiserver): Promise<Kind[]> {
   interface Group {
     readonly name: string;
     readonly versions: readonly { readonly version: string }[];
@@ -66,12 +66,12 @@ async function storedKinds(from: Apiserver): Promise<Kind[]> {
   const kinds = new Map<string, Kind>();
   for (const { name: group, versions } of [{ name: '', versions: [{ version: 'v1' }] }, ...groups]) {
     for (const { version } of versions) {
-      const { resources } = (await from.get<{ resources: readonly Served[] }>(urlOf(group, version))).body;
-      for (const served of resources) {
+      const { resources } = (await from.get<{ resources: readonly ApiResource[] }>(urlOf(group, version))).body;
+      for (const resource of resources) {
         // Skip subresources, and resources that are never stored.
-        if (served.name.includes('/') || !['create', 'get'].every((verb) => served.verbs.includes(verb))) continue;
-        const id = `${served.name}.${group}`;
-        const known = kinds.get(id) ?? { ...served, group, versions: [] };
+        if (resource.name.includes('/') || !['create', 'get'].every((verb) => resource.verbs.includes(verb))) continue;
+        const id = `${resource.name}.${group}`;
+        const known = kinds.get(id) ?? { ...resource, group, versions: [] };
         kinds.set(id, { ...known, versions: [...known.versions, version] });
       }
     }
@@ -86,8 +86,8 @@ function urlOf(group: string, version: string): string {
 /** Reads one sample object per kind, keyed by `GROUP/VERSION/PLURAL`. The samples are JSON embedded in Go source. */
 function readSamples(): Map<string, Sample> {
   const goModule = { cwd: join(ROOT, 'tools/go/kubernetes'), encoding: 'utf8' } as const;
-  const folder = execFileSync('go', ['list', '-m', '-f', '{{.Dir}}', 'k8s.io/kubernetes'], goModule).trim();
-  const source = readFileSync(join(folder, SAMPLES), 'utf8');
+  const directory = execFileSync('go', ['list', '-m', '-f', '{{.Dir}}', 'k8s.io/kubernetes'], goModule).trim();
+  const source = readFileSync(join(directory, SAMPLES), 'utf8');
   const found = source.matchAll(/gvr\("(.*)", "(.*)", "(.*)"\): \{\s*Stub:\s*([^]*?),\s*(?:\/\/.*\s*)?[A-Z]\w+:/g);
   return new Map(
     [...found].map(([, group, version, plural, expression = '']) => {
@@ -100,20 +100,20 @@ function readSamples(): Map<string, Sample> {
 }
 
 /** Creates an object and returns the part of its etcd key between `/registry/` and the namespace or name. */
-async function pathOf(kind: Kind, all: ReadonlyMap<string, Sample>, to: Apiserver, etcd: Cluster): Promise<string> {
+async function probeStoragePath(kind: Kind, all: ReadonlyMap<string, Sample>, to: Apiserver, etcd: Cluster): Promise<string> {
   const { group, name: plural, namespaced } = kind;
   const version = kind.versions.find((each) => all.has(`${group}/${each}/${plural}`));
   if (version === undefined) throw new Error(`${SAMPLES} has no sample object for ${plural}.${group}`);
   const sample = all.get(`${group}/${version}/${plural}`)!;
-  const before = new Set(await keysOf(etcd));
+  const before = new Set(await listKeys(etcd));
   await create(to, `${urlOf(group, version)}/${namespaced ? `namespaces/${NAMESPACE}/` : ''}${plural}`, sample);
   const names = `/${namespaced ? `${NAMESPACE}/` : ''}${sample.metadata.name}`;
-  const added = (await keysOf(etcd)).filter((key) => !before.has(key) && key.endsWith(names));
+  const added = (await listKeys(etcd)).filter((key) => !before.has(key) && key.endsWith(names));
   if (added.length !== 1) throw new Error(`expected one new key for ${names} of the kind ${plural}.${group}, found: ${added.join(', ')}`);
   return added[0]!.slice('/registry/'.length, -names.length);
 }
 
-async function keysOf(etcd: Cluster): Promise<string[]> {
+async function listKeys(etcd: Cluster): Promise<string[]> {
   return (await etcd.etcdctl(['get', '/registry/', '--prefix', '--keys-only'])).split('\n').filter((line) => line !== '');
 }
 

@@ -2,13 +2,13 @@
 import type { AlertGroup } from './types.ts';
 
 /** Several daemons may export metrics for the same cluster. This takes the maximum over the daemons that are currently active for it. */
-export function working(series: string, by = 'cluster'): string {
+export function maxOverActiveDaemons(series: string, by = 'cluster'): string {
   return `max by (${by}) (${series} and on (cluster, instance) etcd_warden_leader == 1)`;
 }
 
-const TWO_DAYS = 2 * 86_400;
-const NEWEST = 'max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""})';
-const PROVED = working('etcd_warden_backup_last_proved_timestamp_seconds');
+const TWO_DAYS_S = 2 * 86_400;
+const LAST_SUCCESS_TIME = 'max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""})';
+const LAST_PROVED_TIME = maxOverActiveDaemons('etcd_warden_backup_last_proved_timestamp_seconds');
 
 export const BACKUP_ALERTS: AlertGroup = {
   name: 'etcd-warden-backups',
@@ -21,105 +21,107 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: 'Prometheus receives no metrics from etcd-warden: backups may have stopped',
       means: 'The daemon is down, or Prometheus cannot reach it. No other backup alert works in the meantime.',
-      look: '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
+      check:
+        '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
       act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
     },
     {
       name: 'EtcdWardenBackupTooOld',
       finding: 'too-old',
-      expr: `time() - ${NEWEST} > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds)`,
+      expr: `time() - ${LAST_SUCCESS_TIME} > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds)`,
       after: '5m',
       severity: 'critical',
       summary: 'The newest complete backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old',
-      look: '`etcd-warden status`, `etcd-warden list`, and the daemon log for the cause of each failure. If the cluster is only [watched](watch.md), check the host or CronJob that takes its backups.',
+      check:
+        '`etcd-warden status`, `etcd-warden list`, and the daemon log for the cause of each failure. If the cluster is only [watched](watch.md), check the host or CronJob that takes its backups.',
     },
     {
       name: 'EtcdWardenNoBackup',
       finding: 'no-backup',
-      expr: `max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${NEWEST}`,
+      expr: `max by (cluster) (etcd_warden_backup_max_age_seconds) unless on (cluster) ${LAST_SUCCESS_TIME}`,
       after: '1h',
       severity: 'critical',
       summary: 'There is no complete backup of {{ $labels.cluster }}',
-      look: 'The daemon log, and `etcd-warden list`.',
+      check: 'The daemon log, and `etcd-warden list`.',
     },
     {
       name: 'EtcdWardenBackupsFail',
       finding: 'backup-failed',
-      expr: `${working('etcd_warden_backup_consecutive_failures')} >= 3`,
+      expr: `${maxOverActiveDaemons('etcd_warden_backup_consecutive_failures')} >= 3`,
       severity: 'warning',
       summary: 'The last {{ $value }} attempts to back up {{ $labels.cluster }} failed',
-      look: 'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)).',
+      check: 'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)).',
     },
     {
       name: 'EtcdWardenBackupUnproved',
       finding: 'backup-unproved',
       // This does not fire while there are no new backups, because another alert covers that.
-      expr: `time() - ${PROVED} > ${TWO_DAYS} and on (cluster) ${NEWEST} > on (cluster) ${PROVED}`,
+      expr: `time() - ${LAST_PROVED_TIME} > ${TWO_DAYS_S} and on (cluster) ${LAST_SUCCESS_TIME} > on (cluster) ${LAST_PROVED_TIME}`,
       after: '1h',
       severity: 'warning',
       summary: 'No member has confirmed a backup of {{ $labels.cluster }} for {{ $value | humanizeDuration }}',
-      look: '`etcd-warden show latest` shows the reason.',
+      check: '`etcd-warden show latest` shows the reason.',
     },
     {
       name: 'EtcdWardenBackupSuspect',
       finding: 'newest-suspect',
-      expr: `${working('etcd_warden_backup_suspect')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_backup_suspect')} == 1`,
       severity: 'critical',
       summary: 'The newest backup of {{ $labels.cluster }} does not match the data on the members',
-      look: '`etcd-warden show latest`, then `etcd-warden status` for alarms and inconsistent members.',
+      check: '`etcd-warden show latest`, then `etcd-warden status` for alarms and inconsistent members.',
     },
     {
       name: 'EtcdWardenCopiesMissing',
       finding: 'copies-missing',
-      expr: `${working('etcd_warden_backup_copies_missing', 'cluster, store')} > 0`,
+      expr: `${maxOverActiveDaemons('etcd_warden_backup_copies_missing', 'cluster, store')} > 0`,
       after: '2h',
       severity: 'warning',
       summary: 'Store {{ $labels.store }} is missing {{ $value }} backups of {{ $labels.cluster }}',
-      look: 'The daemon log, and `etcd-warden list`.',
+      check: 'The daemon log, and `etcd-warden list`.',
     },
     {
       name: 'EtcdWardenVerifyFailed',
       finding: 'verification-failed',
-      expr: `${working('etcd_warden_verify_failed', 'cluster, store')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_verify_failed', 'cluster, store')} == 1`,
       severity: 'critical',
       summary: 'The newest backup of {{ $labels.cluster }} in store {{ $labels.store }} is damaged',
-      look: '`etcd-warden verify latest` shows the first damaged location.',
+      check: '`etcd-warden verify latest` shows the first damaged location.',
     },
     {
       name: 'EtcdWardenVerifyOverdue',
-      expr: `time() - ${working('etcd_warden_verify_last_success_timestamp_seconds{level="stored"}', 'cluster, store')} > ${TWO_DAYS}`,
+      expr: `time() - ${maxOverActiveDaemons('etcd_warden_verify_last_success_timestamp_seconds{level="stored"}', 'cluster, store')} > ${TWO_DAYS_S}`,
       after: '1h',
       severity: 'warning',
       summary: 'No backup of {{ $labels.cluster }} in store {{ $labels.store }} has been verified for {{ $value | humanizeDuration }}',
       means: 'Damage to the backups in this store would go undetected.',
-      look: 'The daemon log, and `verify.schedule` in the configuration.',
+      check: 'The daemon log, and `verify.schedule` in the configuration.',
       act: 'Run `etcd-warden verify latest`.',
     },
     {
       name: 'EtcdWardenDrillFailed',
       finding: 'drill-failed',
-      expr: `${working('etcd_warden_drill_failed', 'cluster, store')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_drill_failed', 'cluster, store')} == 1`,
       severity: 'critical',
       summary: 'A restore drill of {{ $labels.cluster }} from {{ $labels.store }} produced wrong data',
-      look: 'Rerun `etcd-warden drill`: its output shows the difference.',
+      check: 'Rerun `etcd-warden drill`: its output shows the difference.',
     },
     {
       name: 'EtcdWardenDrillOverdue',
       finding: 'drill-overdue',
-      expr: `${working('etcd_warden_drill_overdue', 'cluster, store')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_drill_overdue', 'cluster, store')} == 1`,
       after: '1h',
       severity: 'warning',
       summary: 'No restore drill of {{ $labels.cluster }} from {{ $labels.store }} has succeeded recently',
-      look: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](drill.md)).',
+      check: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](drill.md)).',
     },
     {
       name: 'EtcdWardenStoreUnreachable',
       finding: 'store-unreachable',
-      expr: `${working('etcd_warden_store_reachable', 'cluster, store')} == 0`,
+      expr: `${maxOverActiveDaemons('etcd_warden_store_reachable', 'cluster, store')} == 0`,
       after: '1h',
       severity: 'warning',
       summary: 'The daemon cannot list store {{ $labels.store }} of {{ $labels.cluster }}',
-      look: '`etcd-warden config check --connect` shows the cause.',
+      check: '`etcd-warden config check --connect` shows the cause.',
     },
     {
       name: 'EtcdWardenWatchIncomplete',
@@ -128,33 +130,33 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: 'etcd-warden on {{ $labels.instance }} cannot discover all clusters that it should watch',
-      look: 'The daemon log, and `etcd-warden config check --connect`.',
+      check: 'The daemon log, and `etcd-warden config check --connect`.',
     },
     {
       name: 'EtcdWardenChangesBehind',
       finding: 'changes-behind',
-      expr: `${working('etcd_warden_changes_lag_seconds')} and on (cluster) max by (cluster) (etcd_warden_finding{code="changes-behind"}) == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_changes_lag_seconds')} and on (cluster) max by (cluster) (etcd_warden_finding{code="changes-behind"}) == 1`,
       after: '5m',
       severity: 'warning',
       summary: 'The latest restorable point in time of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old',
-      look: 'The daemon log, and `etcd_warden_changes_waiting_bytes`: change log recording stops at `changes.limit`.',
+      check: 'The daemon log, and `etcd_warden_changes_waiting_bytes`: change log recording stops at `changes.limit`.',
     },
     {
       name: 'EtcdWardenGenerationUnaccepted',
       finding: 'generation-unaccepted',
-      expr: `${working('etcd_warden_generation_unaccepted')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_generation_unaccepted')} == 1`,
       after: '10m',
       severity: 'warning',
       summary: 'The history of {{ $labels.cluster }} does not continue from its earlier backups',
-      look: '`etcd-warden list` shows both generations.',
+      check: '`etcd-warden list` shows both generations.',
     },
     {
       name: 'EtcdWardenDiskFull',
-      expr: `${working('etcd_warden_disk_full')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_disk_full')} == 1`,
       severity: 'critical',
       summary: 'There is no space for backups of {{ $labels.cluster }}',
       means: 'The last backup failed because a disk was full.',
-      look: 'The daemon log shows which disk is full.',
+      check: 'The daemon log shows which disk is full.',
       act: 'Free up space, or keep fewer backups: `etcd-warden prune --dry-run` shows which backups the retention rules keep.',
     },
     {
@@ -163,7 +165,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: 'The daemon cannot prune old backups',
       means: 'Pruning old backups failed within the last day.',
-      look: 'The daemon log, and `etcd-warden prune --dry-run`.',
+      check: 'The daemon log, and `etcd-warden prune --dry-run`.',
       act: 'Fix the cause before the store is full.',
     },
     {
@@ -172,7 +174,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: 'etcd-warden cannot deliver notifications to {{ $labels.receiver }}',
       means: 'All notifications in the last six hours failed. This receiver would not notify you of failed backups.',
-      look: 'The daemon log, and `etcd-warden notify test`.',
+      check: 'The daemon log, and `etcd-warden notify test`.',
       act: 'Fix the URL or the key of the [receiver](messages.md). The daemon keeps retrying.',
     },
     {
@@ -182,7 +184,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: 'The new etcd-warden configuration is invalid, so the daemon still uses the old one',
       means: 'The daemon would fail to restart with the new configuration.',
-      look: '`etcd-warden config check` lists every error.',
+      check: '`etcd-warden config check` lists every error.',
       act: 'Fix the errors, then run `systemctl reload etcd-warden`.',
     },
     {
@@ -192,7 +194,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '5m',
       severity: 'critical',
       summary: 'The etcd-warden scheduler has stopped',
-      look: 'The host load, and the daemon log.',
+      check: 'The host load, and the daemon log.',
     },
   ],
 };

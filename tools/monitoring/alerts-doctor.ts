@@ -5,7 +5,7 @@ import { FINDINGS, type FindingCode } from '../../src/telemetry/findings/finding
 import { LEADERSHIP_FINDINGS } from '../../src/telemetry/findings/leadership.ts';
 import { MEMBER_FINDINGS } from '../../src/telemetry/findings/members.ts';
 import { QUOTA_FINDINGS } from '../../src/telemetry/findings/quota.ts';
-import { working } from './alerts-backups.ts';
+import { maxOverActiveDaemons } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';
 
 const EXPIRES = 'etcd_warden_certificate_expires_timestamp_seconds';
@@ -15,23 +15,23 @@ const DAY_S = 86_400;
  * The doctor decides what "soon" means for each certificate, based on its validity period. The thresholds here only
  * select which kind of certificate the alert names.
  */
-function expiring(code: FindingCode, days: number, authorityDays: number): string {
-  const soon = [`{certificate!="ca"}) - time() < ${days * DAY_S}`, `{certificate="ca"}) - time() < ${authorityDays * DAY_S}`];
+function expiring(code: FindingCode, days: number, caDays: number): string {
+  const soon = [`{certificate!="ca"}) - time() < ${days * DAY_S}`, `{certificate="ca"}) - time() < ${caDays * DAY_S}`];
   const series = soon.map((rest) => `min by (cluster, certificate) (${EXPIRES}${rest}`).join(' or ');
   return `(${series}) and on (cluster) max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`;
 }
 
-const LOOK = '`etcd-warden doctor` shows the measurements, and suggests commands for this cluster.';
+const DOCTOR_HINT = '`etcd-warden doctor` shows the measurements, and suggests commands for this cluster.';
 
 /** These findings have their own metric, so the alert has a value. */
-const MEASURED: readonly Alert[] = [
+const METRIC_ALERTS: readonly Alert[] = [
   {
     name: 'EtcdCertificateExpired',
     finding: 'certificate-expired',
     expr: `min by (cluster, certificate) (${EXPIRES}) <= time()`,
     severity: 'critical',
     summary: 'A certificate of {{ $labels.cluster }} has expired ({{ $labels.certificate }})',
-    look: LOOK,
+    check: DOCTOR_HINT,
   },
   {
     name: 'EtcdCertificateExpiresVerySoon',
@@ -39,7 +39,7 @@ const MEASURED: readonly Alert[] = [
     expr: expiring('certificate-expires-very-soon', 8, 46),
     severity: 'critical',
     summary: 'A certificate of {{ $labels.cluster }} expires in {{ $value | humanizeDuration }} ({{ $labels.certificate }})',
-    look: LOOK,
+    check: DOCTOR_HINT,
   },
   {
     name: 'EtcdCertificateExpiresSoon',
@@ -48,7 +48,7 @@ const MEASURED: readonly Alert[] = [
     after: '1h',
     severity: 'warning',
     summary: 'A certificate of {{ $labels.cluster }} expires in {{ $value | humanizeDuration }} ({{ $labels.certificate }})',
-    look: LOOK,
+    check: DOCTOR_HINT,
   },
   {
     name: 'EtcdWardenLeaderChanges',
@@ -58,12 +58,12 @@ const MEASURED: readonly Alert[] = [
     after: '5m',
     severity: 'warning',
     summary: 'The leader of {{ $labels.cluster }} changed {{ $value | humanize }} times in an hour',
-    look: LOOK,
+    check: DOCTOR_HINT,
   },
 ];
 
 /** The daemon can report these findings. The others require `--upgrade` or an object in a store. */
-const SCHEDULED: readonly FindingCode[] = [
+const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   ...keysOf(LEADERSHIP_FINDINGS),
   ...keysOf(MEMBER_FINDINGS),
   ...keysOf(QUOTA_FINDINGS),
@@ -79,9 +79,9 @@ function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>
 
 /** @param others the alerts that already cover a finding */
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
-  const known = new Set([...others, ...MEASURED].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
-  const alerts = SCHEDULED.filter((code) => !known.has(code)).map(alertOn);
-  return { name: 'etcd-warden-doctor', title: 'Doctor findings', alerts: [...MEASURED, ...alerts] };
+  const known = new Set([...others, ...METRIC_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
+  const alerts = SCHEDULED_FINDINGS.filter((code) => !known.has(code)).map(alertOn);
+  return { name: 'etcd-warden-doctor', title: 'Doctor findings', alerts: [...METRIC_ALERTS, ...alerts] };
 }
 
 function alertOn(code: FindingCode): Alert {
@@ -89,7 +89,7 @@ function alertOn(code: FindingCode): Alert {
   return {
     name: `EtcdDoctor${code.replaceAll(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase())}`,
     finding: code,
-    expr: `${working(`etcd_warden_finding{code="${code}"}`)} == 1`,
+    expr: `${maxOverActiveDaemons(`etcd_warden_finding{code="${code}"}`)} == 1`,
     after: verdict === 'bad' ? '5m' : '1h',
     severity: verdict === 'bad' ? 'critical' : 'warning',
     summary: `{{ $labels.cluster }}: ${title}`,

@@ -1,10 +1,10 @@
 /** Defines the alerts on etcd's own metrics. */
-import { TROUBLE } from '../../src/telemetry/limits.ts';
+import { HEALTH_THRESHOLDS } from '../../src/telemetry/limits.ts';
 import type { AlertGroup } from './types.ts';
 
 const JOB = 'job=~".*etcd.*",job!~".*warden.*"';
 /** These gRPC codes indicate server failures rather than client errors. */
-const FAILURES = 'Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
+const SERVER_ERROR_CODES = 'Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
 
 /** These releases have bugs that cause data loss or inconsistency between members. */
 export const BAD_RELEASES = '3[.]4[.][0-3]|3[.]5[.][0-5]';
@@ -25,7 +25,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '1m',
       severity: 'critical',
       summary: '{{ $labels.job }} has no leader and accepts no writes',
-      look: '`etcd-warden member list` shows which members are missing. It works without a leader.',
+      check: '`etcd-warden member list` shows which members are missing. It works without a leader.',
     },
     {
       name: 'EtcdInsufficientMembers',
@@ -34,7 +34,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '3m',
       severity: 'critical',
       summary: 'Only {{ $value }} members of {{ $labels.job }} are up',
-      look: '`etcd-warden member list`, and the hosts of the missing members.',
+      check: '`etcd-warden member list`, and the hosts of the missing members.',
     },
     {
       name: 'EtcdMemberDown',
@@ -43,25 +43,25 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '10m',
       severity: 'warning',
       summary: '{{ $labels.instance }} of {{ $labels.job }} is down',
-      look: 'The etcd log on this host.',
+      check: 'The etcd log on this host.',
     },
     {
       name: 'EtcdLeaderChanges',
       finding: 'leader-changes',
-      expr: `increase(max by (job) (etcd_server_leader_changes_seen_total{${JOB}})[${TROUBLE.leaderChanges.minutes}m:1m]) >= ${TROUBLE.leaderChanges.count}`,
+      expr: `increase(max by (job) (etcd_server_leader_changes_seen_total{${JOB}})[${HEALTH_THRESHOLDS.leaderChanges.minutes}m:1m]) >= ${HEALTH_THRESHOLDS.leaderChanges.count}`,
       after: '5m',
       severity: 'warning',
       summary: 'The leader of {{ $labels.job }} changed {{ $value | humanize }} times in 15 minutes',
-      look: '`EtcdSlowFsync`, `EtcdSlowPeers`, and the load on the hosts.',
+      check: '`EtcdSlowFsync`, `EtcdSlowPeers`, and the load on the hosts.',
     },
     {
       name: 'EtcdSlowFsync',
-      expr: `${p99('etcd_disk_wal_fsync_duration_seconds')} > ${TROUBLE.fsyncSeconds}`,
+      expr: `${p99('etcd_disk_wal_fsync_duration_seconds')} > ${HEALTH_THRESHOLDS.fsyncSeconds}`,
       after: '10m',
       severity: 'warning',
       summary: 'WAL fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}',
       means: 'Every write waits for the disk. Latencies of half a second or more cause leader elections.',
-      look: '`iotop`, for other processes that write to this disk, such as backups and container image pulls.',
+      check: '`iotop`, for other processes that write to this disk, such as backups and container image pulls.',
       act: 'Move those processes to a different disk, or move etcd to a faster disk.',
     },
     {
@@ -71,7 +71,7 @@ export const ETCD_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: 'Database commits on {{ $labels.instance }} take {{ $value | humanizeDuration }}',
       means: 'The disk is slow, or the database is large and fragmented.',
-      look: '`EtcdSlowFsync`, and the free space inside the database in `etcd-warden status`.',
+      check: '`EtcdSlowFsync`, and the free space inside the database in `etcd-warden status`.',
       act: 'Use a faster disk, or try `etcd-warden defrag --dry-run`.',
     },
     {
@@ -81,29 +81,29 @@ export const ETCD_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: '{{ $labels.job }} has {{ $value | humanize }} failed proposals per second',
       means: 'Writes fail because they are not accepted by a majority of the members.',
-      look: '`EtcdNoLeader`, `EtcdLeaderChanges` and `EtcdSlowPeers`.',
+      check: '`EtcdNoLeader`, `EtcdLeaderChanges` and `EtcdSlowPeers`.',
       act: 'Fix the causes that these alerts report.',
     },
     {
       name: 'EtcdSlowPeers',
       // Members measure this only twice in 30 s, so a one-minute window would yield the slowest single sample.
       // A hung member responds as slowly to its peers as to Prometheus. EtcdMemberDown covers that case.
-      expr: `${p99('etcd_network_peer_round_trip_time_seconds', JOB, 'job, instance, To')} > ${TROUBLE.peerSeconds} unless on (job) (min by (job) (min_over_time(up{${JOB}}[10m])) == 0)`,
+      expr: `${p99('etcd_network_peer_round_trip_time_seconds', JOB, 'job, instance, To')} > ${HEALTH_THRESHOLDS.peerSeconds} unless on (job) (min by (job) (min_over_time(up{${JOB}}[10m])) == 0)`,
       after: '10m',
       severity: 'warning',
       summary: 'The round trip from {{ $labels.instance }} to member {{ $labels.To }} takes {{ $value | humanizeDuration }}',
       means: 'The network between two members is slow, or one of them is overloaded.',
-      look: 'Whether all alerts name the same member.',
+      check: 'Whether all alerts name the same member.',
       act: 'Fix the network, or reduce the load on that member.',
     },
     {
       name: 'EtcdRequestsFail',
-      expr: `sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB},grpc_code=~"${FAILURES}"}[5m])) / sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB}}[5m])) > 0.05`,
+      expr: `sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB},grpc_code=~"${SERVER_ERROR_CODES}"}[5m])) / sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB}}[5m])) > 0.05`,
       after: '5m',
       severity: 'critical',
       summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} requests to {{ $labels.job }} fail',
       means: 'etcd could not serve these requests.',
-      look: 'The other alerts, and the etcd log.',
+      check: 'The other alerts, and the etcd log.',
       act: 'Fix the cause that they report.',
     },
     {
@@ -115,7 +115,7 @@ export const ETCD_ALERTS: AlertGroup = {
       extensive: true,
       summary: '{{ $labels.grpc_method }} takes {{ $value | humanizeDuration }} on {{ $labels.instance }}',
       means: 'Clients have to wait for these responses.',
-      look: '`EtcdSlowFsync`, `EtcdSlowCommit`, and clients that read many keys in one request.',
+      check: '`EtcdSlowFsync`, `EtcdSlowCommit`, and clients that read many keys in one request.',
       act: 'Use a faster disk, or make clients read fewer keys per request (`--limit`).',
     },
     {
@@ -125,7 +125,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '10m',
       severity: 'critical',
       summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota',
-      look: '`etcd-warden status` shows the next maintenance step and what it is waiting for.',
+      check: '`etcd-warden status` shows the next maintenance step and what it is waiting for.',
     },
     {
       name: 'EtcdBadRelease',
@@ -134,7 +134,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.job }} runs etcd {{ $labels.server_version }}, which may lose data',
-      look: 'The `version-hazard` rule in [maintenance.md](maintenance.md) lists the bugs.',
+      check: 'The `version-hazard` rule in [maintenance.md](maintenance.md) lists the bugs.',
     },
   ],
 };

@@ -1,6 +1,6 @@
 /** Defines the alerts on maintenance and on the state of etcd. */
 import { EXPECTED_REFUSALS } from '../../src/telemetry/limits.ts';
-import { working } from './alerts-backups.ts';
+import { maxOverActiveDaemons } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
 
 export const MAINTENANCE_ALERTS: AlertGroup = {
@@ -10,27 +10,28 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
     {
       name: 'EtcdNoSpace',
       finding: 'no-space',
-      expr: `${working('etcd_warden_etcd_alarms{alarm="nospace"}')} > 0`,
+      expr: `${maxOverActiveDaemons('etcd_warden_etcd_alarms{alarm="nospace"}')} > 0`,
       after: '5m',
       severity: 'critical',
       summary: '{{ $labels.cluster }} is out of space and accepts no writes',
-      look: 'The first lines of `etcd-warden status` show the cause and what the daemon is waiting for.',
+      check: 'The first lines of `etcd-warden status` show the cause and what the daemon is waiting for.',
     },
     {
       name: 'EtcdCorrupt',
       finding: 'corrupt-alarm',
-      expr: `${working('etcd_warden_etcd_alarms{alarm="corrupt"}')} > 0`,
+      expr: `${maxOverActiveDaemons('etcd_warden_etcd_alarms{alarm="corrupt"}')} > 0`,
       severity: 'critical',
       summary: 'etcd detected inconsistent data between the members of {{ $labels.cluster }}',
-      look: 'The hashes in `etcd-warden member replace NAME --dry-run` show which member is corrupt. Run `etcdctl alarm disarm` only when all hashes match.',
+      check:
+        'The hashes in `etcd-warden member replace NAME --dry-run` show which member is corrupt. Run `etcdctl alarm disarm` only when all hashes match.',
     },
     {
       name: 'EtcdMembersDisagree',
       finding: 'members-disagree',
-      expr: `${working('etcd_warden_members_disagree')} == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_members_disagree')} == 1`,
       severity: 'critical',
       summary: 'The members of {{ $labels.cluster }} have different data',
-      look: 'Two checks found different hashes at the same revision. `etcd-warden show latest` names the members.',
+      check: 'Two checks found different hashes at the same revision. `etcd-warden show latest` names the members.',
     },
     {
       name: 'EtcdQuotaSoonReached',
@@ -39,26 +40,26 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.cluster }} will reach its quota in {{ $value | humanizeDuration }}',
-      look: '`etcd-warden changes --summary` shows the top writers, and `etcd-warden keys latest --summary` shows the largest prefixes.',
+      check: '`etcd-warden changes --summary` shows the top writers, and `etcd-warden keys latest --summary` shows the largest prefixes.',
     },
     {
       name: 'EtcdFullOfLiveData',
       finding: 'full-of-data',
       // The doctor determines how much of the data is history that compaction would remove.
-      expr: `${working('etcd_warden_etcd_quota_share')} and on (cluster) max by (cluster) (etcd_warden_finding{code="full-of-data"}) == 1`,
+      expr: `${maxOverActiveDaemons('etcd_warden_etcd_quota_share')} and on (cluster) max by (cluster) (etcd_warden_finding{code="full-of-data"}) == 1`,
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota, and defragmentation cannot help',
-      look: '`etcd-warden keys latest --summary` shows how much is live data and how much is history.',
+      check: '`etcd-warden keys latest --summary` shows how much is live data and how much is history.',
     },
     {
       name: 'EtcdWardenMaintenanceRefused',
       finding: 'maintenance-refused',
-      expr: `${working(`etcd_warden_maintenance_refused{rule!~"${[...EXPECTED_REFUSALS].join('|')}"}`, 'cluster, rule')} == 1`,
+      expr: `${maxOverActiveDaemons(`etcd_warden_maintenance_refused{rule!~"${[...EXPECTED_REFUSALS].join('|')}"}`, 'cluster, rule')} == 1`,
       after: '1d',
       severity: 'warning',
       summary: 'The rule {{ $labels.rule }} has blocked maintenance of {{ $labels.cluster }} for a day',
-      look: '`etcd-warden status` shows the member and the reason. [maintenance.md](maintenance.md) explains each rule.',
+      check: '`etcd-warden status` shows the member and the reason. [maintenance.md](maintenance.md) explains each rule.',
     },
   ],
 };

@@ -2,7 +2,7 @@
 import { stringify } from 'yaml';
 import { BACKUP_ALERTS } from './alerts-backups.ts';
 import { FINDINGS } from '../../src/telemetry/findings/findings.ts';
-import { linked, sentence } from './findings-page.ts';
+import { withDocLinks, sentence } from './findings-page.ts';
 import { doctorAlerts } from './alerts-doctor.ts';
 import { ETCD_ALERTS } from './alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from './alerts-maintenance.ts';
@@ -12,7 +12,7 @@ const GROUPS: readonly AlertGroup[] = [BACKUP_ALERTS, MAINTENANCE_ALERTS, ETCD_A
 
 export const ALERT_GROUPS: readonly AlertGroup[] = [...GROUPS, doctorAlerts(GROUPS.flatMap(({ alerts }) => alerts))];
 
-const RULES_HEAD = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
+const RULES_HEADER = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
 # docs/alerts.md explains each alert. Generated from tools/monitoring.
 # Do not copy rules on etcd_http_* from older guides: etcd 3.5 to 3.7 do not export these metrics.
 `;
@@ -25,13 +25,13 @@ export function rulesYaml(): string {
       expr: alert.expr,
       for: alert.after ?? '0m',
       labels: { severity: alert.severity },
-      annotations: { summary: alert.summary, description: meaning(alert), runbook: runbookOf(alert) },
+      annotations: { summary: alert.summary, description: descriptionOf(alert), runbook: runbookOf(alert) },
     })),
   }));
-  return `${RULES_HEAD}${stringify({ groups }, { lineWidth: 0, singleQuote: true })}`;
+  return `${RULES_HEADER}${stringify({ groups }, { lineWidth: 0, singleQuote: true })}`;
 }
 
-const PAGE_HEAD = `# Alerts
+const PAGE_HEADER = `# Alerts
 
 All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheus/etcd-warden.rules.yaml):
 
@@ -49,19 +49,21 @@ Respond to a *critical* alert immediately, and to a *warning* on the same day. T
 
 export function alertsMarkdown(): string {
   const sections = ALERT_GROUPS.map(({ title, alerts }) => {
-    const [explained, others] = [alerts.filter(isExplained), alerts.filter((alert) => !isExplained(alert))];
-    return `## ${title}\n\n${explained.map(page).join('\n')}${others.length === 0 ? '' : `\n${table(others)}`}`;
+    const [explained, others] = [alerts.filter(hasRunbookEntry), alerts.filter((alert) => !hasRunbookEntry(alert))];
+    return `## ${title}\n\n${explained.map(runbookEntryOf).join('\n')}${others.length === 0 ? '' : `\n${table(others)}`}`;
   });
-  return `${PAGE_HEAD}\n${sections.join('\n')}`;
+  return `${PAGE_HEADER}\n${sections.join('\n')}`;
 }
 
 /** Returns whether the alert has its own runbook entry. Other alerts only repeat a finding. */
-function isExplained({ look }: Alert): boolean {
-  return look !== undefined;
+function hasRunbookEntry({ check }: Alert): boolean {
+  return check !== undefined;
 }
 
 function runbookOf(alert: Alert): string {
-  return isExplained(alert) || !('finding' in alert) ? `docs/alerts.md#${alert.name.toLowerCase()}` : `docs/findings.md#${alert.finding}`;
+  return hasRunbookEntry(alert) || !('finding' in alert)
+    ? `docs/alerts.md#${alert.name.toLowerCase()}`
+    : `docs/findings.md#${alert.finding}`;
 }
 
 function table(alerts: readonly Alert[]): string {
@@ -74,20 +76,20 @@ function table(alerts: readonly Alert[]): string {
 }
 
 /** An alert on a finding uses that finding's text. */
-function wordsOf(alert: Alert): { readonly means: string; readonly act: string } {
+function runbookTextOf(alert: Alert): { readonly means: string; readonly act: string } {
   if (!('finding' in alert)) return alert;
   const { title, why, act } = FINDINGS[alert.finding];
   return { means: `${sentence(title)} ${why}`, act };
 }
 
-function meaning(alert: Alert): string {
-  const { means } = wordsOf(alert);
+function descriptionOf(alert: Alert): string {
+  const { means } = runbookTextOf(alert);
   return alert.extensive === true ? `${means} This alert requires etcd to run with \`--metrics=extensive\`.` : means;
 }
 
-function page(alert: Alert): string {
-  const { name, after, severity, look } = alert;
+function runbookEntryOf(alert: Alert): string {
+  const { name, after, severity, check } = alert;
   const when = after === undefined ? 'immediately' : `after ${after}`;
   const finding = 'finding' in alert ? ` Finding: [${alert.finding}](findings.md#${alert.finding}).` : '';
-  return `### ${name}\n\n*${severity}, ${when}.* ${linked(meaning(alert))}${finding}\n\n* **Check:** ${look ?? ''}\n* **Action:** ${linked(wordsOf(alert).act)}\n`;
+  return `### ${name}\n\n*${severity}, ${when}.* ${withDocLinks(descriptionOf(alert))}${finding}\n\n* **Check:** ${check ?? ''}\n* **Action:** ${withDocLinks(runbookTextOf(alert).act)}\n`;
 }

@@ -2,7 +2,7 @@
 import { FINDING_TOPICS } from '../../src/telemetry/findings/findings.ts';
 import type { FindingText } from '../../src/telemetry/findings/types.ts';
 
-const HEAD = `# Findings
+const HEADER = `# Findings
 
 This page lists the findings that \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [notifications](messages.md) and [alerts](alerts.md) can report. They all use the same codes.
 
@@ -14,16 +14,16 @@ export function findingsMarkdown(): string {
     const sections = Object.entries(findings).map(([code, text]) => section(code, text));
     return `## ${title}\n\n${sections.join('\n')}`;
   });
-  return `${HEAD}\n${topics.join('\n')}`;
+  return `${HEADER}\n${topics.join('\n')}`;
 }
 
 function section(code: string, { verdict, unready, title, why, act }: FindingText): string {
   const mark = unready === true ? `${verdict}, not ready` : verdict;
-  return `### ${code}\n\n*${mark}.* ${sentence(title)} ${linked(why)}\n\n* **Action:** ${linked(act)}\n`;
+  return `### ${code}\n\n*${mark}.* ${sentence(title)} ${withDocLinks(why)}\n\n* **Action:** ${withDocLinks(act)}\n`;
 }
 
 /** Turns page paths, which finding texts give relative to the project root, into links. */
-export function linked(text: string): string {
+export function withDocLinks(text: string): string {
   return text.replaceAll(/\bdocs\/([\w-]+\.md(?:#[\w-]+)?)/g, (_, page: string) => `[${page}](${page})`);
 }
 

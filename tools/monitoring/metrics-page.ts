@@ -1,7 +1,7 @@
 /** Writes docs/metrics.md. */
 import { METRICS, type MetricDefinition } from '../../src/telemetry/metric-table.ts';
 
-const HEAD = `# Metrics
+const HEADER = `# Metrics
 
 \`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) returns metrics in the Prometheus text format. Names and labels are stable within a major version. Ready-made [alerts](alerts.md) use these metrics.
 
@@ -16,5 +16,5 @@ export function metricsMarkdown(): string {
     const extra = [buckets === undefined ? undefined : `Buckets: ${buckets.join(', ')}.`, values === undefined ? undefined : `(${values})`];
     return `| \`${name}\` | ${type} | ${labels.map((label) => `\`${label}\``).join(', ')} | ${[help, ...extra].filter((part) => part !== undefined).join(' ')} |`;
   });
-  return `${HEAD}${rows.join('\n')}\n`;
+  return `${HEADER}${rows.join('\n')}\n`;
 }

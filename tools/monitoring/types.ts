@@ -1,7 +1,7 @@
 import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
 
 /** An alert rule and its entry in the runbook (docs/alerts.md). */
-export type Alert = AlertRule & (OfFinding | OwnWords);
+export type Alert = AlertRule & (FindingRunbook | CustomRunbook);
 
 interface AlertRule {
   /** Never rename an alert, because operators route and silence alerts by name. */
@@ -17,14 +17,14 @@ interface AlertRule {
 }
 
 /** The alert represents a finding and uses that finding's text. */
-interface OfFinding {
+interface FindingRunbook {
   readonly finding: FindingCode;
   /** What to check. If undefined, the entry in docs/findings.md is the complete runbook. */
-  readonly look?: string;
+  readonly check?: string;
 }
 
-interface OwnWords {
-  readonly look: string;
+interface CustomRunbook {
+  readonly check: string;
   readonly means: string;
   readonly act: string;
 }

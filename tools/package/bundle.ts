@@ -17,14 +17,14 @@ export interface Bundle {
 const OPTIONS = { platform: 'node', target: 'node22.18', legalComments: 'none', logLevel: 'silent' } as const satisfies BuildOptions;
 
 /** Identifiers are not minified, because some classes are identified by their name. */
-const SMALL = { minifyWhitespace: true, minifySyntax: true, sourcesContent: false } as const satisfies BuildOptions;
+const MINIFY_OPTIONS = { minifyWhitespace: true, minifySyntax: true, sourcesContent: false } as const satisfies BuildOptions;
 
 /** Supports `import()` of a CommonJS package. esbuild generates only a default export, whereas Node also adds the named exports. */
 const NAMED_EXPORTS = 'module.exports={__esModule:true,...module.exports.default,default:module.exports.default};';
 
 /** Replaces `import.meta.url`, which CommonJS lacks, in modules that are written as files. */
-const URL_OF_FILE = 'MODULE_URL';
-const URL_DEFINED = `const ${URL_OF_FILE}=require('node:url').pathToFileURL(__filename).href;`;
+const MODULE_URL_NAME = 'MODULE_URL';
+const MODULE_URL_BANNER = `const ${MODULE_URL_NAME}=require('node:url').pathToFileURL(__filename).href;`;
 
 /** Builds the bundle for the single executable. */
 export function bundle(): Promise<Bundle> {
@@ -35,13 +35,13 @@ export function bundle(): Promise<Bundle> {
 /** Builds the bundle for one directory, in which the entry points of jobs and worker threads are next to the main module. */
 export function bundleAsFiles(): Promise<Bundle> {
   return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', 'src/archive/hash-worker.ts'], {
-    define: { 'import.meta.url': URL_OF_FILE },
+    define: { 'import.meta.url': MODULE_URL_NAME },
   });
 }
 
 /** Splits the code into chunks, because a single file would keep 10 MiB of source text in the idle daemon's memory. */
 async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'define' | 'logOverride'>): Promise<Bundle> {
-  const options = { ...OPTIONS, ...SMALL, ...more };
+  const options = { ...OPTIONS, ...MINIFY_OPTIONS, ...more };
   const { outputFiles, metafile, warnings } = await build({
     ...options,
     absWorkingDir: ROOT,
@@ -54,7 +54,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     splitting: true,
     // Prefer the ES modules of a package, which can be tree-shaken.
     mainFields: ['module', 'main'],
-    plugins: [requireInside],
+    plugins: [bundledRequirePlugin],
     entryNames: '[name]',
     chunkNames: '[name]-[hash]',
     outdir: 'out',
@@ -77,7 +77,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
       sourcefile: name,
       sourcemap: 'external',
       supported: { 'dynamic-import': false },
-      ...(text.includes(URL_OF_FILE) ? { banner: URL_DEFINED } : {}),
+      ...(text.includes(MODULE_URL_NAME) ? { banner: MODULE_URL_BANNER } : {}),
     });
     warnings.push(...more);
     const { entryPoint = '' } = metafile.outputs[relative(ROOT, path)]!;
@@ -87,11 +87,11 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
   if (warnings.length > 0)
     throw new Error(warnings.map(({ text, location }) => `esbuild: ${location?.file}:${location?.line}: ${text}`).join('\n'));
   const packages = new Set(Object.keys(metafile.inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
-  return { modules, maps, packages: [...packages].toSorted().map((folder) => join(ROOT, folder)) };
+  return { modules, maps, packages: [...packages].toSorted().map((directory) => join(ROOT, directory)) };
 }
 
 /** A lazy load through `createRequire` would search the file system. esbuild's own `require` uses the bundle, and is just as lazy. */
-const requireInside: Plugin = {
+const bundledRequirePlugin: Plugin = {
   name: 'require',
   setup(builder) {
     builder.onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, ({ path }) => {

@@ -18,29 +18,35 @@ const COMMANDS = [
 ];
 
 /** This exit code must match record.cjs. */
-const REFUSED = 113;
+const CACHE_REJECTED_EXIT_CODE = 113;
 
 /**
  * @param node the Node binary of the executable
- * @param folder contains the executable's assets, and receives one file per module in `compiled`
+ * @param directory contains the executable's assets, and receives one file per module in `compiled`
  * @returns the names of those files
  */
-export function compileAhead(node: string, folder: string): string[] {
-  const home = join(folder, 'home');
+export function buildCodeCache(node: string, directory: string): string[] {
+  const home = join(directory, 'home');
   mkdirSync(join(home, 'store'), { recursive: true });
-  for (const words of COMMANDS) {
-    const args = [...MEMORY_FLAGS, '--require', join(import.meta.dirname, 'record.cjs'), join(import.meta.dirname, 'load.cjs'), ...words];
+  for (const commandArgs of COMMANDS) {
+    const args = [
+      ...MEMORY_FLAGS,
+      '--require',
+      join(import.meta.dirname, 'record.cjs'),
+      join(import.meta.dirname, 'load.cjs'),
+      ...commandArgs,
+    ];
     const { signal, error, status } = spawnSync(node, args, {
       cwd: home,
       // Otherwise, commands run as root would write their state to /var/lib.
-      env: { HOME: home, STATE_DIRECTORY: join(home, 'state'), RECORD: folder },
+      env: { HOME: home, STATE_DIRECTORY: join(home, 'state'), RECORD: directory },
       timeout: 60_000,
       stdio: 'ignore',
     });
-    if (status === REFUSED) throw new Error(`V8 rejected its own code cache for \`${words.join(' ')}\``);
-    if (error !== undefined || signal !== null) throw new Error(`\`${words.join(' ')}\` did not exit normally`, { cause: error });
+    if (status === CACHE_REJECTED_EXIT_CODE) throw new Error(`V8 rejected its own code cache for \`${commandArgs.join(' ')}\``);
+    if (error !== undefined || signal !== null) throw new Error(`\`${commandArgs.join(' ')}\` did not exit normally`, { cause: error });
   }
-  const compiled = readdirSync(join(folder, 'compiled'));
+  const compiled = readdirSync(join(directory, 'compiled'));
   if (compiled.length === 0) throw new Error('V8 produced no code cache');
   return compiled;
 }

@@ -1,17 +1,17 @@
 /** Generates shell completions for commands, their first arguments and their flags. In other positions, the shells complete file names. */
-import type { DescribedVerb, Flag } from './verbs.ts';
+import type { CommandDescription, Flag } from './verbs.ts';
 
-export function bashCompletion(verbs: readonly DescribedVerb[]): string {
-  const cases = verbs.map(({ name, choices, flags }) => {
-    const words = flags.map((flag) => flag.name).join(' ');
+export function bashCompletion(commands: readonly CommandDescription[]): string {
+  const cases = commands.map(({ name, choices, flags }) => {
+    const flagNames = flags.map((flag) => flag.name).join(' ');
     const first = choices.length === 0 ? '' : ` ((COMP_CWORD == 2)) && words='${choices.join(' ')}' ||`;
-    return `    ${name})${first} words='${words}' ;;`;
+    return `    ${name})${first} words='${flagNames}' ;;`;
   });
   return `# etcd-warden completion for bash
 _etcd_warden() {
   local words=
   case $COMP_CWORD:\${COMP_WORDS[1]} in
-    1:*) words='${verbs.map(({ name }) => name).join(' ')}' ;;
+    1:*) words='${commands.map(({ name }) => name).join(' ')}' ;;
     *) _etcd_warden_words "\${COMP_WORDS[1]}" ;;
   esac
   COMPREPLY=($(compgen -W "$words" -- "\${COMP_WORDS[COMP_CWORD]}"))
@@ -25,9 +25,9 @@ complete -o bashdefault -o default -F _etcd_warden etcd-warden
 `;
 }
 
-export function zshCompletion(verbs: readonly DescribedVerb[]): string {
-  const names = verbs.map(({ name, summary }) => `    ${quoted(`${name}:${summary}`)}`);
-  const cases = verbs.map(({ name, choices, flags }) => {
+export function zshCompletion(commands: readonly CommandDescription[]): string {
+  const names = commands.map(({ name, summary }) => `    ${quoted(`${name}:${summary}`)}`);
+  const cases = commands.map(({ name, choices, flags }) => {
     const first = choices.length === 0 ? [] : [`1:action:(${choices.join(' ')})`];
     const specs = [...flags.map(zshFlag), ...first, '*:file:_files'].map((spec) => `      ${quoted(spec)}`);
     return `    ${name}) _arguments \\\n${specs.join(' \\\n')} ;;`;
@@ -56,8 +56,8 @@ function zshFlag({ name, value, description }: Flag): string {
   return `*${name}[${text}]${value === undefined ? '' : `:${value}:_files`}`;
 }
 
-export function fishCompletion(verbs: readonly DescribedVerb[]): string {
-  const lines = verbs.flatMap(({ name, summary, choices, flags }) => {
+export function fishCompletion(commands: readonly CommandDescription[]): string {
+  const lines = commands.flatMap(({ name, summary, choices, flags }) => {
     const after = `complete -c etcd-warden -n '__fish_seen_subcommand_from ${name}'`;
     return [
       `complete -c etcd-warden -n __fish_use_subcommand -f -a ${name} -d ${fishQuoted(summary)}`,

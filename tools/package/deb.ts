@@ -8,7 +8,7 @@ import { version } from '../../src/version.ts';
 import { ROOT } from './bundle.ts';
 import { bashCompletion, fishCompletion, zshCompletion } from './completions.ts';
 import { manPage } from './man.ts';
-import { describeVerbs } from './verbs.ts';
+import { describeCommands } from './verbs.ts';
 
 export interface DebOptions {
   readonly architecture: 'amd64' | 'arm64';
@@ -27,26 +27,26 @@ const EPOCH = '499162500';
 export async function makeDeb({ architecture, executable, licences, work, output }: DebOptions): Promise<string> {
   // Use a separate directory, because other steps leave files in the architecture's directory.
   const root = join(work, 'deb', architecture);
-  const place = (path: string): string => {
+  const preparePath = (path: string): string => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     return join(root, path);
   };
-  const write = (path: string, content: string | Buffer): void => writeFileSync(place(path), content);
-  const verbs = await describeVerbs();
-  copyFileSync(executable, place('/usr/bin/etcd-warden'));
-  copyFileSync(join(ROOT, 'config/etcd-warden.yaml'), place(EXAMPLE));
-  cpSync(join(ROOT, 'systemd'), place('/usr/lib/systemd/system'), { recursive: true });
-  cpSync(join(ROOT, 'docs'), place('/usr/share/doc/etcd-warden'), { recursive: true });
+  const write = (path: string, content: string | Buffer): void => writeFileSync(preparePath(path), content);
+  const commands = await describeCommands();
+  copyFileSync(executable, preparePath('/usr/bin/etcd-warden'));
+  copyFileSync(join(ROOT, 'config/etcd-warden.yaml'), preparePath(EXAMPLE));
+  cpSync(join(ROOT, 'systemd'), preparePath('/usr/lib/systemd/system'), { recursive: true });
+  cpSync(join(ROOT, 'docs'), preparePath('/usr/share/doc/etcd-warden'), { recursive: true });
   write('/usr/share/doc/etcd-warden/copyright', licences);
-  write('/usr/share/man/man1/etcd-warden.1.gz', gzipSync(manPage(verbs), { level: 9 }));
-  write('/usr/share/bash-completion/completions/etcd-warden', bashCompletion(verbs));
-  write('/usr/share/zsh/vendor-completions/_etcd-warden', zshCompletion(verbs));
-  write('/usr/share/fish/vendor_completions.d/etcd-warden.fish', fishCompletion(verbs));
-  const kilobytes = modes(root);
+  write('/usr/share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
+  write('/usr/share/bash-completion/completions/etcd-warden', bashCompletion(commands));
+  write('/usr/share/zsh/vendor-completions/_etcd-warden', zshCompletion(commands));
+  write('/usr/share/fish/vendor_completions.d/etcd-warden.fish', fishCompletion(commands));
+  const kilobytes = setModes(root);
   write('/DEBIAN/control', control(architecture, kilobytes));
   for (const script of ['postinst', 'prerm', 'postrm']) {
-    copyFileSync(join(import.meta.dirname, 'debian', script), place(`/DEBIAN/${script}`));
-    chmodSync(place(`/DEBIAN/${script}`), 0o755);
+    copyFileSync(join(import.meta.dirname, 'debian', script), preparePath(`/DEBIAN/${script}`));
+    chmodSync(preparePath(`/DEBIAN/${script}`), 0o755);
   }
   chmodSync(join(root, 'DEBIAN'), 0o755);
   const file = join(output, `etcd-warden_${version}_${architecture}.deb`);
@@ -61,10 +61,10 @@ export async function makeDeb({ architecture, executable, licences, work, output
  * Sets file modes that do not depend on the umask or the checkout.
  * @returns the size in KiB
  */
-function modes(folder: string): number {
-  chmodSync(folder, 0o755);
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce((sum, path) => {
-    const file = join(folder, path);
+function setModes(directory: string): number {
+  chmodSync(directory, 0o755);
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).reduce((sum, path) => {
+    const file = join(directory, path);
     const stat = statSync(file);
     chmodSync(file, stat.isDirectory() || path === 'usr/bin/etcd-warden' ? 0o755 : 0o644);
     return sum + (stat.isDirectory() ? 1 : Math.ceil(stat.size / 1024));

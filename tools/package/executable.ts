@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
 import { MEMORY_FLAGS } from '../../src/memory-flags.ts';
 import { ROOT, type Bundle } from './bundle.ts';
-import { compileAhead } from './code-cache.ts';
+import { buildCodeCache } from './code-cache.ts';
 
 const execute = promisify(execFile);
 const POSTJECT = createRequire(import.meta.url).resolve('postject/dist/cli.js');
@@ -36,7 +36,7 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
   // The assets are compressed, because Node keeps the pages of the blob in memory.
   const assets = Object.fromEntries([...modules, ...maps].map(([name, text]) => [name, write(name, zstdCompressSync(text))]));
   copyFileSync(join(ROOT, 'package.json'), join(work, 'package.json'));
-  const compiled = runs ? compileAhead(node, work).map((name) => [`compiled/${name}`, join(work, 'compiled', name)]) : [];
+  const compiled = runs ? buildCodeCache(node, work).map((name) => [`compiled/${name}`, join(work, 'compiled', name)]) : [];
   const blob = join(work, 'executable.blob');
   // Node writes this path into the blob. It is relative, so that builds in different directories are identical.
   const main = 'load.cjs';

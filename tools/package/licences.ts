@@ -13,17 +13,17 @@ export interface Manifest {
 
 const RULE = '='.repeat(78);
 
-/** @param folders the npm package directories; the Node package also has a LICENSE file */
-export function licences(folders: readonly string[]): string {
-  const texts = new Map([ROOT, ...folders].map((folder) => licenceOf(folder)));
+/** @param directories the npm package directories; the Node package also has a LICENSE file */
+export function licences(directories: readonly string[]): string {
+  const texts = new Map([ROOT, ...directories].map((directory) => readLicence(directory)));
   return [...texts].map(([title, text]) => `${RULE}\n${title}\n${RULE}\n\n${text.trim()}\n`).join('\n');
 }
 
 /** Copies of a package in several directories have the same title, so they are listed once. */
-function licenceOf(folder: string): readonly [title: string, text: string] {
-  const { name, version, license, author, homepage } = manifestOf(folder);
-  const files = readdirSync(folder).filter((file) => /^(?:licen[cs]e|copying|notice)/i.test(file));
-  const texts = files.toSorted().map((file) => readFileSync(join(folder, file), 'utf8'));
+function readLicence(directory: string): readonly [title: string, text: string] {
+  const { name, version, license, author, homepage } = readPackageManifest(directory);
+  const files = readdirSync(directory).filter((file) => /^(?:licen[cs]e|copying|notice)/i.test(file));
+  const texts = files.toSorted().map((file) => readFileSync(join(directory, file), 'utf8'));
   const holder = typeof author === 'object' ? author.name : author;
   const title = name.replace(/^node-linux-.*/, 'Node.js');
   return [
@@ -33,8 +33,8 @@ function licenceOf(folder: string): readonly [title: string, text: string] {
 }
 
 /** @throws Error if the package does not declare a license */
-export function manifestOf(folder: string): Manifest {
-  const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
+export function readPackageManifest(directory: string): Manifest {
+  const manifest = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as Manifest;
   if (manifest.license === undefined) throw new Error(`${manifest.name} ${manifest.version} does not declare a license`);
   return manifest;
 }

@@ -13,7 +13,7 @@ import { bundle, ROOT, type Bundle } from './bundle.ts';
 import { makeDeb } from './deb.ts';
 import { makeExecutable } from './executable.ts';
 import { licences } from './licences.ts';
-import { nodeFor, type Processor } from './node.ts';
+import { fetchNode, type Processor } from './node.ts';
 import { packForNpm } from './npm-package.ts';
 import { sbom } from './sbom.ts';
 
@@ -27,7 +27,7 @@ const { values, positionals } = parseArgs({
   // `--untried` skips the smoke test. It is for tests that run the executables themselves.
   options: { sign: { type: 'string' }, untried: { type: 'boolean', default: false } },
 });
-const unknown = positionals.filter((word) => !PARTS.some((part) => part === word));
+const unknown = positionals.filter((arg) => !PARTS.some((part) => part === arg));
 if (unknown.length > 0) throw new Error(`unknown package: ${unknown.join(', ')}; valid packages are ${PARTS.join(', ')}`);
 const wants = (part: (typeof PARTS)[number]): boolean => positionals.length === 0 || positionals.includes(part);
 
@@ -35,21 +35,22 @@ rmSync(OUTPUT, { recursive: true, force: true });
 mkdirSync(OUTPUT);
 const work = mkdtempSync(join(tmpdir(), 'etcd-warden-packages-'));
 try {
-  if (wants('npm')) describe(`etcd-warden-${version}.tgz`, await packForNpm(join(work, 'npm'), OUTPUT));
+  if (wants('npm')) writeSbom(`etcd-warden-${version}.tgz`, await packForNpm(join(work, 'npm'), OUTPUT));
   const processors = (['x64', 'arm64'] as const).filter(wants);
   if (processors.length > 0) {
     const program = await bundle();
     await Promise.all(processors.map((processor) => makeFor(processor, program)));
   }
-  writeSums();
+  writeChecksums();
   if (values.sign !== undefined) sign(resolve(process.env['INIT_CWD'] ?? '.', values.sign));
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
-if (wants('arm64') && !values.untried) await (await import('./try-arm64.ts')).tryArm64(join(OUTPUT, `etcd-warden-${version}-linux-arm64`));
+if (wants('arm64') && !values.untried)
+  await (await import('./try-arm64.ts')).smokeTestArm64(join(OUTPUT, `etcd-warden-${version}-linux-arm64`));
 
 async function makeFor(processor: Processor, { packages, ...program }: Bundle): Promise<void> {
-  const node = nodeFor(processor, work);
+  const node = fetchNode(processor, work);
   const architecture = ARCHITECTURES[processor];
   const executable = join(OUTPUT, `etcd-warden-${version}-linux-${processor}`);
   const files = { node: join(node, 'bin/node'), work: join(work, processor), file: executable };
@@ -57,14 +58,14 @@ async function makeFor(processor: Processor, { packages, ...program }: Bundle): 
   const text = licences([node, ...packages]);
   writeFileSync(join(OUTPUT, 'LICENCES.txt'), text);
   const deb = await makeDeb({ architecture, executable, licences: text, work, output: OUTPUT });
-  for (const file of [executable, deb]) describe(basename(file), packages, node);
+  for (const file of [executable, deb]) writeSbom(basename(file), packages, node);
 }
 
-function describe(name: string, packages: readonly string[], node?: string): void {
+function writeSbom(name: string, packages: readonly string[], node?: string): void {
   writeFileSync(join(OUTPUT, `${name}.cdx.json`), sbom(name, packages, node));
 }
 
-function writeSums(): void {
+function writeChecksums(): void {
   const sumOf = (name: string): string =>
     createHash('sha256')
       .update(readFileSync(join(OUTPUT, name)))

@@ -1,11 +1,12 @@
 /** Writes the man page. */
 import { EXIT_CODES } from '../../src/cli/program.ts';
 import { version } from '../../src/version.ts';
-import type { DescribedVerb, Flag } from './verbs.ts';
+import type { CommandDescription, Flag } from './verbs.ts';
 
-export function manPage(verbs: readonly DescribedVerb[]): string {
-  const everywhere = verbs[0]!.flags.filter(({ name }) => verbs.every(({ flags }) => flags.some((flag) => flag.name === name)));
-  const own = ({ flags }: DescribedVerb): readonly Flag[] => flags.filter(({ name }) => everywhere.every((flag) => flag.name !== name));
+export function manPage(commands: readonly CommandDescription[]): string {
+  const globalFlags = commands[0]!.flags.filter(({ name }) => commands.every(({ flags }) => flags.some((flag) => flag.name === name)));
+  const commandFlags = ({ flags }: CommandDescription): readonly Flag[] =>
+    flags.filter(({ name }) => globalFlags.every((flag) => flag.name !== name));
   return [
     `.TH ETCD\\-WARDEN 1 "" "etcd\\-warden ${version}"`,
     '.SH NAME',
@@ -17,14 +18,14 @@ export function manPage(verbs: readonly DescribedVerb[]): string {
     '.RI [ OPTIONS ]',
     '.SH OPTIONS',
     'Every command accepts these options. Every configuration option is also a flag: see etcd\\-warden config docs',
-    ...everywhere.flatMap(flagLines),
+    ...globalFlags.flatMap(flagLines),
     '.SH COMMANDS',
-    ...verbs.flatMap((verb) => [
-      `.SS ${roff(verb.usage)}`,
-      ...verb.description.split('\n').flatMap((paragraph) => ['.PP', roff(paragraph)]),
-      ...own(verb).flatMap(flagLines),
-      ...Object.entries(verb.exitCodes).flatMap(([code, meaning]) => ['.TP', `exit code ${code}`, roff(meaning)]),
-      ...verb.examples.flatMap(([line, comment]) => ['.PP', roff(`${comment}:`), '.RS 4', '.nf', roff(line), '.fi', '.RE']),
+    ...commands.flatMap((command) => [
+      `.SS ${roff(command.usage)}`,
+      ...command.description.split('\n').flatMap((paragraph) => ['.PP', roff(paragraph)]),
+      ...commandFlags(command).flatMap(flagLines),
+      ...Object.entries(command.exitCodes).flatMap(([code, meaning]) => ['.TP', `exit code ${code}`, roff(meaning)]),
+      ...command.examples.flatMap(([line, comment]) => ['.PP', roff(`${comment}:`), '.RS 4', '.nf', roff(line), '.fi', '.RE']),
     ]),
     '.SH EXIT STATUS',
     ...Object.entries(EXIT_CODES).flatMap(([code, meaning]) => ['.TP', code, roff(meaning)]),

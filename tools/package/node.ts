@@ -13,7 +13,7 @@ interface Lock {
 }
 
 /** @returns the directory of a package that contains `bin/node` and `LICENSE` */
-export function nodeFor(processor: Processor, work: string): string {
+export function fetchNode(processor: Processor, work: string): string {
   const name = `node-linux-${processor}`;
   const installed = join(ROOT, 'node_modules', name);
   if (existsSync(installed)) return installed;

@@ -6,17 +6,17 @@ import { writeRelease } from './files.ts';
 import { npm } from './npm.ts';
 
 /** These package.json fields are published. The others are only needed in a checkout. */
-const KEPT = ['name', 'version', 'description', 'keywords', 'license', 'bin', 'type', 'engines'];
+const PUBLISHED_FIELDS = ['name', 'version', 'description', 'keywords', 'license', 'bin', 'type', 'engines'];
 const FILES = ['bin', 'config', 'docs', 'systemd', 'deploy', 'LICENSE', 'README.md', 'SECURITY.md'];
 
 /** @returns the directories of the bundled packages */
-export async function packForNpm(folder: string, output: string): Promise<readonly string[]> {
-  const packages = await writeRelease(folder);
-  for (const path of FILES) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
+export async function packForNpm(directory: string, output: string): Promise<readonly string[]> {
+  const packages = await writeRelease(directory);
+  for (const path of FILES) cpSync(join(ROOT, path), join(directory, path), { recursive: true });
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Readonly<Record<string, unknown>>;
-  const kept = Object.fromEntries(KEPT.map((name) => [name, manifest[name]]));
+  const kept = Object.fromEntries(PUBLISHED_FIELDS.map((name) => [name, manifest[name]]));
   const files = ['dist', 'LICENCES.txt', ...FILES];
-  writeFileSync(join(folder, 'package.json'), `${JSON.stringify({ ...kept, files }, undefined, 2)}\n`);
-  npm(['pack', '--ignore-scripts', '--pack-destination', output], folder);
+  writeFileSync(join(directory, 'package.json'), `${JSON.stringify({ ...kept, files }, undefined, 2)}\n`);
+  npm(['pack', '--ignore-scripts', '--pack-destination', output], directory);
   return packages;
 }

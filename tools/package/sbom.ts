@@ -2,14 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { version } from '../../src/version.ts';
-import { manifestOf } from './licences.ts';
+import { readPackageManifest } from './licences.ts';
 
 /**
  * @param packages the npm package directories
  * @param node the Node directory, if the package includes Node
  */
 export function sbom(name: string, packages: readonly string[], node?: string): string {
-  const components = [...packages.map(packageOf), ...(node === undefined ? [] : [nodeIn(node)])];
+  const components = [...packages.map(readPackageComponent), ...(node === undefined ? [] : [readNodeComponent(node)])];
   const unique = new Map(components.map((component) => [component['bom-ref'], component]));
   const document = {
     $schema: 'http://cyclonedx.org/schema/bom-1.6.schema.json',
@@ -32,16 +32,16 @@ export function sbom(name: string, packages: readonly string[], node?: string): 
   return `${JSON.stringify(document, undefined, 2)}\n`;
 }
 
-function packageOf(folder: string) {
-  const { name, version: release, license = '' } = manifestOf(folder);
+function readPackageComponent(directory: string) {
+  const { name, version: release, license = '' } = readPackageManifest(directory);
   // The @ of a scope is encoded (purl-spec, type npm).
   const purl = `pkg:npm/${name.replace('@', '%40')}@${release}`;
   return { type: 'library', 'bom-ref': purl, name, version: release, purl, licenses: [{ expression: license }] };
 }
 
 /** The CPE lets scanners find Node vulnerabilities. */
-function nodeIn(folder: string) {
-  const { version: release } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { readonly version: string };
+function readNodeComponent(directory: string) {
+  const { version: release } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as { readonly version: string };
   const purl = `pkg:generic/node@${release}`;
   return {
     type: 'platform',

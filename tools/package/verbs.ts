@@ -1,8 +1,8 @@
 /** Describes the commands and their visible flags, for the man page and the shell completions. */
 import { terminalOutput } from '../../src/cli/output/terminal.ts';
 import { buildProgram } from '../../src/cli/program.ts';
-import { VERBS } from '../../src/cli/verbs.ts';
-import type { Verb } from '../../src/cli/verb.ts';
+import { COMMANDS } from '../../src/cli/verbs.ts';
+import type { CommandDefinition } from '../../src/cli/verb.ts';
 
 export interface Flag {
   /** The flag without its value, such as `--store`. */
@@ -12,22 +12,22 @@ export interface Flag {
   readonly description: string;
 }
 
-export interface DescribedVerb extends Pick<Verb, 'description' | 'examples'> {
+export interface CommandDescription extends Pick<CommandDefinition, 'description' | 'examples'> {
   readonly name: string;
   readonly usage: string;
   readonly summary: string;
-  readonly exitCodes: NonNullable<Verb['exitCodes']>;
+  readonly exitCodes: NonNullable<CommandDefinition['exitCodes']>;
   readonly choices: readonly string[];
   readonly flags: readonly Flag[];
 }
 
-export async function describeVerbs(): Promise<readonly DescribedVerb[]> {
-  const shown = VERBS.filter(({ hidden }) => hidden !== true);
-  const names = shown.map(({ name }) => name);
+export async function describeCommands(): Promise<readonly CommandDescription[]> {
+  const visible = COMMANDS.filter(({ hidden }) => hidden !== true);
+  const names = visible.map(({ name }) => name);
   const program = await buildProgram(terminalOutput(), async () => undefined, names);
   return Promise.all(
-    shown.map(async ({ name, arguments: args = '', summary, load }) => {
-      const { verb } = await load();
+    visible.map(async ({ name, arguments: args = '', summary, load }) => {
+      const { definition } = await load();
       const command = program.commands.find((each) => each.name() === name)!;
       const flags = command.options
         .filter(({ hidden }) => !hidden)
@@ -36,7 +36,7 @@ export async function describeVerbs(): Promise<readonly DescribedVerb[]> {
           value: /[<[]([^>\]]+)/.exec(spelling)?.[1],
           description,
         }));
-      const { description, examples, exitCodes = {}, choices = [] } = verb;
+      const { description, examples, exitCodes = {}, choices = [] } = definition;
       return { name, usage: `${name} ${args}`.trim(), summary, description, examples, exitCodes, choices, flags };
     }),
   );

@@ -4,13 +4,13 @@
  */
 
 /** A period in which a store was unhealthy. */
-export interface Harm {
+export interface Outage {
   readonly store: string;
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-export interface TakenBackup {
+export interface ListedBackup {
   readonly timeMs: number;
   /** The stores that have a complete copy. */
   readonly stores: readonly string[];
@@ -21,14 +21,14 @@ export interface Ledger {
   readonly fromMs: number;
   readonly toMs: number;
   readonly everyMs: number;
-  readonly harms: readonly Harm[];
-  readonly backups: readonly TakenBackup[];
+  readonly outages: readonly Outage[];
+  readonly backups: readonly ListedBackup[];
 }
 
 export interface StoreVerdict {
   readonly store: string;
   /** The number of slots during which the store was healthy. */
-  readonly owed: number;
+  readonly expected: number;
   /** The healthy slots that have no backup on the store. */
   readonly missing: readonly number[];
 }
@@ -37,14 +37,16 @@ export interface StoreVerdict {
  * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. A store is excused if
  * it had an outage at any time during the slot.
  */
-export function judge({ stores, fromMs, toMs, everyMs, harms, backups }: Ledger): StoreVerdict[] {
+export function evaluateSlots({ stores, fromMs, toMs, everyMs, outages, backups }: Ledger): StoreVerdict[] {
   const slots: number[] = [];
   for (let slot = Math.ceil(fromMs / everyMs) * everyMs; slot + everyMs <= toMs; slot += everyMs) slots.push(slot);
   return stores.map((store) => {
-    const owed = slots.filter((slot) => !harms.some((harm) => harm.store === store && harm.fromMs < slot + everyMs && harm.toMs > slot));
-    const missing = owed.filter(
+    const expected = slots.filter(
+      (slot) => !outages.some((outage) => outage.store === store && outage.fromMs < slot + everyMs && outage.toMs > slot),
+    );
+    const missing = expected.filter(
       (slot) => !backups.some(({ timeMs, stores: held }) => timeMs >= slot && timeMs < slot + everyMs && held.includes(store)),
     );
-    return { store, owed: owed.length, missing };
+    return { store, expected: expected.length, missing };
   });
 }

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
-import { say, title } from '../demo/say.ts';
+import { printLine, printTitle } from '../demo/say.ts';
 import { soakAdvice } from './advice.ts';
-import { judge, type StoreVerdict, type TakenBackup } from './ledger.ts';
-import { LANES, pass, runLane } from './mishaps.ts';
-import { compareMoments, rememberHashes, untilRecorded } from './moments.ts';
-import { BUCKET, createWorld, DISK, type World } from './world.ts';
+import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts';
+import { LANES, sleep, runLane } from './mishaps.ts';
+import { compareRevisions, collectHashes, untilRecorded } from './moments.ts';
+import { BUCKET, createTestbed, DISK, type Testbed } from './world.ts';
 
 const USAGE =
   'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice [--minutes 60] [--seed N]';
@@ -27,10 +27,10 @@ interface Options {
   readonly advice: boolean;
 }
 
-function optionsOf(words: string[]): Options {
+function parseOptions(args: string[]): Options {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({
-    args: words,
+    args,
     options: { minutes: text, seed: text, every: text, only: text, advice: { type: 'boolean' } },
   });
   const options = {
@@ -48,38 +48,38 @@ function optionsOf(words: string[]): Options {
 async function main(options: Options): Promise<boolean> {
   const { minutes, seed, everySeconds, lanes } = options;
   const everyMs = everySeconds * 1_000;
-  title(`Soak test of ${minutes} minutes with a backup every ${everySeconds} s; reproduce with --seed ${seed}`);
+  printTitle(`Soak test of ${minutes} minutes with a backup every ${everySeconds} s; reproduce with --seed ${seed}`);
   const interrupted = new AbortController();
   process.once('SIGINT', () => interrupted.abort());
   process.once('SIGTERM', () => interrupted.abort());
-  await using world = await createWorld(everySeconds, minutes * 60_000 + 20 * 60_000);
-  const writer = world.cluster.writer({ perSecond: 50 });
+  await using testbed = await createTestbed(everySeconds, minutes * 60_000 + 20 * 60_000);
+  const writer = testbed.cluster.writer({ perSecond: 50 });
   const failed = new AbortController();
   const signal = AbortSignal.any([interrupted.signal, failed.signal, AbortSignal.timeout(minutes * 60_000)]);
   const fromMs = Date.now();
   // No restore can reach a point in time before the first backup.
-  await untilRecorded(world, 1n);
-  const remembering = rememberHashes(world, seeded(seed), signal);
+  await untilRecorded(testbed, 1n);
+  const collecting = collectHashes(testbed, seeded(seed), signal);
   try {
-    await Promise.all(lanes.map((lane) => runLane(lane, world, { seed, signal })));
+    await Promise.all(lanes.map((lane) => runLane(lane, testbed, { seed, signal })));
   } finally {
     failed.abort();
   }
-  const hashes = await remembering;
+  const hashes = await collecting;
   const toMs = Date.now();
-  title('Fault injection has stopped; waiting for the last backups');
-  await pass(2 * everyMs, interrupted.signal);
+  printTitle('Fault injection has stopped; waiting for the last backups');
+  await sleep(2 * everyMs, interrupted.signal);
   await writer.stop();
-  title('Rebuilding revisions from the change log');
-  const { equal, inGaps, violations } = await compareMoments(world, hashes);
-  say(`${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${violations.length} VIOLATIONS`);
-  world.findings.push(...violations);
-  const backups = await listed(world);
-  const verdicts = judge({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, harms: world.harms, backups });
-  return report(world, verdicts, backups);
+  printTitle('Rebuilding revisions from the change log');
+  const { equal, inGaps, violations } = await compareRevisions(testbed, hashes);
+  printLine(`${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${violations.length} VIOLATIONS`);
+  testbed.findings.push(...violations);
+  const backups = await listBackups(testbed);
+  const verdicts = evaluateSlots({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, outages: testbed.outages, backups });
+  return report(testbed, verdicts, backups);
 }
 
-async function listed({ daemon }: World): Promise<TakenBackup[]> {
+async function listBackups({ daemon }: Testbed): Promise<ListedBackup[]> {
   const result = await runWarden(['list', '--config', daemon.configFile, '--json']);
   const { backups } = result.json<{ backups: { time: string; copies: { store: string; verified: boolean }[] }[] }>();
   return backups.map(({ time, copies }) => ({
@@ -88,31 +88,31 @@ async function listed({ daemon }: World): Promise<TakenBackup[]> {
   }));
 }
 
-function report({ daemon, findings }: World, verdicts: readonly StoreVerdict[], backups: readonly TakenBackup[]): boolean {
-  title('Results');
-  for (const { store, owed, missing } of verdicts) {
-    say(`${store}: healthy during ${owed} slots, ${owed - missing.length} of which have a backup`);
-    for (const slot of missing) say(`  MISSING: ${new Date(slot).toISOString()}`);
+function report({ daemon, findings }: Testbed, verdicts: readonly StoreVerdict[], backups: readonly ListedBackup[]): boolean {
+  printTitle('Results');
+  for (const { store, expected, missing } of verdicts) {
+    printLine(`${store}: healthy during ${expected} slots, ${expected - missing.length} of which have a backup`);
+    for (const slot of missing) printLine(`  MISSING: ${new Date(slot).toISOString()}`);
   }
   const behind = backups.filter(({ stores }) => stores.length < verdicts.length).length;
-  say(`${backups.length} backups, ${behind} of which are not on every store yet`);
-  say(`peak RSS of the daemon: ${/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1] ?? '?'} kB`);
-  for (const finding of findings) say(`FOUND: ${finding}`);
-  const held = findings.length === 0 && verdicts.every(({ missing }) => missing.length === 0);
-  if (!held) {
+  printLine(`${backups.length} backups, ${behind} of which are not on every store yet`);
+  printLine(`peak RSS of the daemon: ${/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1] ?? '?'} kB`);
+  for (const finding of findings) printLine(`FOUND: ${finding}`);
+  const passed = findings.length === 0 && verdicts.every(({ missing }) => missing.length === 0);
+  if (!passed) {
     // The soak directory is deleted on exit, so save the log that explains the failure elsewhere.
     const log = join(mkdtempSync(join(tmpdir(), 'etcd-warden-soak-')), 'daemon.log');
     writeFileSync(log, daemon.output());
-    say(`daemon log: ${log}`);
+    printLine(`daemon log: ${log}`);
   }
-  return held;
+  return passed;
 }
 
 try {
-  const words = process.argv.slice(2);
-  if (words.includes('--help')) say(USAGE);
+  const args = process.argv.slice(2);
+  if (args.includes('--help')) printLine(USAGE);
   else {
-    const options = optionsOf(words);
+    const options = parseOptions(args);
     if (!(await (options.advice ? soakAdvice(options) : main(options)))) process.exitCode = 1;
   }
 } catch (error) {

@@ -8,26 +8,31 @@ import { openBolt } from '../../src/boltdb/bolt.ts';
 import { withMember } from '../../src/etcd/member.ts';
 import type { MemberHash } from '../../src/etcd/types.ts';
 import { hashKv } from '../../src/mvcc/hash-kv.ts';
-import { recordsOf } from '../../src/mvcc/records.ts';
+import { openRecords } from '../../src/mvcc/records.ts';
 import { inMemory } from '../../test/support/bolt-file.ts';
 import type { Random } from '../../test/support/random.ts';
 import { until } from '../../test/support/processes.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
-import { pass } from './mishaps.ts';
-import type { World } from './world.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import { sleep } from './mishaps.ts';
+import type { Testbed } from './world.ts';
 
-const EVERY_MS = 20_000;
+const HASH_INTERVAL_MS = 20_000;
 /** Each revision takes a few seconds to build. */
-const MOST_BUILT = 40;
+const MAX_BUILDS = 40;
 
-export interface SeenHash extends Pick<MemberHash, 'hash' | 'compactRevision'> {
+export interface ObservedHash extends Pick<MemberHash, 'hash' | 'compactRevision'> {
   readonly revision: bigint;
 }
 
 /** Collects hashes until the signal aborts. A killed or hung member returns no hash. */
-export async function rememberHashes({ cluster }: World, random: Random, signal: AbortSignal, everyMs = EVERY_MS): Promise<SeenHash[]> {
-  const seen: SeenHash[] = [];
+export async function collectHashes(
+  { cluster }: Testbed,
+  random: Random,
+  signal: AbortSignal,
+  everyMs = HASH_INTERVAL_MS,
+): Promise<ObservedHash[]> {
+  const observed: ObservedHash[] = [];
   while (!signal.aborted) {
     const member = cluster.members[random.below(3)]!;
     const found = await withMember(cluster.access(), member.endpoint, async (client) => {
@@ -35,10 +40,10 @@ export async function rememberHashes({ cluster }: World, random: Random, signal:
       const { hash, compactRevision } = await client.hashKv(revision, { timeoutMs: 5_000, signal });
       return { revision, hash, compactRevision };
     }).catch(() => undefined);
-    if (found !== undefined) seen.push(found);
-    await pass(everyMs, signal);
+    if (found !== undefined) observed.push(found);
+    await sleep(everyMs, signal);
   }
-  return seen;
+  return observed;
 }
 
 interface Gap {
@@ -46,7 +51,7 @@ interface Gap {
   readonly before: { readonly revision: string } | null;
 }
 
-export interface Compared {
+export interface Comparison {
   readonly equal: number;
   /** The number of revisions in a gap that `status` reports. */
   readonly inGaps: number;
@@ -55,7 +60,7 @@ export interface Compared {
 }
 
 /** The newest change log segments reach the stores a few seconds after a fault is cleared. */
-export async function untilRecorded({ daemon }: World, revision: bigint): Promise<void> {
+export async function untilRecorded({ daemon }: Testbed, revision: bigint): Promise<void> {
   const holds = async (): Promise<boolean> => {
     const listed = await runWarden(['list', '--config', daemon.configFile, '--json']);
     const { window } = listed.json<{ window?: { last: { revision: string } } }>();
@@ -65,17 +70,21 @@ export async function untilRecorded({ daemon }: World, revision: bigint): Promis
 }
 
 /** Builds a sample of the revisions, spread over the whole run. */
-export async function compareMoments({ daemon, cluster }: World, seen: readonly SeenHash[], most = MOST_BUILT): Promise<Compared> {
-  const folder = temporaryFolder('soak-moments');
+export async function compareRevisions(
+  { daemon, cluster }: Testbed,
+  observed: readonly ObservedHash[],
+  maxBuilds = MAX_BUILDS,
+): Promise<Comparison> {
+  const directory = temporaryDirectory('soak-moments');
   const config = ['--config', daemon.configFile];
   const status = await runWarden(['list', ...config, '--json']);
   const gaps = status.json<{ window?: { gaps: readonly Gap[] } }>().window?.gaps ?? [];
-  const every = Math.max(1, Math.ceil(seen.length / most));
+  const every = Math.max(1, Math.ceil(observed.length / maxBuilds));
   const violations: string[] = [];
   let [equal, inGaps] = [0, 0];
   try {
-    for (const { revision, hash, compactRevision } of seen.filter((_, index) => index % every === 0)) {
-      const file = join(folder, `${revision}.db`);
+    for (const { revision, hash, compactRevision } of observed.filter((_, index) => index % every === 0)) {
+      const file = join(directory, `${revision}.db`);
       const built = await runWarden(['export', 'latest', file, '--revision', String(revision), ...config]);
       if (built.code !== 0) {
         if (gaps.some(({ after, before }) => revision > BigInt(after.revision) && (before === null || revision < BigInt(before.revision))))
@@ -85,13 +94,13 @@ export async function compareMoments({ daemon, cluster }: World, seen: readonly 
       }
       const bytes = readFileSync(file);
       const db = await openBolt(inMemory(bytes.subarray(0, bytes.length - 32)));
-      const found = await hashKv(await recordsOf(db), { revision, compactRevision });
+      const found = await hashKv(await openRecords(db), { revision, compactRevision });
       if (found === hash) equal += 1;
       else violations.push(`revision ${revision} has hash ${found}, but ${cluster.members.length} members had ${hash}`);
-      removeFolder(file);
+      removeDirectory(file);
     }
   } finally {
-    removeFolder(folder);
+    removeDirectory(directory);
   }
   return { equal, inGaps, violations };
 }

@@ -26,7 +26,7 @@ export async function copyFiles(
   if (files === undefined || files.stores?.includes(to.name) === false) return 0;
   const key = filesKey(cluster, id);
   const sources = stores.filter(({ name }) => name !== to.name && copies.some((copy) => copy.store === name && copy.files === 'present'));
-  let last: Error | undefined;
+  let lastError: Error | undefined;
   for (const from of sources) {
     try {
       const body = await readStoredFiles(manifest, files, from, signal);
@@ -37,9 +37,9 @@ export async function copyFiles(
       return body.length;
     } catch (error) {
       signal.throwIfAborted();
-      last = asError(error);
+      lastError = asError(error);
     }
   }
-  if (last !== undefined) throw last;
+  if (lastError !== undefined) throw lastError;
   return 0;
 }

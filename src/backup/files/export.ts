@@ -39,16 +39,16 @@ export async function openFiles(
     throw new WardenError('key-missing', `the files of ${id} are encrypted, and no identity is configured`, {
       hint: 'set encryption.identityFile for the cluster, or use --identity-file if there is no configuration file. The identity file contains the AGE-SECRET-KEY-1 line of one recipient',
     });
-  let last: Error | undefined;
-  const readFrom = async (some: readonly Store[]): Promise<FilesArchive | undefined> => {
-    for (const store of some) {
+  let lastError: Error | undefined;
+  const readFrom = async (candidates: readonly Store[]): Promise<FilesArchive | undefined> => {
+    for (const store of candidates) {
       try {
         const body = await readStoredFiles(manifest, files, store, signal);
         return { store: store.name, files, stream: () => decodeBytes(once(body), filesKey(cluster, id), { signal, identities }) };
       } catch (error) {
         signal.throwIfAborted();
         // The error for a damaged copy is more useful than the error from a store that never had the files.
-        if (last === undefined || !isMissing(error)) last = asError(error);
+        if (lastError === undefined || !isMissing(error)) lastError = asError(error);
       }
     }
     return undefined;
@@ -57,14 +57,14 @@ export async function openFiles(
   const closed = intended.filter((name) => Object.hasOwn(config.stores, name) && !stores.some((store) => store.name === name));
   const found = (await readFrom(stores)) ?? (closed.length === 0 ? undefined : await withStores(config, closed, logger, readFrom));
   if (found !== undefined) return found;
-  if (last !== undefined && !isMissing(last)) throw last;
+  if (lastError !== undefined && !isMissing(lastError)) throw lastError;
   throw new WardenError('nothing-found', `none of the queried stores has the files of ${id}`, {
     hint: `the files were meant for: ${intended.join(', ')}; add that store with --from, in addition to the store with the backup`,
   });
 }
 
-export function unpackArchive({ stream }: FilesArchive, folder: string, options: UnpackOptions): Promise<Unpacked> {
-  return unpackFiles((): AsyncIterable<FileEntry> => readTar(stream(), READ_LIMITS.bytes), folder, options);
+export function unpackArchive({ stream }: FilesArchive, directory: string, options: UnpackOptions): Promise<Unpacked> {
+  return unpackFiles((): AsyncIterable<FileEntry> => readTar(stream(), READ_LIMITS.bytes), directory, options);
 }
 
 async function* once(body: Buffer): AsyncGenerator<Buffer> {

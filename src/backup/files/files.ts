@@ -7,8 +7,8 @@ import { filesKey } from '../../format/keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import type { FileLook } from './read.ts';
-import { sealFiles, type SealedFiles } from './seal.ts';
+import type { FileObserver } from './read.ts';
+import { archiveFiles, type ArchivedFiles } from './seal.ts';
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -18,10 +18,10 @@ export interface FilesResult {
 }
 
 /** More would push other warnings out of the manifest. */
-const MOST_WARNINGS = 5;
-const MOST_LOGGED = 100;
+const MAX_WARNINGS = 5;
+const MAX_LOGGED_FILES = 100;
 /** The object is small, and the backup waits for it. */
-const STORE_MS = 60_000;
+const UPLOAD_TIMEOUT_MS = 60_000;
 
 export class BackupFiles {
   readonly #cluster: ClusterConfig;
@@ -29,55 +29,63 @@ export class BackupFiles {
   readonly #context: JobContext;
   readonly #warn: (code: string, message: string) => void;
   readonly #stop = new AbortController();
-  readonly #sealing: Promise<SealedFiles | Error>;
-  #object: SealedFiles['object'];
-  #apart: Promise<void> | undefined;
+  readonly #archiving: Promise<ArchivedFiles | Error>;
+  #object: ArchivedFiles['object'];
+  #separateUpload: Promise<void> | undefined;
   #missing = 0;
-  #taken = 0;
+  #storedCount = 0;
 
   /** Starts reading the files while the member sends its snapshot. */
-  constructor(cluster: ClusterConfig, id: string, context: JobContext, warn: (code: string, message: string) => void, look: FileLook) {
+  constructor(
+    cluster: ClusterConfig,
+    id: string,
+    context: JobContext,
+    warn: (code: string, message: string) => void,
+    onFile: FileObserver,
+  ) {
     this.#cluster = cluster;
     this.#id = id;
     this.#context = context;
     this.#warn = warn;
     const signal = AbortSignal.any([context.signal, this.#stop.signal]);
-    this.#sealing = sealFiles(pathsOfFiles(cluster.backup.files), cluster.encryption.recipients, signal, undefined, look).catch(asError);
+    this.#archiving = archiveFiles(pathsOfFiles(cluster.backup.files), cluster.encryption.recipients, signal, undefined, onFile).catch(
+      asError,
+    );
   }
 
   /**
    * Waits for the archive, and warns about files that could not be read.
    * @returns the `files` field of the manifest
    */
-  async sealed(): Promise<StoredFiles | undefined> {
-    const sealed = await this.#sealing;
+  async waitForArchive(): Promise<StoredFiles | undefined> {
+    const archive = await this.#archiving;
     this.#context.signal.throwIfAborted();
-    if (sealed instanceof Error) {
+    if (archive instanceof Error) {
       this.#missing = 1;
-      this.#warn('files-missing', `the backup has no files from this host: ${sealed.message}`);
+      this.#warn('files-missing', `the backup has no files from this host: ${archive.message}`);
       return undefined;
     }
-    this.#object = sealed.object;
-    const unread = sealed.problems.filter(({ kind }) => kind !== 'skipped');
+    this.#object = archive.object;
+    const unread = archive.problems.filter(({ kind }) => kind !== 'skipped');
     this.#missing = unread.length;
-    for (const { path, reason, kind } of unread.slice(0, MOST_WARNINGS))
+    for (const { path, reason, kind } of unread.slice(0, MAX_WARNINGS))
       this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored'}: ${reason}`);
-    const rest = unread.slice(MOST_WARNINGS);
+    const rest = unread.slice(MAX_WARNINGS);
     if (rest.length > 0) this.#warn('file-unread', `${rest.length} more files are not stored or may be inconsistent; the log lists them`);
     const { logger } = this.#context;
-    for (const { path, reason } of rest.slice(0, MOST_LOGGED))
+    for (const { path, reason } of rest.slice(0, MAX_LOGGED_FILES))
       logger.warn({ path, reason }, 'the file is not stored or may be inconsistent');
-    const skipped = sealed.problems.filter(({ kind }) => kind === 'skipped');
+    const skipped = archive.problems.filter(({ kind }) => kind === 'skipped');
     const [first] = skipped;
     if (first !== undefined) {
       const more = skipped.length === 1 ? '' : `, and ${skipped.length - 1} more like this`;
       this.#warn('file-skipped', `${first.path} was skipped: ${first.reason}${more}`);
-      for (const { path, reason } of skipped.slice(0, MOST_LOGGED)) logger.debug({ path, reason }, 'file skipped');
+      for (const { path, reason } of skipped.slice(0, MAX_LOGGED_FILES)) logger.debug({ path, reason }, 'file skipped');
     }
     if (this.#object === undefined) return undefined;
     const { stores, filesStores } = this.#cluster.backup;
-    const isApart = filesStores.length !== stores.length || !filesStores.every((name) => stores.includes(name));
-    return { ...this.#object.files, ...(isApart ? { stores: filesStores } : {}) };
+    const hasSeparateStores = filesStores.length !== stores.length || !filesStores.every((name) => stores.includes(name));
+    return { ...this.#object.files, ...(hasSeparateStores ? { stores: filesStores } : {}) };
   }
 
   /** Call this before the manifest is written to the store. */
@@ -86,8 +94,10 @@ export class BackupFiles {
     const { signal, logger } = this.#context;
     try {
       const key = filesKey(this.#cluster.name, this.#id);
-      await store.put(key, this.#object.body, { signal: AbortSignal.any([signal, this.#stop.signal, AbortSignal.timeout(STORE_MS)]) });
-      this.#taken += 1;
+      await store.put(key, this.#object.body, {
+        signal: AbortSignal.any([signal, this.#stop.signal, AbortSignal.timeout(UPLOAD_TIMEOUT_MS)]),
+      });
+      this.#storedCount += 1;
       logger.debug({ id: this.#id, store: store.name, bytes: this.#object.body.length }, 'files stored');
     } catch (error) {
       signal.throwIfAborted();
@@ -96,32 +106,32 @@ export class BackupFiles {
   }
 
   /** Uploads the files to the stores that hold only files and no backups. */
-  storeApart(): Promise<void> {
-    this.#apart = this.#storeApart();
-    return this.#apart;
+  storeSeparately(): Promise<void> {
+    this.#separateUpload = this.#storeSeparately();
+    return this.#separateUpload;
   }
 
-  async #storeApart(): Promise<void> {
+  async #storeSeparately(): Promise<void> {
     const { stores, filesStores } = this.#cluster.backup;
-    const apart = filesStores.filter((name) => !stores.includes(name));
-    if (this.#object === undefined || apart.length === 0) return;
+    const filesOnlyStores = filesStores.filter((name) => !stores.includes(name));
+    if (this.#object === undefined || filesOnlyStores.length === 0) return;
     const { config, logger, signal } = this.#context;
     try {
-      await withStores(config, apart, logger, (opened) => Promise.all(opened.map((store) => this.storeOn(store))));
+      await withStores(config, filesOnlyStores, logger, (opened) => Promise.all(opened.map((store) => this.storeOn(store))));
     } catch (error) {
       signal.throwIfAborted();
-      this.#warn('files-missing', `the files of this backup were not stored on ${apart.join(', ')}: ${asError(error).message}`);
+      this.#warn('files-missing', `the files of this backup were not stored on ${filesOnlyStores.join(', ')}: ${asError(error).message}`);
     }
   }
 
   result(): FilesResult {
     const count = this.#object?.files.count ?? 0;
-    return this.#taken === 0 ? { count: 0, missing: this.#missing + count } : { count, missing: this.#missing };
+    return this.#storedCount === 0 ? { count: 0, missing: this.#missing + count } : { count, missing: this.#missing };
   }
 
   /** Aborts any work that is still running after a failed backup. */
   async close(): Promise<void> {
     this.#stop.abort();
-    await Promise.allSettled([this.#sealing, this.#apart]);
+    await Promise.allSettled([this.#archiving, this.#separateUpload]);
   }
 }

@@ -8,36 +8,36 @@ import { memoryStore } from '../../../test/support/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
-import { pruneFilesApart } from './prune.ts';
+import { pruneFilesOnlyStores } from './prune.ts';
 
 const { signal } = new AbortController();
 const MONTH_OLD = '20261022T100000000Z-aaaaaa';
 const YEAR_OLD = '20251122T100000000Z-aaaaab';
 
-let folder: string;
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'files-apart-'))));
-afterEach(() => rmSync(folder, { recursive: true }));
+let directory: string;
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'files-apart-'))));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 /**
  * Prunes the files of two backups that are in no store, while a newer backup exists.
  * @returns the IDs whose files remain
  */
 async function left(rules: Partial<RetentionConfig>, removed: readonly string[] = []): Promise<string[]> {
-  const vault = join(folder, 'vault');
+  const vault = join(directory, 'vault');
   mkdirSync(join(vault, 'prod'), { recursive: true });
   for (const id of [MONTH_OLD, YEAR_OLD]) writeFileSync(join(vault, 'prod', `${id}.files.tar.zst.age`), 'x');
   const disk = memoryStore('disk');
   seedBackup([disk], { time: '2026-11-22T10:00:00.000Z' });
   const { retention, ...cluster } = clusterConfig({ backup: { stores: ['disk'], filesStores: ['vault'] } });
-  const of = { ...cluster, retention: { ...retention, keepLast: 0, ...rules } };
+  const configured = { ...cluster, retention: { ...retention, keepLast: 0, ...rules } };
   const context = {
-    config: daemonConfig(join(folder, 'state'), [of], { stores: { vault: { type: 'local', name: 'vault', path: vault } } }),
+    config: daemonConfig(join(directory, 'state'), [configured], { stores: { vault: { type: 'local', name: 'vault', path: vault } } }),
     signal,
     logger: silentLogger,
     now: () => new Date('2026-11-23T12:00:00.000Z'),
     progress: () => {},
   };
-  await pruneFilesApart([disk], await readCatalog([disk], 'prod', { signal }), new Set(removed), context);
+  await pruneFilesOnlyStores([disk], await readCatalog([disk], 'prod', { signal }), new Set(removed), context);
   return [MONTH_OLD, YEAR_OLD].filter((id) => existsSync(join(vault, 'prod', `${id}.files.tar.zst.age`)));
 }
 

@@ -9,7 +9,7 @@ import { timeOfId } from '../../format/ids.ts';
 import { clusterPrefix, parseKey } from '../../format/keys.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { wantedByRules } from '../without-manifest.ts';
+import { keptByRetention } from '../without-manifest.ts';
 
 /**
  * Files are kept as long as any store has any object of their backup, and until a newer backup is verified. Files that
@@ -18,7 +18,7 @@ import { wantedByRules } from '../without-manifest.ts';
  * @param catalog must cover all stores with backups of the cluster
  * @param removed backups that this run has removed from all stores
  */
-export async function pruneFilesApart(
+export async function pruneFilesOnlyStores(
   stores: readonly Store[],
   catalog: Catalog,
   removed: ReadonlySet<string>,
@@ -27,8 +27,8 @@ export async function pruneFilesApart(
   const settings = config.clusters[catalog.cluster];
   const isOpen = (name: string): boolean => stores.some((store) => store.name === name);
   if (settings === undefined || !settings.backup.stores.every(isOpen)) return;
-  const apart = settings.backup.filesStores.filter((name) => !isOpen(name));
-  if (apart.length === 0) return;
+  const filesOnlyStores = settings.backup.filesStores.filter((name) => !isOpen(name));
+  if (filesOnlyStores.length === 0) return;
   const known = new Set(catalog.backups.map(({ id }) => id).filter((id) => !removed.has(id)));
   // These include manifests with a newer schema, and backups that are still being published.
   for (const { key } of [...catalog.oddities, ...catalog.leftovers]) {
@@ -40,23 +40,23 @@ export async function pruneFilesApart(
       ?.timeMs ?? 0;
   const nowMs = now().getTime();
   const graceMs = nowMs - config.daemon.sweepAgeMs;
-  const isWanted = wantedByRules(
+  const isWanted = keptByRetention(
     catalog,
     stores.map(({ name }) => name),
     settings.retention,
     nowMs,
   );
-  const isUseless = (id: string): boolean => {
+  const isObsolete = (id: string): boolean => {
     const timeMs = timeOfId(id)!;
     return !known.has(id) && timeMs < verifiedMs && (removed.has(id) || (timeMs < graceMs && !isWanted(id)));
   };
-  await withStores(config, apart, logger, async (opened) => {
+  await withStores(config, filesOnlyStores, logger, async (opened) => {
     for (const store of opened) {
       try {
         const keys = (await Array.fromAsync(store.list(clusterPrefix(catalog.cluster), { signal }))).map(({ key }) => key);
         for (const key of keys) {
           const parsed = parseKey(key);
-          if (parsed?.type !== 'files' || !isUseless(parsed.id)) continue;
+          if (parsed?.type !== 'files' || !isObsolete(parsed.id)) continue;
           const { outcome } = await store.delete(key, { signal });
           logger.info({ id: parsed.id, store: store.name, outcome }, 'removed the files of a backup that no longer exists');
         }

@@ -15,17 +15,17 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readTar } from '../../archive/tar.ts';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { FilesReader, READ_LIMITS, type FileProblem, type ReadLimits } from './read.ts';
 
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
-  folder = temporaryFolder('files');
+  directory = temporaryDirectory('files');
 });
 
-afterEach(() => removeFolder(folder));
+afterEach(() => removeDirectory(directory));
 
 interface Archive {
   /** Keyed by the path relative to the test directory. */
@@ -38,7 +38,7 @@ async function read(paths: readonly string[], limits?: Partial<ReadLimits>): Pro
   const reader = new FilesReader(signal, { ...READ_LIMITS, ...limits });
   const found = await Array.fromAsync(readTar(reader.read(paths), READ_LIMITS.bytes));
   const entries = found.map(({ name, type, target, content }) => {
-    const short = name === folder.slice(1) ? '.' : name.replace(`${folder.slice(1)}/`, '');
+    const short = name === directory.slice(1) ? '.' : name.replace(`${directory.slice(1)}/`, '');
     return [short, type === 'link' ? `-> ${target}` : type === 'folder' ? '/' : content.toString()] as const;
   });
   return { entries: Object.fromEntries(entries), problems: reader.problems, reader };
@@ -46,12 +46,12 @@ async function read(paths: readonly string[], limits?: Partial<ReadLimits>): Pro
 
 describe('reading the files of a backup', () => {
   test('stores directories recursively, and each path once', async () => {
-    mkdirSync(join(folder, 'pki/etcd'), { recursive: true });
-    writeFileSync(join(folder, 'pki/ca.key'), 'secret');
-    writeFileSync(join(folder, 'pki/etcd/ärger.crt'), 'certificate');
-    linkSync(join(folder, 'pki/ca.key'), join(folder, 'pki/etcd/same.key'));
-    symlinkSync('../ca.key', join(folder, 'pki/etcd/link'));
-    const { entries, problems, reader } = await read([join(folder, 'pki'), join(folder, 'pki/ca.key')]);
+    mkdirSync(join(directory, 'pki/etcd'), { recursive: true });
+    writeFileSync(join(directory, 'pki/ca.key'), 'secret');
+    writeFileSync(join(directory, 'pki/etcd/ärger.crt'), 'certificate');
+    linkSync(join(directory, 'pki/ca.key'), join(directory, 'pki/etcd/same.key'));
+    symlinkSync('../ca.key', join(directory, 'pki/etcd/link'));
+    const { entries, problems, reader } = await read([join(directory, 'pki'), join(directory, 'pki/ca.key')]);
     expect(entries).toEqual({
       pki: '/',
       'pki/ca.key': 'secret',
@@ -65,12 +65,12 @@ describe('reading the files of a backup', () => {
   });
 
   test('stores symlinks as symlinks, and also the target of a configured symlink', async () => {
-    mkdirSync(join(folder, 'data/sub'), { recursive: true });
-    writeFileSync(join(folder, 'data/token'), 't');
-    symlinkSync('..', join(folder, 'data/sub/loop'));
-    symlinkSync('data', join(folder, 'rke2'));
-    symlinkSync('circle', join(folder, 'circle'));
-    const { entries, problems } = await read([join(folder, 'rke2'), join(folder, 'circle')]);
+    mkdirSync(join(directory, 'data/sub'), { recursive: true });
+    writeFileSync(join(directory, 'data/token'), 't');
+    symlinkSync('..', join(directory, 'data/sub/loop'));
+    symlinkSync('data', join(directory, 'rke2'));
+    symlinkSync('circle', join(directory, 'circle'));
+    const { entries, problems } = await read([join(directory, 'rke2'), join(directory, 'circle')]);
     expect(entries).toEqual({
       rke2: '-> data',
       data: '/',
@@ -79,21 +79,21 @@ describe('reading the files of a backup', () => {
       'data/token': 't',
       circle: '-> circle',
     });
-    expect(problems).toEqual([{ path: join(folder, 'circle'), reason: 'its symbolic links form a loop', kind: 'unread' }]);
+    expect(problems).toEqual([{ path: join(directory, 'circle'), reason: 'its symbolic links form a loop', kind: 'unread' }]);
   });
 
   test('reports missing paths and special files, and stores the rest', async () => {
-    writeFileSync(join(folder, 'good'), 'x');
-    execFileSync('sh', ['-c', `mkfifo ${join(folder, 'pipe')}`]);
-    const server = createServer().listen(join(folder, 'socket'));
+    writeFileSync(join(directory, 'good'), 'x');
+    execFileSync('sh', ['-c', `mkfifo ${join(directory, 'pipe')}`]);
+    const server = createServer().listen(join(directory, 'socket'));
     await new Promise((resolve) => server.once('listening', resolve));
     try {
-      const { entries, problems } = await read([join(folder, 'missing'), folder]);
+      const { entries, problems } = await read([join(directory, 'missing'), directory]);
       expect(entries).toEqual({ '.': '/', good: 'x' });
       expect(problems).toEqual([
-        { path: join(folder, 'missing'), reason: 'it does not exist', kind: 'unread' },
-        { path: join(folder, 'pipe'), reason: 'it is a pipe, which has no content to store', kind: 'skipped' },
-        { path: join(folder, 'socket'), reason: 'it is a socket, which has no content to store', kind: 'skipped' },
+        { path: join(directory, 'missing'), reason: 'it does not exist', kind: 'unread' },
+        { path: join(directory, 'pipe'), reason: 'it is a pipe, which has no content to store', kind: 'skipped' },
+        { path: join(directory, 'socket'), reason: 'it is a socket, which has no content to store', kind: 'skipped' },
       ]);
     } finally {
       server.close();
@@ -101,15 +101,15 @@ describe('reading the files of a backup', () => {
   });
 
   test('reports a file that disappears or is replaced after it was listed', async () => {
-    const [first, second, third] = ['a', 'b', 'c'].map((name) => join(folder, name)) as [string, string, string];
+    const [first, second, third] = ['a', 'b', 'c'].map((name) => join(directory, name)) as [string, string, string];
     for (const path of [first, second, third]) writeFileSync(path, 'old');
     const reader = new FilesReader(signal);
     const parts: Buffer[] = [];
     for await (const part of reader.read([first, second, third])) {
       // The list of files is complete by the time the first file is read.
       if (parts.length === 0) {
-        removeFolder(second);
-        removeFolder(third);
+        removeDirectory(second);
+        removeDirectory(third);
         symlinkSync(first, third);
       }
       parts.push(part);
@@ -122,7 +122,7 @@ describe('reading the files of a backup', () => {
   });
 
   test('stores and reports a file that never stops changing', async () => {
-    const path = join(folder, 'log');
+    const path = join(directory, 'log');
     writeFileSync(path, 'x');
     const writing = new AbortController();
     const writer = (async () => {
@@ -135,56 +135,56 @@ describe('reading the files of a backup', () => {
   });
 
   test("skips an etcd data directory, because the backup's snapshot covers it", async () => {
-    mkdirSync(join(folder, 'tmp/kubeadm-backup-etcd/etcd/member/snap'), { recursive: true });
-    writeFileSync(join(folder, 'tmp/kubeadm-backup-etcd/etcd/member/snap/db'), 'database');
-    writeFileSync(join(folder, 'admin.conf'), 'c');
-    const { entries, problems } = await read([folder]);
+    mkdirSync(join(directory, 'tmp/kubeadm-backup-etcd/etcd/member/snap'), { recursive: true });
+    writeFileSync(join(directory, 'tmp/kubeadm-backup-etcd/etcd/member/snap/db'), 'database');
+    writeFileSync(join(directory, 'admin.conf'), 'c');
+    const { entries, problems } = await read([directory]);
     expect(entries).toEqual({ '.': '/', 'admin.conf': 'c', tmp: '/', 'tmp/kubeadm-backup-etcd': '/' });
-    expect(problems).toMatchObject([{ path: join(folder, 'tmp/kubeadm-backup-etcd/etcd'), kind: 'skipped' }]);
+    expect(problems).toMatchObject([{ path: join(directory, 'tmp/kubeadm-backup-etcd/etcd'), kind: 'skipped' }]);
   });
 
   test.each([
     ['bytes', { bytes: 100 }],
     ['entries', { entries: 3 }],
   ])('omits a whole path with too many %s, and stores the other paths', async (_, limits) => {
-    mkdirSync(join(folder, 'large'));
-    for (let index = 0; index < 5; index++) writeFileSync(join(folder, `large/${index}`), 'x'.repeat(30));
-    writeFileSync(join(folder, 'small'), 's');
-    const { entries, problems } = await read([join(folder, 'large'), join(folder, 'small')], limits);
+    mkdirSync(join(directory, 'large'));
+    for (let index = 0; index < 5; index++) writeFileSync(join(directory, `large/${index}`), 'x'.repeat(30));
+    writeFileSync(join(directory, 'small'), 's');
+    const { entries, problems } = await read([join(directory, 'large'), join(directory, 'small')], limits);
     expect(entries).toEqual({ small: 's' });
     expect(problems).toMatchObject([
-      { path: join(folder, 'large'), reason: expect.stringContaining('specify smaller directories') as string },
+      { path: join(directory, 'large'), reason: expect.stringContaining('specify smaller directories') as string },
     ]);
   });
 
   test('checks file sizes before reading, so that a wrong directory fails quickly', async () => {
-    writeFileSync(join(folder, 'image'), '');
-    truncateSync(join(folder, 'image'), 2 ** 40);
+    writeFileSync(join(directory, 'image'), '');
+    truncateSync(join(directory, 'image'), 2 ** 40);
     const started = performance.now();
-    const { entries, problems } = await read([folder]);
+    const { entries, problems } = await read([directory]);
     expect(entries).toEqual({});
-    expect(problems).toMatchObject([{ path: folder, kind: 'unread' }]);
+    expect(problems).toMatchObject([{ path: directory, kind: 'unread' }]);
     expect(performance.now() - started).toBeLessThan(2_000);
   });
 
   test('reports the files of a file system that does not respond in time, and still completes the archive', async () => {
-    writeFileSync(join(folder, 'a'), 'a');
+    writeFileSync(join(directory, 'a'), 'a');
     const reader = new FilesReader(signal, { ...READ_LIMITS, ms: 1 });
     await delay(20);
-    expect(await Array.fromAsync(readTar(reader.read([join(folder, 'a')]), 10))).toEqual([]);
-    expect(reader.problems).toEqual([{ path: join(folder, 'a'), reason: 'the files were not read within 0.001 s', kind: 'unread' }]);
+    expect(await Array.fromAsync(readTar(reader.read([join(directory, 'a')]), 10))).toEqual([]);
+    expect(reader.problems).toEqual([{ path: join(directory, 'a'), reason: 'the files were not read within 0.001 s', kind: 'unread' }]);
   });
 
   test.runIf(process.getuid!() !== 0)('reports a file that this user has no permission to read', async () => {
-    writeFileSync(join(folder, 'ca.key'), 'k', { mode: 0o000 });
-    writeFileSync(join(folder, 'ca.crt'), 'c');
-    const { entries, problems } = await read([folder]);
+    writeFileSync(join(directory, 'ca.key'), 'k', { mode: 0o000 });
+    writeFileSync(join(directory, 'ca.crt'), 'c');
+    const { entries, problems } = await read([directory]);
     expect(entries).toEqual({ '.': '/', 'ca.crt': 'c' });
-    expect(problems).toEqual([{ path: join(folder, 'ca.key'), reason: 'permission denied', kind: 'unread' }]);
+    expect(problems).toEqual([{ path: join(directory, 'ca.key'), reason: 'permission denied', kind: 'unread' }]);
   });
 
   test('preserves owner, mode and modification time', async () => {
-    const path = join(folder, 'key');
+    const path = join(directory, 'key');
     writeFileSync(path, 'k');
     chmodSync(path, 0o440);
     utimesSync(path, 1_700_000_000, 1_700_000_000);

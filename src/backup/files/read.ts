@@ -22,7 +22,7 @@ export interface ReadLimits {
 export const READ_LIMITS: ReadLimits = { bytes: 16 * 2 ** 20, entries: 10_000, ms: 30_000 };
 
 /** Called for each file as it is stored. The content is valid only until the callback returns. */
-export type FileLook = (path: string, content: Buffer) => void;
+export type FileObserver = (path: string, content: Buffer) => void;
 
 export interface FileProblem {
   readonly path: string;
@@ -31,14 +31,14 @@ export interface FileProblem {
   readonly kind: 'unread' | 'changed' | 'skipped';
 }
 
-interface Found {
+interface FoundEntry {
   readonly path: string;
   readonly stats: BigIntStats;
   readonly target?: string;
 }
 
 /** How many times to read a file that changes while it is read. */
-const ATTEMPTS = 3;
+const MAX_READ_ATTEMPTS = 3;
 
 export class FilesReader {
   readonly problems: FileProblem[] = [];
@@ -50,20 +50,20 @@ export class FilesReader {
   bytes = 0;
   readonly #signal: AbortSignal;
   readonly #limits: ReadLimits;
-  readonly #ended: Promise<never>;
-  readonly #late: AbortSignal;
-  readonly #look: FileLook | undefined;
+  readonly #aborted: Promise<never>;
+  readonly #timeout: AbortSignal;
+  readonly #onFile: FileObserver | undefined;
 
-  constructor(signal: AbortSignal, limits: ReadLimits = READ_LIMITS, look?: FileLook) {
+  constructor(signal: AbortSignal, limits: ReadLimits = READ_LIMITS, onFile?: FileObserver) {
     this.#signal = signal;
-    this.#look = look;
+    this.#onFile = onFile;
     this.#limits = limits;
-    this.#late = AbortSignal.timeout(limits.ms);
-    const either = AbortSignal.any([signal, this.#late]);
-    this.#ended = new Promise((_, reject) => {
+    this.#timeout = AbortSignal.timeout(limits.ms);
+    const either = AbortSignal.any([signal, this.#timeout]);
+    this.#aborted = new Promise((_, reject) => {
       either.addEventListener('abort', () => reject(asError(either.reason)), { once: true });
     });
-    this.#ended.catch(() => undefined); // it is awaited only in races
+    this.#aborted.catch(() => undefined); // it is awaited only in races
   }
 
   /**
@@ -73,9 +73,9 @@ export class FilesReader {
    */
   async *read(paths: readonly string[]): AsyncGenerator<Buffer> {
     this.#signal.throwIfAborted();
-    const found = new Map<string, Found>();
+    const found = new Map<string, FoundEntry>();
     for (const path of paths) {
-      if (this.#late.aborted) this.#report(path, this.#lateReason());
+      if (this.#timeout.aborted) this.#report(path, this.#timeoutReason());
       else if (await this.#find(path, found)) this.paths.push(path);
     }
     for (const each of found.values()) yield* this.#entry(each);
@@ -83,14 +83,14 @@ export class FilesReader {
   }
 
   /** Adds everything below `path` to `found`, or nothing if that would exceed the limits. */
-  async #find(path: string, found: Map<string, Found>): Promise<boolean> {
-    const below = new Map<string, Found>();
-    const waiting = [path];
+  async #find(path: string, found: Map<string, FoundEntry>): Promise<boolean> {
+    const below = new Map<string, FoundEntry>();
+    const pending = [path];
     let bytes = [...found.values()].reduce((sum, { stats }) => sum + sizeOf(stats), 0);
-    for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+    for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
       if (found.has(next) || below.has(next)) continue;
       try {
-        const stats = await this.#within(lstat(next, { bigint: true }));
+        const stats = await this.#abortable(lstat(next, { bigint: true }));
         bytes += sizeOf(stats);
         if (bytes > this.#limits.bytes || found.size + below.size >= this.#limits.entries) {
           const limit = `${formatBytes(this.#limits.bytes)} or ${this.#limits.entries} files`;
@@ -98,23 +98,23 @@ export class FilesReader {
           return false;
         }
         if (stats.isDirectory()) {
-          const folder = next;
-          const names = await this.#within(readdir(folder));
+          const directory = next;
+          const names = await this.#abortable(readdir(directory));
           if (names.includes('member') && (await this.#isEtcdData(next))) {
             this.#report(next, "it is an etcd data directory, which the backup's snapshot already covers", 'skipped');
             continue;
           }
           below.set(next, { path: next, stats });
-          waiting.push(
+          pending.push(
             ...names
               .sort()
               .reverse()
-              .map((name) => join(folder, name)),
+              .map((name) => join(directory, name)),
           );
         } else if (stats.isSymbolicLink()) {
-          below.set(next, { path: next, stats, target: await this.#within(readlink(next)) });
+          below.set(next, { path: next, stats, target: await this.#abortable(readlink(next)) });
           // A configured symlink would store no content without its target.
-          if (next === path) waiting.push(await this.#within(realpath(next)));
+          if (next === path) pending.push(await this.#abortable(realpath(next)));
         } else if (stats.isFile()) below.set(next, { path: next, stats });
         else this.#report(next, `it is ${kindOf(stats)}, which has no content to store`, 'skipped');
       } catch (error) {
@@ -125,14 +125,14 @@ export class FilesReader {
     return below.size > 0;
   }
 
-  async #isEtcdData(folder: string): Promise<boolean> {
-    return this.#within(lstat(join(folder, 'member', 'snap', 'db'))).then(
+  async #isEtcdData(directory: string): Promise<boolean> {
+    return this.#abortable(lstat(join(directory, 'member', 'snap', 'db'))).then(
       () => true,
       () => false,
     );
   }
 
-  async *#entry({ path, stats, target }: Found): AsyncGenerator<Buffer> {
+  async *#entry({ path, stats, target }: FoundEntry): AsyncGenerator<Buffer> {
     const name = path.slice(sep.length);
     if (name === '') return;
     if (!stats.isFile()) {
@@ -141,13 +141,13 @@ export class FilesReader {
     } else {
       let read: { readonly stats: BigIntStats; readonly content: Buffer };
       try {
-        read = await this.#contentOf(path);
+        read = await this.#readContent(path);
       } catch (error) {
         this.#fail(path, error);
         return;
       }
       const { length } = read.content;
-      this.#look?.(path, read.content);
+      this.#onFile?.(path, read.content);
       yield tarHeader({ ...attributes(name, read.stats), type: 'file' }, length);
       yield read.content;
       release(read.content);
@@ -157,21 +157,21 @@ export class FilesReader {
     this.count += 1;
   }
 
-  async #contentOf(path: string): Promise<{ readonly stats: BigIntStats; readonly content: Buffer }> {
+  async #readContent(path: string): Promise<{ readonly stats: BigIntStats; readonly content: Buffer }> {
     for (let attempt = 1; ; attempt++) {
-      if (this.#late.aborted) throw asError(this.#late.reason);
+      if (this.#timeout.aborted) throw asError(this.#timeout.reason);
       // Without these flags, open would follow a symlink, or block on a FIFO, that has just replaced the file.
       const opening = open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
       const closed = (): Promise<void> => opening.then((handle) => handle.close()).catch(() => undefined);
       try {
-        const handle = await this.#within(opening);
-        const stats = await this.#within(handle.stat({ bigint: true }));
+        const handle = await this.#abortable(opening);
+        const stats = await this.#abortable(handle.stat({ bigint: true }));
         if (!stats.isFile()) throw new Error(`it has become ${kindOf(stats)}`);
         if (this.bytes + Number(stats.size) > this.#limits.bytes) throw new Error('it has grown too large');
-        const content = await this.#within(readAll(handle, Number(stats.size)));
-        const after = await this.#within(handle.stat({ bigint: true }));
+        const content = await this.#abortable(readAll(handle, Number(stats.size)));
+        const after = await this.#abortable(handle.stat({ bigint: true }));
         const isSame = after.size === stats.size && after.mtimeNs === stats.mtimeNs && content.length === Number(stats.size);
-        if (!isSame && attempt < ATTEMPTS) continue;
+        if (!isSame && attempt < MAX_READ_ATTEMPTS) continue;
         if (!isSame) this.#report(path, 'it changed while it was read', 'changed');
         return { stats, content };
       } finally {
@@ -185,10 +185,10 @@ export class FilesReader {
   #fail(path: string, thrown: unknown): void {
     this.#signal.throwIfAborted();
     const { code } = thrown as NodeJS.ErrnoException;
-    this.#report(path, this.#late.aborted ? this.#lateReason() : (REASONS[code ?? ''] ?? code ?? asError(thrown).message));
+    this.#report(path, this.#timeout.aborted ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message));
   }
 
-  #lateReason(): string {
+  #timeoutReason(): string {
     return `the files were not read within ${this.#limits.ms / 1000} s`;
   }
 
@@ -196,12 +196,12 @@ export class FilesReader {
     this.problems.push({ path, reason, kind });
   }
 
-  #within<T>(work: Promise<T>): Promise<T> {
-    return Promise.race([work, this.#ended]);
+  #abortable<T>(work: Promise<T>): Promise<T> {
+    return Promise.race([work, this.#aborted]);
   }
 }
 
-const REASONS: Readonly<Record<string, string>> = {
+const ERRNO_REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'it does not exist',
   EACCES: 'permission denied',
   EPERM: 'permission denied',

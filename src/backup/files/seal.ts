@@ -9,40 +9,40 @@ import { MAX_FILE_PATHS } from '../../format/manifest.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { release } from '../../store/release.ts';
 import { crcHex } from '../../store/spool-reader.ts';
-import { FilesReader, type FileLook, type FileProblem, type ReadLimits } from './read.ts';
+import { FilesReader, type FileObserver, type FileProblem, type ReadLimits } from './read.ts';
 
-export interface SealedFiles {
+export interface ArchivedFiles {
   /** Undefined if there was nothing to store. It is held in memory, because {@link ReadLimits} keep it small. */
   readonly object: { readonly body: Buffer; readonly files: StoredFiles } | undefined;
   readonly problems: readonly FileProblem[];
 }
 
 /** Limits the total length of the recorded paths, so that they leave enough space in the manifest. */
-const LONGEST_PATHS = 1024;
+const MAX_TOTAL_PATH_LENGTH = 1024;
 
 /**
  * @param recipients at least one
  * @throws WardenError `config-invalid` for an invalid recipient, or the signal's abort reason
  */
-export async function sealFiles(
+export async function archiveFiles(
   paths: readonly string[],
   recipients: readonly string[],
   signal: AbortSignal,
   limits?: ReadLimits,
-  look?: FileLook,
-): Promise<SealedFiles> {
+  onFile?: FileObserver,
+): Promise<ArchivedFiles> {
   if (recipients.length === 0) throw new Error('files are never stored unencrypted');
   const { header, key } = await createHeader(recipients);
   const payload = createPayloadSealer(key.payloadKey);
   const compressor = createFrameCompressor(1);
-  const sealed: Buffer[] = [header];
-  const reader = new FilesReader(signal, limits, look);
+  const chunks: Buffer[] = [header];
+  const reader = new FilesReader(signal, limits, onFile);
   try {
     const block = Buffer.allocUnsafeSlow(FRAME_LENGTH);
     let used = 0;
     const flush = async (): Promise<void> => {
       const frame = await compressor.compress(block.subarray(0, used));
-      sealed.push(...payload.seal(frame));
+      chunks.push(...payload.seal(frame));
       compressor.done(frame);
       used = 0;
     };
@@ -60,17 +60,17 @@ export async function sealFiles(
   }
   const { problems, count, bytes: plainBytes } = reader;
   if (count === 0) return { object: undefined, problems };
-  sealed.push(...payload.end());
-  const body = Buffer.concat(sealed);
-  sealed.forEach(release);
+  chunks.push(...payload.end());
+  const body = Buffer.concat(chunks);
+  chunks.forEach(release);
   const sums = { sha256: createHash('sha256').update(body).digest('hex'), crc32: crcHex(crc32(body)) };
   return {
-    object: { body, files: { host: hostname(), paths: firstOf(reader.paths), count, plainBytes, bytes: body.length, ...sums } },
+    object: { body, files: { host: hostname(), paths: truncatePaths(reader.paths), count, plainBytes, bytes: body.length, ...sums } },
     problems,
   };
 }
 
-function firstOf(paths: readonly string[]): readonly string[] {
+function truncatePaths(paths: readonly string[]): readonly string[] {
   let length = 0;
-  return paths.slice(0, MAX_FILE_PATHS).filter((path) => (length += path.length) <= LONGEST_PATHS);
+  return paths.slice(0, MAX_FILE_PATHS).filter((path) => (length += path.length) <= MAX_TOTAL_PATH_LENGTH);
 }

@@ -31,7 +31,7 @@ export interface Unpacked {
   readonly withoutSetuid: readonly string[];
 }
 
-const MOST_NAMED = 5;
+const MAX_LISTED_FILES = 5;
 
 /**
  * @param entries reads the archive; called twice
@@ -40,22 +40,22 @@ const MOST_NAMED = 5;
  */
 export async function unpackFiles(
   entries: () => AsyncIterable<FileEntry>,
-  folder: string,
+  directory: string,
   { force, keepSetuid, signal }: UnpackOptions,
 ): Promise<Unpacked> {
-  const root = await guard('create', folder, async () => {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    return realpath(folder);
+  const root = await guard('create', directory, async () => {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    return realpath(directory);
   });
   await checkAll(entries(), root, force);
   const done = { files: 0, folders: 0, links: 0, bytes: 0, notOwned: 0, withoutSetuid: [] as string[] };
-  const own = async (path: string, entry: TarEntry): Promise<void> => {
-    if (!(await giveTo(path, entry))) done.notOwned += 1;
+  const setOwner = async (path: string, entry: TarEntry): Promise<void> => {
+    if (!(await restoreOwner(path, entry))) done.notOwned += 1;
   };
   const complete = async (path: string, entry: TarEntry): Promise<void> => {
-    if (!(await finish(path, entry, own, keepSetuid))) done.withoutSetuid.push(entry.name);
+    if (!(await restoreAttributes(path, entry, setOwner, keepSetuid))) done.withoutSetuid.push(entry.name);
   };
-  const folders: (() => Promise<void>)[] = [];
+  const directories: (() => Promise<void>)[] = [];
   const links: (() => Promise<void>)[] = [];
   for await (const entry of entries()) {
     signal.throwIfAborted();
@@ -71,21 +71,21 @@ export async function unpackFiles(
         // An existing directory keeps its owner and mode.
         if ((await mkdir(path, { recursive: true, mode: 0o700 })) === undefined) return;
         // Set its attributes last: writing its files changes its time, and its mode may forbid writing them.
-        folders.unshift(() => complete(path, entry));
+        directories.unshift(() => complete(path, entry));
       } else {
         done.links += 1;
         // Create symlinks last, so that no entry can be written through one.
         links.push(async () => {
           if (force) await unlink(path).catch(ignoreMissing);
           await symlink(entry.target ?? '', path);
-          await own(path, entry);
+          await setOwner(path, entry);
           await lutimes(path, secondsOf(entry), secondsOf(entry));
         });
       }
     });
   }
   // Creating a symlink changes the modification time of its directory.
-  for (const step of [...links, ...folders]) await guard('write to', root, step);
+  for (const step of [...links, ...directories]) await guard('write to', root, step);
   return done;
 }
 
@@ -102,18 +102,18 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
     const parts = name.split('/');
     if (name.includes('\0') || parts.some((part) => part === '' || part === '.' || part === '..'))
       throw refusal(`the archive contains the name ${JSON.stringify(name)}, which can escape the target directory`);
-    const twice = kinds.get(name);
-    if (twice !== undefined && (twice !== 'folder' || type !== 'folder'))
+    const earlierType = kinds.get(name);
+    if (earlierType !== undefined && (earlierType !== 'folder' || type !== 'folder'))
       throw refusal(`the archive contains ${JSON.stringify(name)} twice`);
     kinds.set(name, type);
     for (let depth = 1; depth < parts.length; depth++) {
       const parent = parts.slice(0, depth).join('/');
-      const kind = kinds.get(parent) ?? (await kindOf(join(root, parent)));
+      const kind = kinds.get(parent) ?? (await readEntryType(join(root, parent)));
       if (kind !== undefined && kind !== 'folder')
         throw refusal(`${join(root, parent)} is not a directory, but the backup has files below it`, 'specify an empty directory');
       kinds.set(parent, 'folder');
     }
-    const found = await kindOf(join(root, name));
+    const found = await readEntryType(join(root, name));
     if (found === undefined || (found === 'folder' && type === 'folder')) continue;
     if (found === 'folder' || type === 'folder')
       throw refusal(
@@ -123,15 +123,15 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
     present.push(join(root, name));
   }
   if (force || present.length === 0) return;
-  const more = present.length > MOST_NAMED ? ` and ${present.length - MOST_NAMED} more` : '';
+  const more = present.length > MAX_LISTED_FILES ? ` and ${present.length - MAX_LISTED_FILES} more` : '';
   throw refusal(
-    `these files exist: ${present.slice(0, MOST_NAMED).join(', ')}${more}`,
+    `these files exist: ${present.slice(0, MAX_LISTED_FILES).join(', ')}${more}`,
     'nothing was written; specify an empty directory, or overwrite the files with --force',
   );
 }
 
 /** With `force`, the old file stays until the new one is complete. */
-async function writeFile(path: string, entry: FileEntry, force: boolean, complete: Own): Promise<void> {
+async function writeFile(path: string, entry: FileEntry, force: boolean, complete: ApplyAttributes): Promise<void> {
   const part = force ? `${path}.part` : path;
   if (force) await unlink(part).catch(ignoreMissing);
   const handle = await open(part, constants.O_CREAT | constants.O_EXCL | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600);
@@ -145,7 +145,7 @@ async function writeFile(path: string, entry: FileEntry, force: boolean, complet
   if (force) await rename(part, path);
 }
 
-type Own = (path: string, entry: TarEntry) => Promise<void>;
+type ApplyAttributes = (path: string, entry: TarEntry) => Promise<void>;
 
 const SETUID_OR_SETGID = 0o6000;
 
@@ -153,8 +153,8 @@ const SETUID_OR_SETGID = 0o6000;
  * Sets the owner first, because changing the owner clears setuid and setgid.
  * @returns whether the path has the stored mode
  */
-async function finish(path: string, entry: TarEntry, own: Own, keepSetuid: boolean): Promise<boolean> {
-  await own(path, entry);
+async function restoreAttributes(path: string, entry: TarEntry, setOwner: ApplyAttributes, keepSetuid: boolean): Promise<boolean> {
+  await setOwner(path, entry);
   const { uid, gid } = await lstat(path);
   // With the wrong owner, these two bits would grant the privileges of the wrong user.
   const keeps = keepSetuid && uid === entry.uid && gid === entry.gid;
@@ -164,7 +164,7 @@ async function finish(path: string, entry: TarEntry, own: Own, keepSetuid: boole
 }
 
 /** @returns whether the path has the stored owner and group */
-async function giveTo(path: string, { uid, gid }: TarEntry): Promise<boolean> {
+async function restoreOwner(path: string, { uid, gid }: TarEntry): Promise<boolean> {
   const now = await lstat(path);
   if (now.uid === uid && now.gid === gid) return true;
   return lchown(path, uid, gid).then(
@@ -177,7 +177,7 @@ function secondsOf({ modifiedNs }: TarEntry): number {
   return Number(modifiedNs) / 1e9;
 }
 
-async function kindOf(path: string): Promise<TarEntry['type'] | undefined> {
+async function readEntryType(path: string): Promise<TarEntry['type'] | undefined> {
   const stats = await lstat(path).catch(ignoreMissing);
   if (stats === undefined) return undefined;
   return stats.isDirectory() ? 'folder' : stats.isSymbolicLink() ? 'link' : 'file';
@@ -187,14 +187,14 @@ function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
 }
 
-async function guard<T>(verb: string, path: string, act: () => Promise<T>): Promise<T> {
+async function guard<T>(operation: string, path: string, act: () => Promise<T>): Promise<T> {
   try {
     return await act();
   } catch (error) {
-    throw await diskError(error, verb, path, 0);
+    throw await diskError(error, operation, path, 0);
   }
 }
 
-function refusal(sentence: string, hint = 'nothing was written'): WardenError {
-  return new WardenError('refused', sentence, { hint });
+function refusal(message: string, hint = 'nothing was written'): WardenError {
+  return new WardenError('refused', message, { hint });
 }

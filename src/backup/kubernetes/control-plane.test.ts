@@ -5,7 +5,7 @@ const CONFIGURATION = 'apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionC
 
 function found(files: Readonly<Record<string, string | Buffer>>): string[] {
   const seen = new ControlPlaneFiles();
-  for (const [path, content] of Object.entries(files)) seen.see(path, Buffer.from(content));
+  for (const [path, content] of Object.entries(files)) seen.add(path, Buffer.from(content));
   return seen.configurations().map(({ path }) => path);
 }
 

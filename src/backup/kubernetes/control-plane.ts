@@ -5,37 +5,37 @@
 import { toUtf8 } from '../../config/files.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
 
-interface SeenFile {
+interface ControlPlaneFile {
   readonly path: string;
   readonly text: string;
 }
 
 /** Pod manifests, certificates and configuration files are smaller than this. */
-const LONGEST = 2 ** 20;
+const MAX_FILE_BYTES = 2 ** 20;
 /** Matches the paths of kubeadm, then those of RKE2 and k3s. `pki/etcd/ca.crt` is a different CA. */
-const CA = /\/pki\/ca\.crt$|\/server\/tls\/server-ca\.crt$/;
-const ACCOUNT_KEY = /\/pki\/sa\.(?:pub|key)$|\/server\/tls\/service(?:\.current)?\.key$/;
+const CA_PATH = /\/pki\/ca\.crt$|\/server\/tls\/server-ca\.crt$/;
+const SERVICE_ACCOUNT_KEY_PATH = /\/pki\/sa\.(?:pub|key)$|\/server\/tls\/service(?:\.current)?\.key$/;
 /** Matches the flag in a static Pod manifest, or in the RKE2 or k3s configuration. */
-const FLAG = /encryption-provider-config[=:]\s*["']?([^\s"',]+)/;
+const ENCRYPTION_CONFIG_FLAG = /encryption-provider-config[=:]\s*["']?([^\s"',]+)/;
 
 export class ControlPlaneFiles {
-  readonly authorities: SeenFile[] = [];
-  readonly accountKeys: SeenFile[] = [];
-  readonly #configurations: SeenFile[] = [];
+  readonly caCertificates: ControlPlaneFile[] = [];
+  readonly accountKeys: ControlPlaneFile[] = [];
+  readonly #configurations: ControlPlaneFile[] = [];
   /** The paths at which API servers expect their configuration. A path in a container can differ from the host path. */
-  readonly #named = new Set<string>();
+  readonly #referencedPaths = new Set<string>();
   readonly #paths = new Set<string>();
 
-  see(path: string, content: Buffer): void {
+  add(path: string, content: Buffer): void {
     this.#paths.add(path);
-    if (content.length > LONGEST) return;
+    if (content.length > MAX_FILE_BYTES) return;
     const text = toUtf8(content).toString();
     const file = { path, text };
-    if (CA.test(path)) this.authorities.push(file);
-    else if (ACCOUNT_KEY.test(path)) this.accountKeys.push(file);
+    if (CA_PATH.test(path)) this.caCertificates.push(file);
+    else if (SERVICE_ACCOUNT_KEY_PATH.test(path)) this.accountKeys.push(file);
     else if (mayBeConfiguration(text)) this.#configurations.push(file);
-    const named = FLAG.exec(text)?.[1];
-    if (named !== undefined) this.#named.add(named);
+    const named = ENCRYPTION_CONFIG_FLAG.exec(text)?.[1];
+    if (named !== undefined) this.#referencedPaths.add(named);
   }
 
   isStored(path: string): boolean {
@@ -46,13 +46,13 @@ export class ControlPlaneFiles {
    * Returns the encryption configuration in use. Copies of older configurations are often next to it.
    * @returns several if it cannot be determined which one the API server uses
    */
-  configurations(): readonly SeenFile[] {
+  configurations(): readonly ControlPlaneFile[] {
     const all = this.#configurations;
-    const exact = all.filter(({ path }) => this.#named.has(path));
+    const exact = all.filter(({ path }) => this.#referencedPaths.has(path));
     if (exact.length > 0) return exact;
-    const names = new Set([...this.#named].map(baseName));
-    const alike = all.filter(({ path }) => names.has(baseName(path)));
-    return alike.length > 0 ? alike : all;
+    const names = new Set([...this.#referencedPaths].map(baseName));
+    const sameName = all.filter(({ path }) => names.has(baseName(path)));
+    return sameName.length > 0 ? sameName : all;
   }
 }
 

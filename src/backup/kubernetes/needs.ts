@@ -13,24 +13,24 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { MAX_COMPARED_FILES, MAX_NEEDED_KEYS } from '../../format/manifest.ts';
 import type { ComparedFile, KubernetesNeeds } from '../../format/types.ts';
-import { isSignedBy, publicKeysIn, sharesAuthority } from '../../kubernetes/control-plane-files.ts';
+import { isSignedBy, publicKeysIn, sharesCa } from '../../kubernetes/control-plane-files.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { type EncryptionConfiguration, encrypts, parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { KeyTrial } from '../../kubernetes/encryption/trial.ts';
-import { faultsInWords, shortened } from '../../kubernetes/encryption/words.ts';
+import { describeFaults, mergeNeededKeys } from '../../kubernetes/encryption/words.ts';
 import { isObject } from '../../kubernetes/json.ts';
-import { visitExisting } from '../../mvcc/examination/existing.ts';
-import type { Examined } from '../../mvcc/examination/types.ts';
+import { visitLiveKeys } from '../../mvcc/examination/existing.ts';
+import type { IntegrityScanResult } from '../../mvcc/examination/types.ts';
 import { release } from '../../store/release.ts';
 import type { AttemptResult } from '../attempt.ts';
 import { FilesReader } from '../files/read.ts';
 import type { ControlPlaneFiles } from './control-plane.ts';
 
-export interface NeedsSetting {
+export interface RequirementsOptions {
   readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'encryption'>;
   /** Undefined without `backup.files`. */
   readonly files: ControlPlaneFiles | undefined;
-  readonly scratchFolder: string;
+  readonly scratchDirectory: string;
   readonly context: JobContext;
   readonly warn: (code: string, message: string) => void;
 }
@@ -46,26 +46,29 @@ const CONFIGURATION_LIMITS = { bytes: 2 ** 20, entries: 10, ms: 10_000 };
 const ROOT_CA = Buffer.from('/kube-root-ca.crt');
 const TOKEN = Buffer.from('kubernetes.io/service-account-token');
 /** Only the newest tokens are checked, because the signing key of older ones may be gone. */
-const MOST_TOKENS = 5;
+const MAX_CHECKED_TOKENS = 5;
 /** Decompressed frames live long enough to need a full garbage collection, which takes about 15 ms. */
-const GARBAGE_BYTES = 24 * 2 ** 20;
+const GC_THRESHOLD_BYTES = 24 * 2 ** 20;
 /** Limits the problems listed in a warning. `show` lists all of them. */
-const MOST_NAMED = 3;
+const MAX_LISTED_PROBLEMS = 3;
 
 /** @returns undefined if there is nothing to report. Throws only when the signal aborts */
-export async function findNeeds(
-  attempt: Pick<AttemptResult, 'examined' | 'file'>,
-  setting: NeedsSetting,
+export async function findRequirements(
+  attempt: Pick<AttemptResult, 'scanResult' | 'file'>,
+  options: RequirementsOptions,
 ): Promise<KubernetesNeeds | undefined> {
-  const { examined } = attempt;
-  const { cluster, context, warn } = setting;
-  if ('failure' in examined || !cluster.kubernetes.checkKeys || !(examined.kubernetes || examined.sealed)) return undefined;
+  const { scanResult } = attempt;
+  const { cluster, context, warn } = options;
+  if ('failure' in scanResult || !cluster.kubernetes.checkKeys || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
   try {
-    const needs = await examine(examined, attempt.file, setting);
-    const faults = needs === undefined ? [] : faultsInWords(needs);
-    const more = faults.length > MOST_NAMED ? `; and ${faults.length - MOST_NAMED} more` : '';
+    const needs = await checkRequirements(scanResult, attempt.file, options);
+    const faults = needs === undefined ? [] : describeFaults(needs);
+    const more = faults.length > MAX_LISTED_PROBLEMS ? `; and ${faults.length - MAX_LISTED_PROBLEMS} more` : '';
     if (faults.length > 0)
-      warn('encryption-key-missing', `a restored API server could not read all data: ${faults.slice(0, MOST_NAMED).join('; ')}${more}`);
+      warn(
+        'encryption-key-missing',
+        `a restored API server could not read all data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
+      );
     for (const { path, what, outcome } of needs?.files ?? [])
       if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
     if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
@@ -83,26 +86,30 @@ const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
   'service-account-key': "a different key signed the cluster's service account tokens",
 };
 
-async function examine(examined: Examined, file: AttemptResult['file'], setting: NeedsSetting): Promise<KubernetesNeeds | undefined> {
-  const { cluster, files, scratchFolder, context } = setting;
+async function checkRequirements(
+  examined: IntegrityScanResult,
+  file: AttemptResult['file'],
+  options: RequirementsOptions,
+): Promise<KubernetesNeeds | undefined> {
+  const { cluster, files, scratchDirectory, context } = options;
   const { signal } = context;
-  const { where, configuration, untried } = await findConfiguration(setting);
+  const { where, configuration, untried } = await findConfiguration(options);
   // A problem with a file that the user configured explicitly is always reported.
   const unread = untried === undefined || cluster.kubernetes.encryptionConfig === undefined ? undefined : { untried };
-  const hasFiles = files !== undefined && files.authorities.length + files.accountKeys.length > 0;
-  if (!examined.sealed && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
+  const hasFiles = files !== undefined && files.caCertificates.length + files.accountKeys.length > 0;
+  if (!examined.encryptedAtRest && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
   context.progress({ step: 'check', message: "testing the API server's encryption keys" });
   const trial = new KeyTrial(configuration);
   const comparison = new FileComparison(files);
   let garbage = 0;
   const free = (bytes: number): void => {
     garbage += bytes;
-    if (garbage < GARBAGE_BYTES) return;
+    if (garbage < GC_THRESHOLD_BYTES) return;
     garbage = 0;
     collectGarbage();
   };
   collectGarbage();
-  await visitExisting(
+  await visitLiveKeys(
     examined,
     await openBolt(file, signal),
     {
@@ -112,16 +119,16 @@ async function examine(examined: Examined, file: AttemptResult['file'], setting:
         free(2 * bytes.length);
         release(bytes);
       },
-      scratch: createScratch(scratchFolder, { encrypted: true }),
+      scratch: createScratch(scratchDirectory, { encrypted: true }),
       signal,
     },
     (key, value) => {
       const plain = trial.take(key, value);
       if (plain !== undefined && plain !== value) free(2 * plain.length);
-      comparison.see(key, plain);
+      comparison.add(key, plain);
     },
   );
-  const keys = shortened(trial.end(), MAX_NEEDED_KEYS);
+  const keys = mergeNeededKeys(trial.end(), MAX_NEEDED_KEYS);
   const compared = comparison.end();
   // Values encrypted with KMS need no key from the configuration file.
   const isUntried = configuration === undefined && keys.some(({ provider }) => !provider.startsWith('kms'));
@@ -134,7 +141,7 @@ async function examine(examined: Examined, file: AttemptResult['file'], setting:
   };
 }
 
-async function findConfiguration({ cluster, files, context }: NeedsSetting): Promise<FoundConfiguration> {
+async function findConfiguration({ cluster, files, context }: RequirementsOptions): Promise<FoundConfiguration> {
   const path = cluster.kubernetes.encryptionConfig;
   const found = path === undefined ? (files?.configurations() ?? []) : await readConfigured(path, context.signal);
   if (typeof found === 'string') return { untried: found };
@@ -182,27 +189,27 @@ class FileComparison {
   }
 
   /** @param plain undefined for a value that was not decrypted */
-  see(key: Buffer, plain: Buffer | undefined): void {
+  add(key: Buffer, plain: Buffer | undefined): void {
     if (plain === undefined || this.#files === undefined) return;
-    if (this.#files.authorities.length > 0 && endsWith(key, ROOT_CA)) this.#rootCa = Buffer.from(plain);
+    if (this.#files.caCertificates.length > 0 && endsWith(key, ROOT_CA)) this.#rootCa = Buffer.from(plain);
     if (this.#files.accountKeys.length === 0 || !key.includes('/secrets/') || !plain.includes(TOKEN)) return;
     this.#tokens.push(Buffer.from(plain));
-    if (this.#tokens.length > MOST_TOKENS) this.#tokens.shift();
+    if (this.#tokens.length > MAX_CHECKED_TOKENS) this.#tokens.shift();
   }
 
   end(): readonly ComparedFile[] {
-    const { authorities = [], accountKeys = [] } = this.#files ?? {};
+    const { caCertificates = [], accountKeys = [] } = this.#files ?? {};
     const published = this.#rootCa === undefined ? undefined : dataOf(this.#rootCa)['ca.crt'];
     const tokens = this.#tokens.flatMap((secret) => {
       const token = dataOf(secret)['token'];
       return token === undefined ? [] : Buffer.from(token, 'base64').toString();
     });
     const compared = [
-      ...authorities.map(({ path, text }) => ({ path, what: 'ca' as const, isSame: sharesAuthority(text, published ?? '') })),
+      ...caCertificates.map(({ path, text }) => ({ path, what: 'ca' as const, isSame: sharesCa(text, published ?? '') })),
       ...accountKeys.map(({ path, text }) => {
         const keys = publicKeysIn(text);
-        const answers = keys.length === 0 ? [] : tokens.flatMap((token) => isSignedBy(token, keys) ?? []);
-        return { path, what: 'service-account-key' as const, isSame: answers.length === 0 ? undefined : answers.includes(true) };
+        const matches = keys.length === 0 ? [] : tokens.flatMap((token) => isSignedBy(token, keys) ?? []);
+        return { path, what: 'service-account-key' as const, isSame: matches.length === 0 ? undefined : matches.includes(true) };
       }),
     ];
     return compared

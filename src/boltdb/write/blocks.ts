@@ -8,7 +8,7 @@ import type { PageSink } from './sink.ts';
 const BLOCK_LENGTH = 2 ** 20;
 
 /** The number of blocks that may be in flight to the disk while the next block is filled. */
-const AHEAD = 3;
+const MAX_PENDING_WRITES = 3;
 
 export class Blocks {
   readonly #sink: PageSink;
@@ -31,7 +31,7 @@ export class Blocks {
    * next call.
    */
   take(length: number): Buffer {
-    if (this.#used + length > this.#block.length) this.#hand(length);
+    if (this.#used + length > this.#block.length) this.#submitBlock(length);
     const view = this.#block.subarray(this.#used, this.#used + length);
     this.#used += length;
     return view;
@@ -40,7 +40,7 @@ export class Blocks {
   /** Await the result, if there is one, before the next call of `take`. @throws errors of the sink */
   waitForSink(): Promise<void> | undefined {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#writing.size < AHEAD) return undefined;
+    if (this.#writing.size < MAX_PENDING_WRITES) return undefined;
     return Promise.race(this.#writing).then(() => {
       if (this.#failure !== undefined) throw this.#failure;
     });
@@ -48,7 +48,7 @@ export class Blocks {
 
   /** Resolves when the sink has all bytes. @throws errors of the sink */
   async flush(): Promise<void> {
-    this.#hand(0);
+    this.#submitBlock(0);
     await this.settle();
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -59,7 +59,7 @@ export class Blocks {
   }
 
   /** @param needed the minimum length of the next block */
-  #hand(needed: number): void {
+  #submitBlock(needed: number): void {
     const [block, used, offset] = [this.#block, this.#used, this.#offset];
     this.#offset += used;
     this.#used = 0;

@@ -7,7 +7,7 @@ import { openBolt } from '../bolt.ts';
 import { type BucketName, displayName, rootTree } from '../bucket-header.ts';
 import { damaged } from '../errors.ts';
 import type { RandomAccess } from '../random-access.ts';
-import { batchesOf } from '../tree.ts';
+import { readBatches } from '../tree.ts';
 import { Blocks } from './blocks.ts';
 import { writeMetaPages } from './image.ts';
 import type { NewEntry, PageSink } from './sink.ts';
@@ -24,7 +24,7 @@ export interface EditSink extends PageSink {
   barrier?(): Promise<void>;
 }
 
-export interface Edited {
+export interface EditResult {
   /** The new length of the database. The caller truncates the file to this length. */
   readonly bytes: number;
 }
@@ -38,7 +38,12 @@ const MAX_ROOT_BYTES = 16 * 2 ** 20;
  * @param file reads the file that the sink writes
  * @throws WardenError `not-bolt`, `bolt-damaged`, `failed` for entries that are not in order, and errors from the sink
  */
-export async function editBuckets(file: RandomAccess, edits: readonly BucketEdit[], sink: EditSink, signal?: AbortSignal): Promise<Edited> {
+export async function editBuckets(
+  file: RandomAccess,
+  edits: readonly BucketEdit[],
+  sink: EditSink,
+  signal?: AbortSignal,
+): Promise<EditResult> {
   const { meta, metas } = await openBolt(file, signal);
   const { order, pageSize } = meta;
   const first = Number(meta.highWater);
@@ -46,7 +51,7 @@ export async function editBuckets(file: RandomAccess, edits: readonly BucketEdit
   const edited = new Set(edits.map(({ name }) => Buffer.from(name).toString('latin1')));
   const buckets: StoredBucket[] = [];
   let bytes = 0;
-  for await (const batch of batchesOf(rootTree(file, meta), { signal })) {
+  for await (const batch of readBatches(rootTree(file, meta), { signal })) {
     for (const { key, value, isBucket } of batch) {
       if (!isBucket) throw damaged('the root bucket', `its entry ${displayName(key)} is not a bucket`);
       if (edited.has(key.toString('latin1'))) continue;

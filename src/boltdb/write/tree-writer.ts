@@ -20,19 +20,19 @@ const MAX_KEY_LENGTH = 32_768;
 const MAX_VALUE_LENGTH = 2 ** 31 - 2;
 
 /** No branch or leaf page may have 0xffff elements (node.go, `write`), because that count has a special meaning in a freelist. */
-const MOST_ELEMENTS = 0xfffe;
+const MAX_ELEMENTS = 0xfffe;
 
 /** bbolt never splits a page with fewer elements (node.go, `minKeysPerPage`). */
-const LEAST_ELEMENTS = 2;
+const MIN_ELEMENTS = 2;
 
 /**
  * A leaf with small entries is copied as a unit only if it is at least this full, so that a new database is no larger
  * than etcd would write it.
  */
-const TAKEN_FILL = 0.8;
+const MIN_COPIED_LEAF_FILL = 0.8;
 
 /** The fraction of all bytes that may be wasted by closing a leaf early, before a copied leaf. */
-const FREE_PART = 1 / 64;
+const MAX_WASTE_RATIO = 1 / 64;
 
 export interface Pages {
   readonly blocks: Blocks;
@@ -44,7 +44,7 @@ export interface Pages {
 export class TreeWriter {
   count = 0;
   readonly #pages: Pages;
-  readonly #most: number;
+  readonly #fillLimit: number;
   #data: Buffer = Buffer.allocUnsafeSlow(2 ** 16);
   #used = 0;
   /** Three numbers per element of the open leaf: flags, length of the key, length of the value. */
@@ -57,14 +57,14 @@ export class TreeWriter {
   #lastKey: Buffer = Buffer.alloc(64);
   readonly #branches: Branch[] = [];
   /** The number of bytes that may still be wasted. */
-  #free: number;
+  #wasteBudget: number;
   /** A copied leaf that nothing follows yet. */
-  #taken: Child | undefined;
+  #copiedLeaf: Child | undefined;
 
   constructor(pages: Pages) {
     this.#pages = pages;
-    this.#most = Math.floor(pages.pageSize * FILL);
-    this.#free = pages.pageSize;
+    this.#fillLimit = Math.floor(pages.pageSize * FILL);
+    this.#wasteBudget = pages.pageSize;
   }
 
   /**
@@ -79,11 +79,11 @@ export class TreeWriter {
       throw writeError(`a key has ${keyLength} bytes, but only 1 to ${MAX_KEY_LENGTH} are allowed`);
     if (valueLength > MAX_VALUE_LENGTH) throw writeError(`a value has ${valueLength} bytes, but at most ${MAX_VALUE_LENGTH} are allowed`);
     if (this.count > 0 && !this.#ascends(bytes, at, keyLength)) throw writeError('a key is not greater than the one before it');
-    this.#attachTaken();
+    this.#attachCopiedLeaf();
     const length = keyLength + valueLength;
     const used = this.#openLength;
-    const full = used + ELEMENT_LENGTH + length > this.#most && this.#size >= LEAST_ELEMENTS;
-    if (full || this.#size === MOST_ELEMENTS) this.#attach(0, this.#writeLeaf());
+    const full = used + ELEMENT_LENGTH + length > this.#fillLimit && this.#size >= MIN_ELEMENTS;
+    if (full || this.#size === MAX_ELEMENTS) this.#attach(0, this.#writeLeaf());
     if (this.#used + length > this.#data.length) this.#grow(length);
     bytes.copy(this.#data, this.#used, at, at + length);
     const element = 3 * this.#size;
@@ -105,8 +105,8 @@ export class TreeWriter {
    */
   takesLeaf(count: number, length: number): boolean {
     const { pageSize } = this.#pages;
-    const full = length > pageSize ? count <= LEAST_ELEMENTS : length >= pageSize * TAKEN_FILL;
-    return full && (this.#size === 0 || this.#most - this.#openLength <= this.#free);
+    const full = length > pageSize ? count <= MIN_ELEMENTS : length >= pageSize * MIN_COPIED_LEAF_FILL;
+    return full && (this.#size === 0 || this.#fillLimit - this.#openLength <= this.#wasteBudget);
   }
 
   /**
@@ -119,18 +119,18 @@ export class TreeWriter {
     const firstAt = at + tableLength(count);
     const firstLength = order.u32(bytes, at + HEADER_LENGTH + 8);
     if (this.count > 0 && !this.#ascends(bytes, firstAt, firstLength)) throw writeError('a key is not greater than the one before it');
-    this.#attachTaken();
+    this.#attachCopiedLeaf();
     if (this.#size > 0) {
-      this.#free -= Math.max(0, this.#most - this.#openLength);
+      this.#wasteBudget -= Math.max(0, this.#fillLimit - this.#openLength);
       this.#attach(0, this.#writeLeaf());
     }
-    this.#free += length * FREE_PART;
+    this.#wasteBudget += length * MAX_WASTE_RATIO;
     const { id, page } = this.#beginPage('leaf', count, length);
     bytes.copy(page, HEADER_LENGTH, at + HEADER_LENGTH, at + length);
     const last = at + HEADER_LENGTH + (count - 1) * ELEMENT_LENGTH;
     const lastAt = last + order.u32(bytes, last + 4);
-    this.#remember(bytes, lastAt, order.u32(bytes, last + 8));
-    this.#taken = { key: Buffer.from(bytes.subarray(firstAt, firstAt + firstLength)), id };
+    this.#recordLastKey(bytes, lastAt, order.u32(bytes, last + 8));
+    this.#copiedLeaf = { key: Buffer.from(bytes.subarray(firstAt, firstAt + firstLength)), id };
     this.count += count;
     return this.#pages.blocks.waitForSink();
   }
@@ -140,7 +140,7 @@ export class TreeWriter {
    * @returns the root page, which is an empty leaf when there were no entries
    */
   async end(): Promise<number> {
-    let root = this.#taken ?? this.#writeLeaf();
+    let root = this.#copiedLeaf ?? this.#writeLeaf();
     await this.#pages.blocks.waitForSink();
     for (let level = 0; level < this.#branches.length; level += 1) {
       // The last child can fill the branch, which adds one more level.
@@ -156,14 +156,14 @@ export class TreeWriter {
     return HEADER_LENGTH + this.#size * ELEMENT_LENGTH + this.#used;
   }
 
-  #attachTaken(): void {
-    if (this.#taken === undefined) return;
-    this.#attach(0, this.#taken);
-    this.#taken = undefined;
+  #attachCopiedLeaf(): void {
+    if (this.#copiedLeaf === undefined) return;
+    this.#attach(0, this.#copiedLeaf);
+    this.#copiedLeaf = undefined;
   }
 
   /** Records the last key of a leaf. */
-  #remember(bytes: Buffer, at: number, length: number): void {
+  #recordLastKey(bytes: Buffer, at: number, length: number): void {
     if (length > this.#lastKey.length) this.#lastKey = Buffer.alloc(2 * length);
     bytes.copy(this.#lastKey, 0, at, at + length);
     this.#lastLength = length;
@@ -184,7 +184,7 @@ export class TreeWriter {
   #attach(level: number, child: Child): void {
     const branch = (this.#branches[level] ??= { children: [], length: HEADER_LENGTH });
     const length = ELEMENT_LENGTH + child.key.length;
-    if (branch.children.length > LEAST_ELEMENTS && branch.length + length > this.#most) {
+    if (branch.children.length > MIN_ELEMENTS && branch.length + length > this.#fillLimit) {
       // Keep one child for the next branch, so that it has at least two.
       const kept = branch.children.pop()!;
       this.#attach(level + 1, this.#writeBranch(branch));
@@ -210,7 +210,7 @@ export class TreeWriter {
       at += elements[3 * i + 1]! + elements[3 * i + 2]!;
     }
     this.#data.copy(page, table, 0, this.#used);
-    this.#remember(this.#data, this.#lastAt, this.#lastLength);
+    this.#recordLastKey(this.#data, this.#lastAt, this.#lastLength);
     const key = size === 0 ? Buffer.alloc(0) : Buffer.from(this.#data.subarray(0, elements[1]));
     this.#used = 0;
     this.#size = 0;
@@ -293,6 +293,6 @@ async function writeTree(pages: Pages, entries: readonly NewEntry[], flags: numb
   return await tree.end();
 }
 
-export function writeError(why: string): WardenError {
-  return new WardenError('failed', `cannot write a database: ${why}`);
+export function writeError(reason: string): WardenError {
+  return new WardenError('failed', `cannot write a database: ${reason}`);
 }

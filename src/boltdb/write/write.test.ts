@@ -47,13 +47,13 @@ function randomEntries(random: Random, count: number, sizes: { readonly key: num
 }
 
 /** Checks the structure, and that both meta pages describe the same database, as in a snapshot. */
-async function expectSound(bytes: Buffer): Promise<void> {
+async function expectIntact(bytes: Buffer): Promise<void> {
   await check(inMemory(bytes));
   const [first, second] = (await openBolt(inMemory(bytes))).metas.pages;
   expect(first).toEqual({ ...second, txid: second!.txid + 1n });
 }
 
-async function contentOf(bytes: Buffer): Promise<Record<string, (readonly [string, string])[]>> {
+async function readContent(bytes: Buffer): Promise<Record<string, (readonly [string, string])[]>> {
   const db = await openBolt(inMemory(bytes));
   const content: Record<string, (readonly [string, string])[]> = {};
   for (const name of await db.bucketNames()) {
@@ -119,9 +119,9 @@ describe('a written database', () => {
           value: 1 + random.below(400),
         });
       const bytes = await write(buckets, { pageSize, order });
-      await expectSound(bytes);
+      await expectIntact(bytes);
       const expected = Object.fromEntries(Object.entries(buckets).map(([name, entries]) => [name, asHex(entries)]));
-      expect(await contentOf(bytes), `round ${round}`).toEqual(expected);
+      expect(await readContent(bytes), `round ${round}`).toEqual(expected);
     }
   });
 
@@ -131,8 +131,8 @@ describe('a written database', () => {
       value: Buffer.from('v'),
     }));
     const bytes = await write({ key: entries }, { pageSize: 1024 });
-    await expectSound(bytes);
-    expect((await contentOf(bytes))['key']).toEqual(asHex(entries));
+    await expectIntact(bytes);
+    expect((await readContent(bytes))['key']).toEqual(asHex(entries));
     const branches = Array.from({ length: bytes.length / 1024 }, (_, id) => id).filter(
       (id) => bytes.readBigUInt64LE(id * 1024) === BigInt(id) && bytes.readUInt16LE(id * 1024 + 8) === 1,
     );
@@ -143,7 +143,7 @@ describe('a written database', () => {
   test.each([
     ['small records', { key: 20, value: 60 }, 2000, 0.2],
     ['records of all sizes', { key: 40, value: 600 }, 400, 0],
-  ])('property: contains all entries when leaves are copied from another database: %s', async (_, sizes, count, least) => {
+  ])('property: contains all entries when leaves are copied from another database: %s', async (_, sizes, count, minCopiedRatio) => {
     const random = seeded(61);
     for (const missing of [0, 3, 40]) {
       const entries = randomEntries(random, count, sizes);
@@ -152,13 +152,13 @@ describe('a written database', () => {
       const writer = createBoltWriter(sink, { pageSize: 1024 });
       const bucket = writer.bucket('key');
       const kept: NewEntry[] = [];
-      let [leaves, whole] = [0, 0];
+      let [leaves, copied] = [0, 0];
       for (const { at, length, entries: found } of leavesOf(source)) {
         leaves += 1;
         const left = random.below(100) < missing ? random.below(found.length) : -1;
         kept.push(...found.filter((_entry, i) => i !== left));
         if (left === -1 && bucket.takesLeaf(found.length, length)) {
-          whole += 1;
+          copied += 1;
           await bucket.addLeaf(source, at, found.length, length);
           continue;
         }
@@ -167,9 +167,9 @@ describe('a written database', () => {
       }
       await bucket.end();
       await writer.finish();
-      await expectSound(sink.bytes);
-      expect((await contentOf(sink.bytes))['key'], `${missing} of 100 leaves lack an entry`).toEqual(asHex(kept));
-      expect(whole).toBeGreaterThanOrEqual(leaves * (missing === 40 ? 0 : least));
+      await expectIntact(sink.bytes);
+      expect((await readContent(sink.bytes))['key'], `${missing} of 100 leaves lack an entry`).toEqual(asHex(kept));
+      expect(copied).toBeGreaterThanOrEqual(leaves * (missing === 40 ? 0 : minCopiedRatio));
       expect(sink.bytes.length).toBeLessThan(1.05 * (await write({ key: kept }, { pageSize: 1024 })).length);
     }
   });
@@ -205,8 +205,8 @@ describe('a written database', () => {
     await writer.smallBucket('large', large);
     await writer.smallBucket('empty', []);
     await writer.finish();
-    await expectSound(sink.bytes);
-    expect(await contentOf(sink.bytes)).toEqual({ empty: [], large: asHex(large), small: asHex(small) });
+    await expectIntact(sink.bytes);
+    expect(await readContent(sink.bytes)).toEqual({ empty: [], large: asHex(large), small: asHex(small) });
   });
 
   test.each([
@@ -215,11 +215,11 @@ describe('a written database', () => {
     ['a prefix of the previous key', ['ab', 'a'], /not greater/],
     ['an empty key', [''], /0 bytes/],
     ['a key that is too long', ['x'.repeat(32_769)], /32769 bytes/],
-  ])('refuses %s', (_, keys, sentence) => {
+  ])('refuses %s', (_, keys, pattern) => {
     const bucket = createBoltWriter(memorySink(), { pageSize: 1024 }).bucket('key');
     const add = (key: string): void | Promise<void> => bucket.add(Buffer.from(key), 0, key.length, 0);
     for (const key of keys.slice(0, -1)) void add(key);
-    expect(() => add(keys.at(-1)!)).toThrow(sentence);
+    expect(() => add(keys.at(-1)!)).toThrow(pattern);
   });
 
   test('refuses a duplicate bucket name, and a new bucket while the previous one is still open', async () => {
@@ -288,14 +288,14 @@ describe('an edited database', () => {
       sink,
     );
     expect(bytes).toBe(sink.bytes.length);
-    await expectSound(sink.bytes);
-    expect(await contentOf(sink.bytes)).toEqual({ added: asHex(large), alarm: [], key: asHex(records), members: asHex(fresh) });
+    await expectIntact(sink.bytes);
+    expect(await readContent(sink.bytes)).toEqual({ added: asHex(large), alarm: [], key: asHex(records), members: asHex(fresh) });
     expect((await openBolt(inMemory(sink.bytes))).meta.freelist).toBeUndefined();
   });
 
   test('is either the old or the new one after a crash', async () => {
     const source = boltFile({ key: tuple(records), members: tuple(old) }, { freelist: 'stored' });
-    const before = await contentOf(source.bytes);
+    const before = await readContent(source.bytes);
     const sink = memorySink(source.bytes);
     const states: Buffer[] = [Buffer.from(source.bytes)];
     const steps: string[] = [];
@@ -312,7 +312,7 @@ describe('an edited database', () => {
     });
     expect(steps).toEqual(['pages', 'barrier', 'meta', 'meta']);
     const after = { ...before, members: asHex(fresh) };
-    const seen = await Promise.all(states.map((state) => contentOf(state)));
+    const seen = await Promise.all(states.map((state) => readContent(state)));
     expect(seen).toEqual([before, before, after, after]);
   });
 
@@ -323,8 +323,8 @@ describe('an edited database', () => {
       const sink = memorySink(bytes);
       await editBuckets(inMemory(bytes), [{ name: 'members', entries: [{ key: Buffer.from([i + 1]), value: Buffer.alloc(i) }] }], sink);
       ({ bytes } = sink);
-      await expectSound(bytes);
+      await expectIntact(bytes);
     }
-    expect((await contentOf(bytes))['members']).toEqual([['03', '0000']]);
+    expect((await readContent(bytes))['members']).toEqual([['03', '0000']]);
   });
 });

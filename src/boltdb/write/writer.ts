@@ -51,7 +51,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
   const buckets: StoredBucket[] = [];
   let open: string | undefined;
 
-  function begin(name: BucketName): Buffer {
+  function startBucket(name: BucketName): Buffer {
     signal?.throwIfAborted();
     const key = Buffer.from(name);
     if (open !== undefined) throw writeError(`bucket ${open} is still open`);
@@ -61,7 +61,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
 
   return {
     bucket(name) {
-      const key = begin(name);
+      const key = startBucket(name);
       const tree = new TreeWriter(pages);
       open = key.toString();
       return {
@@ -76,7 +76,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
       };
     },
     async smallBucket(name, entries) {
-      const key = begin(name);
+      const key = startBucket(name);
       buckets.push({ key, value: await bucketValue(pages, entries) });
     },
     async finish() {

@@ -1,5 +1,5 @@
 /** Implements the `doctor` command. */
-import { examine } from '../../doctor/examine.ts';
+import { runDoctor } from '../../doctor/examine.ts';
 import { worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
@@ -7,10 +7,10 @@ import { ERRORS } from '../../errors.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { textOption } from '../options.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { examinationJson, examinationText } from './text.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { doctorRunJson, doctorRunText } from './text.ts';
 
-export async function doctor(invocation: Invocation): Promise<Answer> {
+export async function doctor(invocation: Invocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   const log = textOption(invocation, 'log');
   if (log !== undefined) return (await import('./log.ts')).explainLog(log, invocation);
@@ -18,8 +18,8 @@ export async function doctor(invocation: Invocation): Promise<Answer> {
   const upgradeTo = textOption(invocation, 'upgrade');
   // Validates the version first, so that a typo does not cost a full doctor run.
   if (upgradeTo !== undefined) parseTarget(upgradeTo);
-  const examination = await examine(cluster, { by: 'hand', checks: CHECKS, upgradeTo }, context);
-  const verdict = worst(examination.checks.map((check) => check.verdict));
+  const doctorRun = await runDoctor(cluster, { by: 'hand', checks: CHECKS, upgradeTo }, context);
+  const verdict = worst(doctorRun.checks.map((check) => check.verdict));
   const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
-  return { exitCode: fails ? ERRORS.sick.exit : 0, json: examinationJson(examination), text: examinationText(examination) };
+  return { exitCode: fails ? ERRORS.sick.exit : 0, json: doctorRunJson(doctorRun), text: doctorRunText(doctorRun) };
 }

@@ -4,10 +4,10 @@ import { addAbortSignal, type Readable } from 'node:stream';
 import { readFailure } from '../../config/files.ts';
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { JobContext } from '../../context.ts';
-import { completed } from '../../doctor/advice/commands.ts';
+import { completeCommand } from '../../doctor/advice/commands.ts';
 import { findingJson } from '../../doctor/json.ts';
-import { causeOf, type Election, MOST_KEPT } from '../../doctor/log/elections.ts';
-import { diskClaim, labelOf, UNREACHED } from '../../doctor/log/judge.ts';
+import { causeOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
+import { diskClaim, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/judge.ts';
 import { type LogReport, readLog } from '../../doctor/log/read.ts';
 import { reasonOf } from '../../doctor/log/words.ts';
 import type { Names } from '../../doctor/log/names.ts';
@@ -17,28 +17,28 @@ import { quote } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, times, type Text } from '../output/text.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { findingText } from './text.ts';
 
-const PIECE_BYTES = 1024 * 1024;
-const PROGRESS_BYTES = 64 * PIECE_BYTES;
+const CHUNK_BYTES = 1024 * 1024;
+const PROGRESS_BYTES = 64 * CHUNK_BYTES;
 /** The table shows this many recent elections, after the elections with the longest leaderless periods. */
-const LAST = 20;
+const RECENT_ELECTIONS = 20;
 
-export async function explainLog(file: string, { context, options }: Pick<Invocation, 'context' | 'options'>): Promise<Answer> {
+export async function explainLog(file: string, { context, options }: Pick<Invocation, 'context' | 'options'>): Promise<CommandResult> {
   if (options['upgrade'] !== undefined) throw usageError('--upgrade does not work with --log', 'run them as separate commands');
   const { signal, now, progress } = context;
   const { input, size } = openInput(file);
   // A pipe can block for a long time.
   addAbortSignal(signal, input);
-  let told = 0;
+  let reportedBytes = 0;
   try {
     const read = await readLog(input, {
       signal,
       now,
       onBytes(bytes) {
-        if (bytes - told < PROGRESS_BYTES) return;
-        told = bytes;
+        if (bytes - reportedBytes < PROGRESS_BYTES) return;
+        reportedBytes = bytes;
         progress({
           step: 'read',
           message: `reading the log: ${formatBytes(bytes)}`,
@@ -47,7 +47,7 @@ export async function explainLog(file: string, { context, options }: Pick<Invoca
         });
       },
     });
-    const report = { ...read, findings: read.findings.map((finding) => withWholeCommands(finding, context)) };
+    const report = { ...read, findings: read.findings.map((finding) => withCompletedCommands(finding, context)) };
     const { verdict } = report;
     const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
     return { exitCode: fails ? ERRORS.sick.exit : 0, json: logJson(report), text: logText(report) };
@@ -61,11 +61,11 @@ export async function explainLog(file: string, { context, options }: Pick<Invoca
 }
 
 /** The cluster is not probed, so only the flags of this command show how to reach it. */
-function withWholeCommands(finding: Finding, { flagsFor = () => [] }: Pick<JobContext, 'flagsFor'>): Finding {
+function withCompletedCommands(finding: Finding, { flagsFor = () => [] }: Pick<JobContext, 'flagsFor'>): Finding {
   const steps = (finding.steps ?? []).map((step): Step => {
-    const commands = step.commands.map((line) => completed(line, flagsFor));
+    const commands = step.commands.map((line) => completeCommand(line, flagsFor));
     const isReached = commands.some((line) => /\s--(?:config|endpoints)\b/.test(line));
-    return { ...step, commands, notes: (step.notes ?? []).filter((note) => note !== UNREACHED || !isReached) };
+    return { ...step, commands, notes: (step.notes ?? []).filter((note) => note !== NO_ENDPOINTS_NOTE || !isReached) };
   });
   return { ...finding, steps };
 }
@@ -82,7 +82,7 @@ function openInput(file: string): { readonly input: Readable; readonly size: num
       `--log needs a file, but ${file} is a directory`,
       `to read all files in it: cat ${quote(file)}/* | etcd-warden doctor --log -`,
     );
-  return { input: createReadStream(file, { highWaterMark: PIECE_BYTES }), size: stat?.isFile() === true ? stat.size : undefined };
+  return { input: createReadStream(file, { highWaterMark: CHUNK_BYTES }), size: stat?.isFile() === true ? stat.size : undefined };
 }
 
 /** The fields are documented in docs/json.md. */
@@ -132,7 +132,7 @@ function logText(report: LogReport): Text {
 
 function periodText({ startMs, endMs, lines }: LogReport): string {
   if (startMs === undefined || endMs === undefined) return count(lines, 'line');
-  return `${clock(startMs)} to ${clock(endMs)} (${formatDurationShort(endMs - startMs)}), ${count(lines, 'line')}`;
+  return `${formatTime(startMs)} to ${formatTime(endMs)} (${formatDurationShort(endMs - startMs)}), ${count(lines, 'line')}`;
 }
 
 function electionsText({ names, members, startMs = 0, endMs = 0, findings, elections }: LogReport): Text {
@@ -169,17 +169,17 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
     disk,
     slow,
     '',
-    kept.length > LAST && [
+    kept.length > RECENT_ELECTIONS && [
       longest.length > 0 && ['longest periods without a leader:', table(columns, longest), ''],
-      `last ${LAST} elections (--json has up to ${MOST_KEPT}):`,
+      `last ${RECENT_ELECTIONS} elections (--json has up to ${MAX_KEPT_ELECTIONS}):`,
     ],
-    table(columns, kept.slice(-LAST)),
+    table(columns, kept.slice(-RECENT_ELECTIONS)),
   ];
 }
 
 function columnsFor(names: Names): readonly Column<Election>[] {
   return [
-    { title: 'TIME', value: ({ timeMs }) => (timeMs === undefined ? undefined : clock(timeMs)) },
+    { title: 'TIME', value: ({ timeMs }) => (timeMs === undefined ? undefined : formatTime(timeMs)) },
     { title: 'TERM', type: 'number', spare: 1, value: 'term' },
     { title: 'FROM', value: ({ from }) => (from === '' ? undefined : names.label(from)) },
     { title: 'TO', value: ({ to }) => names.label(to) },
@@ -194,7 +194,7 @@ function gapText({ leaderlessMs }: Election): string | undefined {
   return leaderlessMs === 0 ? '<1s' : formatDurationShort(leaderlessMs);
 }
 
-function clock(ms: number): string {
+function formatTime(ms: number): string {
   return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
 }
 

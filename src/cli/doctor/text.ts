@@ -1,14 +1,14 @@
 /** Formats a doctor run: the worst problem first, and one line for each check that passed. */
 import { findingJson } from '../../doctor/json.ts';
 import { worst } from '../../doctor/report.ts';
-import type { CheckReport, Examination, Finding, Verdict } from '../../doctor/types.ts';
+import type { CheckReport, DoctorRun, Finding, Verdict } from '../../doctor/types.ts';
 import { stepJson } from '../../step.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { nextText, stepsText } from '../output/steps.ts';
 import { indented, type Text } from '../output/text.ts';
 
 /** The fields are documented in docs/json.md. */
-export function examinationJson({ cluster, atMs, checks, steps: next = [] }: Examination): unknown {
+export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: DoctorRun): unknown {
   return {
     cluster,
     time: new Date(atMs).toISOString(),
@@ -28,7 +28,7 @@ export function examinationJson({ cluster, atMs, checks, steps: next = [] }: Exa
 const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 
 /** The next steps come last, where they stay visible in a terminal. Other steps are shown with their finding. */
-export function examinationText({ checks, steps = [] }: Examination): Text {
+export function doctorRunText({ checks, steps = [] }: DoctorRun): Text {
   const sorted = checks.toSorted((a, b) => ORDER.indexOf(a.verdict) - ORDER.indexOf(b.verdict));
   const titles = new Set(steps.map(({ title }) => title));
   return [sorted.map((report) => checkText(report, titles)), nextText(steps)];

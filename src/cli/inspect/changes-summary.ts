@@ -6,28 +6,28 @@ import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { count, labelled } from '../output/text.ts';
 import { chosenCluster, hasStores } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { leftText, originColumns, originJson } from './origins.ts';
-import { isoTime, type RecordedSince, type WantedChanges, withRecordedSince } from './recorded-since.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { omittedText, originColumns, originJson } from './origins.ts';
+import { isoTime, type ChangeLogSelection, type ChangeQuery, withChangeLog } from './recorded-since.ts';
 import { type SummaryOptions, summaryOptions } from './summary-options.ts';
 
-export async function changesSummary(invocation: Invocation, wanted: WantedChanges): Promise<Answer> {
+export async function changesSummary(invocation: Invocation, wanted: ChangeQuery): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
   if (invocation.options['values'] === true) throw usageError('--values shows individual changes, so it cannot be used with --summary');
   const options = summaryOptions(invocation);
-  let areRecorded = false;
+  let hasChangeLog = false;
   let missing = new WardenError('nothing-found', 'no store was given, so there is no change log');
   if (hasStores(loaded))
     try {
-      return await withRecordedSince(invocation, wanted, async (open) => {
-        areRecorded = true;
-        return recordedAnswer(invocation, await open(), options);
+      return await withChangeLog(invocation, wanted, async (open) => {
+        hasChangeLog = true;
+        return summarizeChangeLog(invocation, await open(), options);
       });
     } catch (thrown) {
       context.signal.throwIfAborted();
       const error = asError(thrown);
       // Falling back to the live keys must not hide a usage error.
-      if (areRecorded || !(error instanceof WardenError) || error.code === 'usage') throw error;
+      if (hasChangeLog || !(error instanceof WardenError) || error.code === 'usage') throw error;
       missing = error;
     }
   if (wanted.sinceMs !== undefined)
@@ -39,23 +39,23 @@ export async function changesSummary(invocation: Invocation, wanted: WantedChang
   chosenCluster(loaded);
   // Print the note first, because the cluster may be unreachable.
   printNote(output, `${missing.message}; reading the live keys instead, which counts all writes since each key was created`);
-  return (await import('./living-summary.ts')).livingSummary(invocation, wanted.target, options);
+  return (await import('./living-summary.ts')).summarizeLiveKeys(invocation, wanted.target, options);
 }
 
-async function recordedAnswer(
+async function summarizeChangeLog(
   { context }: Invocation,
-  { head, gaps, read }: RecordedSince,
+  { head, gaps, read }: ChangeLogSelection,
   { limit, depth, separator }: SummaryOptions,
-): Promise<Answer> {
+): Promise<CommandResult> {
   const tally = new WriteTally({ depth, separator: Buffer.from(separator) }, { compare: true });
-  let [seen, from, to]: [number, number | undefined, number | undefined] = [0, undefined, undefined];
-  for await (const { kept, by, after } of read((revision, record) => tally.look(revision, record))) {
+  let [writes, from, to]: [number, number | undefined, number | undefined] = [0, undefined, undefined];
+  for await (const { kept, by, after } of read((revision, record) => tally.observe(revision, record))) {
     tally.add(kept);
     const time = (by ?? after)?.timeMs;
     from ??= time;
     to = time ?? to;
-    seen += 1;
-    if (seen % PROGRESS_EVERY === 0) context.progress({ step: 'read', message: `${seen} writes so far` });
+    writes += 1;
+    if (writes % PROGRESS_EVERY === 0) context.progress({ step: 'read', message: `${writes} writes so far` });
   }
   const { rows, total } = tally.result();
   const shown = rows.slice(0, limit);
@@ -74,20 +74,20 @@ async function recordedAnswer(
       gaps,
     },
     text: [
-      table(WRITTEN, shown),
-      leftText(rows.length - shown.length),
+      table(COLUMNS, shown),
+      omittedText(rows.length - shown.length),
       total.writes === 0
         ? 'no writes'
         : `${count(total.writes, 'write')} with ${formatBytes(total.bytes)}${period === undefined ? '' : `, from ${period.from} to ${period.to}`}; ${total.unchanged} left the value unchanged`,
-      labelled('note', total.uncompared === 0 ? [] : [`${count(total.uncompared, 'write')} could not be compared: ${WHY_UNCOMPARED}`]),
+      labelled('note', total.uncompared === 0 ? [] : [`${count(total.uncompared, 'write')} could not be compared: ${UNCOMPARED_REASON}`]),
     ],
   };
 }
 
 const PROGRESS_EVERY = 20_000;
-const WHY_UNCOMPARED = 'the previous value is not in the change log, or Kubernetes encrypts it';
+const UNCOMPARED_REASON = 'the previous value is not in the change log, or Kubernetes encrypts it';
 
-const WRITTEN: readonly Column<WrittenBy>[] = [
+const COLUMNS: readonly Column<WrittenBy>[] = [
   { title: 'WRITES', type: 'number', value: 'writes' },
   { title: 'BYTES', type: 'bytes', value: 'bytes' },
   { title: 'DELETIONS', type: 'number', spare: 1, value: ({ deletions }) => (deletions === 0 ? undefined : deletions) },

@@ -7,22 +7,22 @@ import { nullable, printJsonList } from '../output/json.ts';
 import { type Column, printTable } from '../output/table.ts';
 import { type Output, printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { targetOf } from './objects.ts';
-import { isoTime, sinceOption, withRecordedSince } from './recorded-since.ts';
+import { isoTime, sinceOption, withChangeLog } from './recorded-since.ts';
 import { keyJson, leaseJson } from './shared.ts';
 import { requireSummary } from './summary-options.ts';
 
 const PREVIEW_CHARACTERS = 60;
 
-export async function changes(invocation: Invocation): Promise<Answer> {
+export async function changes(invocation: Invocation): Promise<CommandResult> {
   const { arguments: args, options, output, json } = invocation;
   const target = targetOf(invocation, args);
   const { key: prefix = Buffer.alloc(0) } = target;
   const wanted = { target, sinceMs: sinceOption(invocation) };
   if (options['summary'] === true) return (await import('./changes-summary.ts')).changesSummary(invocation, wanted);
   requireSummary(invocation, ['limit']);
-  return withRecordedSince(invocation, wanted, async (open) => {
+  return withChangeLog(invocation, wanted, async (open) => {
     const { head, segments, gaps, read } = await open();
     let found = 0;
     async function* rows(): AsyncGenerator<DatedRow> {
@@ -39,8 +39,8 @@ export async function changes(invocation: Invocation): Promise<Answer> {
     }
     const newest = segments.reduce((most, { last }) => (last > most ? last : most), 0n);
     await printTable(columnsFor(newest, options['values'] === true), rows(), output);
-    const which = target.certain || prefix.length === 0 ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
-    printNote(output, `${count(found, 'change')}${which}`);
+    const scope = target.certain || prefix.length === 0 ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
+    printNote(output, `${count(found, 'change')}${scope}`);
     if (found === 0 && !target.certain && target.selection !== undefined)
       printNote(output, 'for a Kubernetes object, add its namespace with -n, or use -A');
     return {};
@@ -51,18 +51,18 @@ const BATCH_CHARACTERS = 64 * 2 ** 10;
 
 /** Buffers the output. There can be millions of changes, and one system call per change would dominate the run time. */
 function inBatches(output: Output): Output & { readonly flush: () => Promise<void> } {
-  let waiting = '';
+  let buffered = '';
   async function flush(): Promise<void> {
-    const text = waiting;
-    waiting = '';
+    const text = buffered;
+    buffered = '';
     await output.write(text);
   }
   return {
     ...output,
     flush,
     write: async (piece) => {
-      waiting += String(piece);
-      if (waiting.length >= BATCH_CHARACTERS) await flush();
+      buffered += String(piece);
+      if (buffered.length >= BATCH_CHARACTERS) await flush();
     },
   };
 }

@@ -28,11 +28,21 @@ import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
 import { count } from '../output/text.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { listOption } from '../options.ts';
-import { withMoment } from './moment.ts';
-import { rangesOf, type Target, targetOf } from './objects.ts';
-import { keyJson, leaseJson, LIVE, liveJson, type Opened, snapshotJson, type Sources, valueJson, withSources } from './shared.ts';
+import { withRecoveryPoint } from './moment.ts';
+import { resolveRanges, type Target, targetOf } from './objects.ts';
+import {
+  keyJson,
+  leaseJson,
+  LIVE,
+  liveJson,
+  type InspectedSnapshot,
+  snapshotJson,
+  type Sources,
+  valueJson,
+  withSources,
+} from './shared.ts';
 
 interface Side {
   readonly keys: DiffSide;
@@ -42,13 +52,13 @@ interface Side {
   readonly clusterId: string | undefined;
   readonly json: Record<string, unknown>;
   /** The opened backup or file, or the configuration of the running cluster. */
-  readonly from: Opened | ClusterConfig;
+  readonly from: InspectedSnapshot | ClusterConfig;
 }
 
-export async function diff(invocation: Invocation): Promise<Answer> {
-  const [one = '', other = '', ...words] = invocation.arguments;
+export async function diff(invocation: Invocation): Promise<CommandResult> {
+  const [one = '', other = '', ...targetArgs] = invocation.arguments;
   if (one === LIVE && other === LIVE) throw usageError('the cluster cannot be compared with itself', 'etcd-warden diff latest live');
-  const target = targetOf(invocation, words);
+  const target = targetOf(invocation, targetArgs);
   // Both sides are read in full, unless the arguments can only be a key prefix.
   const range = target.selection === undefined ? prefixRange(target.key!) : {};
   const references = [one, other].filter((reference) => reference !== LIVE);
@@ -59,7 +69,7 @@ export async function diff(invocation: Invocation): Promise<Answer> {
   return withSources(invocation, references, (sources) =>
     withSide(invocation, sources, { reference: one, at: oneAt }, range, (before) =>
       withSide(invocation, sources, { reference: other, at: otherAt }, range, (after) =>
-        compare(invocation, before, after, target, (wanted) => ownIn(invocation, sources, wanted)),
+        compare(invocation, before, after, target, (wanted) => ownKeyFilter(invocation, sources, wanted)),
       ),
     ),
   );
@@ -73,7 +83,7 @@ async function withSide<Result>(
   work: (side: Side) => Promise<Result>,
 ): Promise<Result> {
   if (reference !== LIVE)
-    return withMoment(invocation, sources, reference, { at, revision: undefined }, (opened) => {
+    return withRecoveryPoint(invocation, sources, reference, { at, revision: undefined }, (opened) => {
       const { snapshot, directory, held } = opened;
       directory.expect?.(range);
       return work({
@@ -103,7 +113,7 @@ function settingsOf({ loaded }: Invocation, { cluster }: Sources): ClusterConfig
 }
 
 /** Returns a predicate for etcd-warden's own keys, which are not compared, or undefined if the prefix selects those keys. */
-function ownIn(invocation: Invocation, sources: Sources, { from }: KeyRange): ((key: Buffer) => boolean) | undefined {
+function ownKeyFilter(invocation: Invocation, sources: Sources, { from }: KeyRange): ((key: Buffer) => boolean) | undefined {
   const settings = settingsOf(invocation, sources);
   // A file does not identify its cluster.
   const clusters = settings === undefined ? Object.values(invocation.context.config.clusters) : [settings];
@@ -124,11 +134,11 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
     return a !== undefined && b !== undefined && a.lineage === b.lineage && compareManifests(a, b) === 'same';
   }
   if (backup.clusterId === undefined || backup.clusterId !== live.clusterId || live.revision < backup.revision) return false;
-  const [{ KeysClient }, { sameEtcd }] = await Promise.all([import('../../etcd/keys.ts'), import('../../inspect/same-etcd.ts')]);
+  const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([import('../../etcd/keys.ts'), import('../../inspect/same-etcd.ts')]);
   const client = new KeysClient(accessOf(live.from));
   try {
     const identity = Buffer.from(identityKey(live.from.keyPrefix));
-    const same = await sameEtcd({ directory: backup.from.directory, revision: backup.revision, live: client, identity, signal });
+    const same = await checkSameEtcd({ directory: backup.from.directory, revision: backup.revision, live: client, identity, signal });
     return same.kind === 'same';
   } finally {
     client.close();
@@ -140,15 +150,16 @@ async function compare(
   before: Side,
   after: Side,
   target: Target,
-  ownIn: (range: KeyRange) => ((key: Buffer) => boolean) | undefined,
-): Promise<Answer> {
+  ownKeyFilter: (range: KeyRange) => ((key: Buffer) => boolean) | undefined,
+): Promise<CommandResult> {
   const { output, context, options, json } = invocation;
   const { signal, progress } = context;
   const counts = noDifferences();
   const sameHistory = await haveSameHistory(before, after, signal);
-  const { ranges, kubernetes } = await rangesOf(target, [before, after], signal);
+  const { ranges, kubernetes } = await resolveRanges(target, [before, after], signal);
   async function* found(): AsyncGenerator<Difference, void, undefined> {
-    for (const range of ranges) yield* differences(before.keys, after.keys, { range, own: ownIn(range), sameHistory, signal, counts });
+    for (const range of ranges)
+      yield* differences(before.keys, after.keys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
   }
   /** Changed fields are not listed if the complete values are shown. */
   const fields = kubernetes && options['values'] !== true;
@@ -198,13 +209,13 @@ function differenceLine({ kind, key, before, after }: Difference): string {
 
 /** Compares the values as they are displayed, so that masked parts stay masked. */
 async function valueLines(invocation: Invocation, { kind, key, before, after }: Difference): Promise<string[]> {
-  const [old, next] = [await shownOf(invocation, key, before), await shownOf(invocation, key, after)];
+  const [old, next] = [await readShownValue(invocation, key, before), await readShownValue(invocation, key, after)];
   const lines = unifiedLines(old?.shown.lines ?? [], next?.shown.lines ?? []);
   const equal = old !== undefined && next !== undefined && !old.shown.masked && old.value.equals(next.value);
   return kind === 'changed' && lines.length === 0 && !equal ? ['(the difference is in a hidden part)'] : lines;
 }
 
-async function shownOf(
+async function readShownValue(
   { options, context }: Invocation,
   key: Buffer,
   side: SideKey | undefined,
@@ -221,28 +232,28 @@ const FIELD_CHARACTERS = 100;
 
 async function fieldLines(invocation: Invocation, difference: Difference): Promise<string[]> {
   if (difference.kind !== 'changed') return [];
-  const found = await fieldsOf(invocation, difference);
+  const found = await readChangedFields(invocation, difference);
   if (found === undefined) return ['    (not readable as a Kubernetes object; --values shows more)'];
   if (found.fields.length === 0) return ['    (only fields that change on every write)'];
   const text = (value: Json | undefined): string => {
     if (value === undefined) return '-';
     if (found.masked) return '(masked)';
-    const whole = jsonText(value, 0);
-    const cut = invocation.options['full'] !== true && whole.length > FIELD_CHARACTERS;
-    return cut ? `${[...whole].slice(0, FIELD_CHARACTERS - 3).join('')}...` : whole;
+    const fullText = jsonText(value, 0);
+    const isTruncated = invocation.options['full'] !== true && fullText.length > FIELD_CHARACTERS;
+    return isTruncated ? `${[...fullText].slice(0, FIELD_CHARACTERS - 3).join('')}...` : fullText;
   };
   return found.fields.map(({ path, before, after }) => `    ${safeLine(path)}: ${text(before)} -> ${text(after)}`);
 }
 
 async function fieldsJson(invocation: Invocation, difference: Difference): Promise<unknown[]> {
-  const found = difference.kind === 'changed' ? await fieldsOf(invocation, difference) : undefined;
+  const found = difference.kind === 'changed' ? await readChangedFields(invocation, difference) : undefined;
   return (found?.fields ?? []).map(({ path, before = null, after = null }) =>
     found!.masked ? { path, before: null, after: null } : { path, before, after },
   );
 }
 
 /** @returns undefined if either value is not a readable Kubernetes object */
-async function fieldsOf(
+async function readChangedFields(
   { options, context }: Invocation,
   { key, before, after }: Extract<Difference, { readonly kind: 'changed' }>,
 ): Promise<{ readonly fields: readonly ChangedField[]; readonly masked: boolean } | undefined> {
@@ -263,7 +274,7 @@ async function differenceJson(invocation: Invocation, { kind, key, before, after
 
 async function sideJson(invocation: Invocation, key: Buffer, side: SideKey | undefined): Promise<Record<string, unknown> | null> {
   if (side === undefined) return null;
-  const shown = invocation.options['values'] === true ? await shownOf(invocation, key, side) : undefined;
+  const shown = invocation.options['values'] === true ? await readShownValue(invocation, key, side) : undefined;
   return {
     modRevision: side.modRevision,
     version: side.version,
@@ -273,7 +284,7 @@ async function sideJson(invocation: Invocation, key: Buffer, side: SideKey | und
 }
 
 function countsText({ added, removed, changed, rewritten, same, own }: DiffCounts): string {
-  const again = rewritten === 0 ? '' : `, ${rewritten} rewritten with the same value`;
+  const rewrittenText = rewritten === 0 ? '' : `, ${rewritten} rewritten with the same value`;
   const hidden = own === 0 ? '' : own === 1 ? '; 1 etcd-warden key is not shown' : `; ${own} etcd-warden keys are not shown`;
-  return `${added} added, ${removed} removed, ${changed} changed${again}, ${same} unchanged${hidden}`;
+  return `${added} added, ${removed} removed, ${changed} changed${rewrittenText}, ${same} unchanged${hidden}`;
 }

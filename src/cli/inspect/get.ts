@@ -16,30 +16,30 @@ import { command } from '../../quote.ts';
 import { flagOf, revisionOption } from '../options.ts';
 import { fields, verbatim } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { inspect } from './moment.ts';
-import { locate, missingObject, type Target, targetOf } from './objects.ts';
-import { keyJson, leaseJson, LIVE, liveJson, type Opened, snapshotJson, valueJson } from './shared.ts';
+import { locate, missingObjectError, type Target, targetOf } from './objects.ts';
+import { keyJson, leaseJson, LIVE, liveJson, type InspectedSnapshot, snapshotJson, valueJson } from './shared.ts';
 
 const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnsigned'];
 const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'];
 
-export async function get(invocation: Invocation): Promise<Answer> {
+export async function get(invocation: Invocation): Promise<CommandResult> {
   const { arguments: args, options, context } = invocation;
   const { signal } = context;
   const put = options['put'] === true || options['putPrefix'] === true;
   const misplaced = (put ? SHOW_FLAGS : PUT_FLAGS).find((name) => options[name] === true);
   if (misplaced !== undefined) throw usageError(`--${flagOf(misplaced)} ${put ? 'does not work with' : 'also needs'} --put`);
-  requireOneForm(invocation);
-  const words = args.slice(1);
-  if (words.length === 0 && options['namespace'] === undefined && options['allNamespaces'] !== true)
+  requireOneFormat(invocation);
+  const targetArgs = args.slice(1);
+  if (targetArgs.length === 0 && options['namespace'] === undefined && options['allNamespaces'] !== true)
     throw usageError(
       `no key or object was specified: ${args[0]} is interpreted as the backup`,
       args[0]?.startsWith('/') === true
         ? command('etcd-warden', 'get', 'latest', args[0])
         : 'etcd-warden get latest deployment/web -n shop',
     );
-  const target = targetOf(invocation, words);
+  const target = targetOf(invocation, targetArgs);
   if (options['putPrefix'] === true && target.certain) throw usageError('--put-prefix requires a key prefix');
   if (args[0] === LIVE) {
     if (!put) return getLive(invocation, target);
@@ -51,10 +51,10 @@ export async function get(invocation: Invocation): Promise<Answer> {
     const side = snapshotSide(directory, at);
     const { putPrefix } = options;
     if (target.selection !== undefined && putPrefix !== true) directory.expect?.({});
-    context.progress({ step: 'find', message: `searching for ${displayKey(Buffer.from(words.join(' ')))}` });
+    context.progress({ step: 'find', message: `searching for ${displayKey(Buffer.from(targetArgs.join(' ')))}` });
     const located = putPrefix === true ? { key: target.key! } : await locate(target, side, snapshot.name, signal);
     const { key } = located;
-    if (key === undefined) return put ? refuseList('put') : listAnswer(invocation, located.selection, side, snapshot.name);
+    if (key === undefined) return put ? refuseList('put') : printObjects(invocation, located.selection, side, snapshot.name);
     const prefix = putPrefix === true;
     if (prefix) {
       await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix }, opened, sources);
@@ -68,15 +68,15 @@ export async function get(invocation: Invocation): Promise<Answer> {
       throw (
         (entry?.revisions.some(({ tombstone }) => !tombstone) === true
           ? undefined
-          : await (await import('./later-changes.ts')).deletionRecorded(invocation, { key, at }, opened, sources)) ??
-        (entry === undefined ? await missingObject(located, side, snapshot.name, signal) : undefined) ??
+          : await (await import('./later-changes.ts')).recordedDeletionError(invocation, { key, at }, opened, sources)) ??
+        (entry === undefined ? await missingObjectError(located, side, snapshot.name, signal) : undefined) ??
         (entry === undefined && opened.indexed && key.toString().endsWith('/')
-          ? await (await import('./later-changes.ts')).deletedPrefix(invocation, { key, at }, opened)
+          ? await (await import('./later-changes.ts')).deletedPrefixError(invocation, { key, at }, opened)
           : undefined) ??
         (await notFound(opened, key, entry, at, signal))
       );
     if (put) return (await import('./put.ts')).putKeys(invocation, { snapshot, directory, key, at, prefix });
-    return keyAnswer(invocation, {
+    return showKey(invocation, {
       ...revision,
       key,
       value: await directory.value(entry, revision, signal),
@@ -89,10 +89,10 @@ export async function get(invocation: Invocation): Promise<Answer> {
 }
 
 /** @throws WardenError `usage` */
-function requireOneForm({ options, json }: Invocation): void {
-  const forms = ['raw', 'yaml', 'asStored'].filter((name) => options[name] === true);
-  if (forms.length > 0 && json) throw usageError(`--${flagOf(forms[0]!)} does not work with --json`);
-  if (forms.length > 1 && forms[0] === 'raw') throw usageError(`--raw does not work with --${flagOf(forms[1]!)}`);
+function requireOneFormat({ options, json }: Invocation): void {
+  const formats = ['raw', 'yaml', 'asStored'].filter((name) => options[name] === true);
+  if (formats.length > 0 && json) throw usageError(`--${flagOf(formats[0]!)} does not work with --json`);
+  if (formats.length > 1 && formats[0] === 'raw') throw usageError(`--raw does not work with --${flagOf(formats[1]!)}`);
 }
 
 interface FoundKey {
@@ -110,25 +110,25 @@ interface FoundKey {
 }
 
 /** @throws WardenError `nothing-found`, `revision-compacted`, or the error of a failed request to the cluster */
-async function getLive(invocation: Invocation, target: Target): Promise<Answer> {
+async function getLive(invocation: Invocation, target: Target): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   const { signal, config } = context;
   if (options['store'] !== undefined) throw usageError('--store does not work with `live`');
-  const asked = revisionOption(invocation);
-  const words = invocation.arguments.slice(1).map((word) => displayKey(Buffer.from(word)));
+  const requested = revisionOption(invocation);
+  const targetArgs = invocation.arguments.slice(1).map((arg) => displayKey(Buffer.from(arg)));
   const { LiveRange } = await import('../../etcd/live-range.ts');
   const live = new LiveRange(accessOf(clusterOf(config, chosenCluster(loaded))));
   try {
     const bounds = target.selection === undefined ? onlyKey(target.key!) : {};
-    const { revision } = await live.pin(bounds, signal, asked);
+    const { revision } = await live.pin(bounds, signal, requested);
     const side = liveSide(live);
     const source = 'the cluster';
     const located = await locate(target, side, source, signal);
-    if (located.key === undefined) return await listAnswer(invocation, located.selection, side, source);
+    if (located.key === undefined) return await printObjects(invocation, located.selection, side, source);
     const { key } = located;
     const found = await live.get(key, signal);
     if (found !== undefined)
-      return await keyAnswer(invocation, {
+      return await showKey(invocation, {
         ...found,
         key,
         at: revision,
@@ -136,48 +136,53 @@ async function getLive(invocation: Invocation, target: Target): Promise<Answer> 
         range: `the cluster at revision ${revision}`,
       });
     throw (
-      (await missingObject(located, side, source, signal)) ??
-      new WardenError('nothing-found', `the cluster has no key ${displayKey(key)}${asked === undefined ? '' : ` at revision ${asked}`}`, {
-        hint: `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...words)}`,
-      })
+      (await missingObjectError(located, side, source, signal)) ??
+      new WardenError(
+        'nothing-found',
+        `the cluster has no key ${displayKey(key)}${requested === undefined ? '' : ` at revision ${requested}`}`,
+        {
+          hint: `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...targetArgs)}`,
+        },
+      )
     );
   } catch (thrown) {
     const cause = asError(thrown);
-    if (!(cause instanceof WardenError) || asked === undefined) throw cause;
-    if (cause.code === 'revision-future') throw new WardenError('usage', `the cluster has not reached revision ${asked} yet`, { cause });
+    if (!(cause instanceof WardenError) || requested === undefined) throw cause;
+    if (cause.code === 'revision-future')
+      throw new WardenError('usage', `the cluster has not reached revision ${requested} yet`, { cause });
     if (cause.code !== 'revision-compacted') throw cause;
-    const hint = `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...words, '--revision', String(asked))}`;
-    throw new WardenError(cause.code, `revision ${asked} has been compacted in the running cluster`, { hint, cause });
+    const hint = `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...targetArgs, '--revision', String(requested))}`;
+    throw new WardenError(cause.code, `revision ${requested} has been compacted in the running cluster`, { hint, cause });
   } finally {
     live.close();
   }
 }
 
 /** Prints several objects as manifests. */
-async function listAnswer(invocation: Invocation, selection: ObjectSelection, side: DiffSide, source: string): Promise<Answer> {
+async function printObjects(invocation: Invocation, selection: ObjectSelection, side: DiffSide, source: string): Promise<CommandResult> {
   const { options, output, context } = invocation;
   const { signal } = context;
   const asStored = options['asStored'] === true;
   if (options['yaml'] !== true && !asStored) refuseList('show');
-  const [{ foldersOf }, { manifestsOf }] = await Promise.all([
+  const [{ findResourceRanges }, { streamManifests }] = await Promise.all([
     import('../../inspect/objects/folders.ts'),
     import('../../inspect/objects/manifests.ts'),
   ]);
-  const folders = await foldersOf(selection, side, source, signal);
+  const directories = await findResourceRanges(selection, side, source, signal);
   const wanted = { asStored, showSecrets: options['showSecrets'] === true, onlyNeeded: selection.kinds.length === 0 };
   let printed = 0;
-  for await (const text of manifestsOf(folders, side, wanted, signal)) {
+  for await (const text of streamManifests(directories, side, wanted, signal)) {
     printed += text.length;
     await output.write(text);
   }
   if (printed === 0)
-    throw new WardenError('nothing-found', `${source} has no such objects${placeOf(selection)}`, {
+    throw new WardenError('nothing-found', `${source} has no such objects${namespaceText(selection)}`, {
       hint: selection.namespace === undefined ? 'older backups may contain them: `etcd-warden list`' : 'to search all namespaces, add -A',
     });
   return {};
 }
 
-function placeOf({ namespace }: ObjectSelection): string {
+function namespaceText({ namespace }: ObjectSelection): string {
   return namespace === undefined ? '' : ` in namespace ${namespace}`;
 }
 
@@ -190,7 +195,7 @@ function refuseList(action: 'put' | 'show'): never {
   );
 }
 
-async function keyAnswer({ options, output }: Invocation, found: FoundKey): Promise<Answer> {
+async function showKey({ options, output }: Invocation, found: FoundKey): Promise<CommandResult> {
   const { key, value, createRevision, modRevision, version, lease, at, source, range } = found;
   const showSecrets = options['showSecrets'] === true;
   if (options['raw'] === true) {
@@ -241,7 +246,7 @@ async function keyAnswer({ options, output }: Invocation, found: FoundKey): Prom
 
 /** Builds the error for a key that does not exist at this revision. The hint reports what is known about the key. */
 export async function notFound(
-  { directory, snapshot, held, indexed }: Opened,
+  { directory, snapshot, held, indexed }: InspectedSnapshot,
   key: Buffer,
   entry: KeyEntry | undefined,
   at: bigint,

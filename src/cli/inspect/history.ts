@@ -9,18 +9,18 @@ import type { RevisionMark } from '../../format/types.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { notFound } from './get.ts';
 import { inspect } from './moment.ts';
-import { changesOfKey, idOf } from './recorded.ts';
-import { locateOne, missingObject, targetOf } from './objects.ts';
-import { keyJson, leaseJson, type Opened, snapshotJson, type Sources, withSnapshot } from './shared.ts';
+import { readKeyChanges, idOf } from './recorded.ts';
+import { locateOne, missingObjectError, targetOf } from './objects.ts';
+import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 
 const PREVIEW_CHARACTERS = 60;
 /** Represents the change log in a list of backup names. */
-const RECORDED = 'changes';
+const CHANGE_LOG = 'changes';
 
-export async function history(invocation: Invocation): Promise<Answer> {
+export async function history(invocation: Invocation): Promise<CommandResult> {
   const { arguments: args, options, output, context } = invocation;
   const { signal, progress } = context;
   const target = targetOf(invocation, args.slice(1));
@@ -35,7 +35,7 @@ export async function history(invocation: Invocation): Promise<Answer> {
     const skipped: (Pick<ErrorDetails, 'code' | 'message'> & { readonly id: string })[] = [];
     const previews = new Map<string, string>();
 
-    async function search({ snapshot, directory }: Opened): Promise<void> {
+    async function search({ snapshot, directory }: InspectedSnapshot): Promise<void> {
       progress({ step: 'find', message: `searching for ${displayKey(key)} in ${snapshot.name}` });
       const entry = await directory.find(key, signal);
       if (entry === undefined) return;
@@ -57,10 +57,14 @@ export async function history(invocation: Invocation): Promise<Answer> {
       const own = segments.filter(({ lineage }) => lineage === backup?.manifest.lineage);
       if (own.length === 0) return [];
       progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
-      const found = await changesOfKey(key, own, { stores, identities, signal, note: (sentence) => printNote(output, sentence) }, (value) =>
-        values ? previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS }) : undefined,
+      const found = await readKeyChanges(
+        key,
+        own,
+        { stores, identities, signal, note: (sentence) => printNote(output, sentence) },
+        (value) =>
+          values ? previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS }) : undefined,
       );
-      if (found.revisions.length > 0) known.push({ name: RECORDED, entry: { key, revisions: found.revisions } });
+      if (found.revisions.length > 0) known.push({ name: CHANGE_LOG, entry: { key, revisions: found.revisions } });
       for (const [id, preview] of found.previews) previews.set(id, preview);
       return found.marks;
     }
@@ -68,7 +72,7 @@ export async function history(invocation: Invocation): Promise<Answer> {
     await search(opened);
     const { backup } = opened.snapshot;
     if (all && backup === undefined) throw usageError('--all requires a backup in a store, not a file', 'use a backup ID or `latest`');
-    for (const { id } of all ? sameHistory(sources, backup) : []) {
+    for (const { id } of all ? backupsInLineage(sources, backup) : []) {
       if (id === backup?.id) continue;
       try {
         await withSnapshot(invocation, sources, id, search);
@@ -79,14 +83,14 @@ export async function history(invocation: Invocation): Promise<Answer> {
         printNote(output, `${id} was skipped: ${message}`);
       }
     }
-    const marks = sameHistory(sources, backup).flatMap(({ manifest }) => manifest.marks);
+    const marks = backupsInLineage(sources, backup).flatMap(({ manifest }) => manifest.marks);
     if (all) {
       try {
         marks.push(...(await searchChanges()));
       } catch (thrown) {
         signal.throwIfAborted();
         const { code, message } = errorDetails(thrown);
-        skipped.push({ id: RECORDED, code, message });
+        skipped.push({ id: CHANGE_LOG, code, message });
         printNote(output, `the change log was skipped: ${message}`);
       }
     }
@@ -98,7 +102,8 @@ export async function history(invocation: Invocation): Promise<Answer> {
       );
     if (known.length === 0) {
       const missing =
-        (await missingObject(located, side, opened.snapshot.name, signal)) ?? (await notFound(opened, key, undefined, held.last, signal));
+        (await missingObjectError(located, side, opened.snapshot.name, signal)) ??
+        (await notFound(opened, key, undefined, held.last, signal));
       throw all ? withFormerHistory(missing, sources, backup) : missing;
     }
     // Backup IDs sort chronologically.
@@ -119,7 +124,7 @@ export async function history(invocation: Invocation): Promise<Answer> {
   });
 }
 
-function sameHistory({ catalog }: Sources, backup: Backup | undefined): readonly Backup[] {
+function backupsInLineage({ catalog }: Sources, backup: Backup | undefined): readonly Backup[] {
   return catalog?.backups.filter(({ manifest }) => manifest.lineage === backup?.manifest.lineage) ?? [];
 }
 
@@ -154,8 +159,8 @@ function rowOf({ revision, when, heldBy }: HistoryLine) {
     lease: leaseJson(revision.lease),
     after: when.after,
     before: when.before,
-    heldBy: heldBy.filter((name) => name !== RECORDED),
-    ...(heldBy.includes(RECORDED) ? { recorded: true } : {}),
+    heldBy: heldBy.filter((name) => name !== CHANGE_LOG),
+    ...(heldBy.includes(CHANGE_LOG) ? { recorded: true } : {}),
   };
 }
 
@@ -167,7 +172,7 @@ const COLUMNS: readonly Column<Row & { readonly preview?: string | undefined }>[
   { title: 'LEASE', spare: 3, value: 'lease' },
   { title: 'WHEN', spare: 2, value: whenText },
   { title: 'VALUE', spare: 4, wrap: true, value: 'preview' },
-  { title: 'BACKUPS', wrap: true, value: ({ heldBy, recorded }) => [...heldBy, recorded === true ? RECORDED : ''].join(' ').trim() },
+  { title: 'BACKUPS', wrap: true, value: ({ heldBy, recorded }) => [...heldBy, recorded === true ? CHANGE_LOG : ''].join(' ').trim() },
 ];
 
 function whenText({ after, before }: Row): string | undefined {

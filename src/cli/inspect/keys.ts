@@ -9,20 +9,20 @@ import { printJsonList } from '../output/json.ts';
 import { type Column, printTable, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { inspect } from './moment.ts';
-import { rangesOf, targetOf } from './objects.ts';
-import { keyJson, leaseJson, type Opened, snapshotJson } from './shared.ts';
+import { resolveRanges, targetOf } from './objects.ts';
+import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson } from './shared.ts';
 import { requireSummary, summaryOptions } from './summary-options.ts';
 
-interface Wanted {
+interface KeyQuery {
   readonly prefix: Buffer;
   readonly ranges: readonly KeyRange[];
   readonly revision: bigint;
   readonly limit: number;
 }
 
-export async function keys(invocation: Invocation): Promise<Answer> {
+export async function keys(invocation: Invocation): Promise<CommandResult> {
   const { arguments: args, options, context } = invocation;
   const summary = options['summary'] === true;
   if (!summary) requireSummary(invocation);
@@ -32,13 +32,13 @@ export async function keys(invocation: Invocation): Promise<Answer> {
     const revision = chooseRevision(revisionOption(invocation), opened.held, opened.snapshot.name);
     const { directory, snapshot } = opened;
     if (target.certain) directory.expect?.({});
-    const { ranges, kubernetes } = await rangesOf(
+    const { ranges, kubernetes } = await resolveRanges(
       target,
       [{ keys: snapshotSide(directory, revision), name: snapshot.name }],
       context.signal,
     );
-    const wanted: Wanted = { prefix: kubernetes ? Buffer.alloc(0) : (target.key ?? Buffer.alloc(0)), ranges, revision, limit };
-    return summary ? summaryAnswer(invocation, opened, wanted, depth, separator) : list(invocation, opened, wanted);
+    const query: KeyQuery = { prefix: kubernetes ? Buffer.alloc(0) : (target.key ?? Buffer.alloc(0)), ranges, revision, limit };
+    return summary ? summarizeKeys(invocation, opened, query, depth, separator) : list(invocation, opened, query);
   });
 }
 
@@ -50,13 +50,17 @@ function rowOf(key: Buffer, { createRevision, main: modRevision, version, valueB
 }
 
 /** There can be millions of keys, so each key is printed as soon as it is read. */
-async function list(invocation: Invocation, opened: Opened, { prefix, ranges, revision: at, limit }: Wanted): Promise<Answer> {
+async function list(
+  invocation: Invocation,
+  opened: InspectedSnapshot,
+  { prefix, ranges, revision: at, limit }: KeyQuery,
+): Promise<CommandResult> {
   const { output, json, context, options } = invocation;
-  const placeText = typeof options['namespace'] === 'string' ? ` in namespace ${options['namespace']}` : '';
+  const namespaceText = typeof options['namespace'] === 'string' ? ` in namespace ${options['namespace']}` : '';
   let found = 0;
   let more = false;
   async function* rows(): AsyncGenerator<Row, void, undefined> {
-    for await (const entry of entriesOf(opened, ranges, context.signal)) {
+    for await (const entry of readEntries(opened, ranges, context.signal)) {
       const revision = liveAt(entry, at);
       if (revision === undefined) continue;
       more = found === limit;
@@ -73,13 +77,13 @@ async function list(invocation: Invocation, opened: Opened, { prefix, ranges, re
     return { exitCode: await printJsonList(output, head, 'keys', elements(), () => ({ count: found, more })) };
   }
   await printTable(columnsFor(opened.held.last), rows(), output);
-  const beginning = prefix.length === 0 ? placeText : ` with the prefix ${displayKey(prefix)}`;
-  printNote(output, `${count(found, 'key')}${beginning} at revision ${at} of ${opened.snapshot.name}${more ? '; there are more' : ''}`);
+  const scope = prefix.length === 0 ? namespaceText : ` with the prefix ${displayKey(prefix)}`;
+  printNote(output, `${count(found, 'key')}${scope} at revision ${at} of ${opened.snapshot.name}${more ? '; there are more' : ''}`);
   return {};
 }
 
-async function* entriesOf(
-  { directory }: Opened,
+async function* readEntries(
+  { directory }: InspectedSnapshot,
   ranges: readonly KeyRange[],
   signal: AbortSignal,
 ): AsyncGenerator<KeyEntry, void, undefined> {
@@ -100,17 +104,17 @@ function columnsFor(last: bigint): readonly Column<Row>[] {
   ];
 }
 
-async function summaryAnswer(
+async function summarizeKeys(
   { context }: Invocation,
-  opened: Opened,
-  { prefix, ranges, revision, limit }: Wanted,
+  opened: InspectedSnapshot,
+  { prefix, ranges, revision, limit }: KeyQuery,
   depth: number,
   separator: string,
-): Promise<Answer> {
-  const entries = entriesOf(opened, ranges, context.signal);
+): Promise<CommandResult> {
+  const entries = readEntries(opened, ranges, context.signal);
   const { prefixes, total } = await summarize(entries, { revision, depth, separator: Buffer.from(separator) });
   const shown = prefixes.slice(0, limit);
-  const left = prefixes.length - shown.length;
+  const omitted = prefixes.length - shown.length;
   const { keys: live, liveBytes, historyBytes, historyRecords } = total;
   const takenMs = opened.snapshot.backup?.asOfMs;
   return {
@@ -124,12 +128,12 @@ async function summaryAnswer(
         ...(own === undefined ? { key: null, keyEncoding: null } : keyJson(own)),
         ...sizes,
       })),
-      more: left > 0,
+      more: omitted > 0,
       total,
     },
     text: [
       table(sizeColumns(liveBytes + historyBytes), shown),
-      left > 0 && `(${left} smaller prefixes are not shown)`,
+      omitted > 0 && `(${omitted} smaller prefixes are not shown)`,
       `${live} keys with ${formatBytes(liveBytes)}, and ${formatBytes(historyBytes)} of history in ${historyRecords} records, at revision ${revision}`,
       // An operator who is investigating NOSPACE must not delete the wrong keys because of stale data.
       takenMs !== undefined &&

@@ -6,18 +6,18 @@ import { datedChanges } from '../../changes/dated.ts';
 import type { ReadSegmentOptions } from '../../changes/read.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
 import { periodOf } from '../../catalog/find.ts';
-import { DeletionSearch, type Undone } from '../../inspect/deletions.ts';
+import { DeletionSearch, type RevisionBeforeDeletions } from '../../inspect/deletions.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyDirectory } from '../../inspect/types.ts';
-import { askedMs } from '../../restore/choose-backup.ts';
+import { requestedTimeMs } from '../../restore/choose-backup.ts';
 import { WardenError } from '../../errors.ts';
 import { command } from '../../quote.ts';
 import { textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
 import type { Invocation } from '../verb.ts';
-import type { Opened, Sources } from './shared.ts';
+import type { InspectedSnapshot, Sources } from './shared.ts';
 
 /**
  * Suggests the command that reads the last values in the change log, or the values before a deletion. This applies to a
@@ -28,7 +28,7 @@ import type { Opened, Sources } from './shared.ts';
 export async function noteNewerValue(
   invocation: Invocation,
   { key, prefix }: { readonly key: Buffer; readonly prefix: boolean },
-  { snapshot, directory }: Opened,
+  { snapshot, directory }: InspectedSnapshot,
   sources: Sources,
 ): Promise<void> {
   const { arguments: args, options, context, output } = invocation;
@@ -40,32 +40,32 @@ export async function noteNewerValue(
   if ((reference !== 'latest' && !isTime) || options['at'] !== undefined || options['revision'] !== undefined || backup === undefined)
     return;
   const own = BigInt(backup.manifest.revision);
-  const deletions = prefix && !isTime ? await deletionsIn(directory, key, own, signal) : new DeletionSearch();
+  const deletions = prefix && !isTime ? await findDeletions(directory, key, own, signal) : new DeletionSearch();
   const { segments } = await readStoredChanges(stores, cluster, signal);
   const later = segments.filter(({ lineage, last }) => lineage === backup.manifest.lineage && last > own);
   if (later.length === 0 && deletions.isEmpty) return;
   context.progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
   const note = (sentence: string): void => printNote(output, sentence);
-  const untilMs = isTime ? askedMs(reference, context.now()) : Infinity;
-  const newest = await lastValue({ key, prefix, after: own, untilMs }, later, { stores, identities, signal, note }, deletions);
+  const untilMs = isTime ? requestedTimeMs(reference, context.now()) : Infinity;
+  const newest = await findLastValueRevision({ key, prefix, after: own, untilMs }, later, { stores, identities, signal, note }, deletions);
   const put = prefix ? ['--put-prefix'] : options['put'] === true ? ['--put'] : [];
-  const commandFor = (...moment: readonly string[]): string =>
-    command('etcd-warden', 'get', 'latest', ...namedBy(invocation), ...moment, ...put);
+  const commandFor = (...selectorArgs: readonly string[]): string =>
+    command('etcd-warden', 'get', 'latest', ...targetArgs(invocation), ...selectorArgs, ...put);
   const undone = prefix && !isTime ? deletions.result() : undefined;
   if (undone !== undefined) note(undoText(undone, commandFor('--revision', String(undone.revision))));
   else if (newest !== undefined)
     note(
       `${prefix ? 'newer values are' : 'a newer value is'} in the change log: \`${commandFor(...(isTime ? ['--at', reference] : ['--revision', String(newest)]))}\``,
     );
-  else if (deletions.isUnclear && !isTime) note(whenDeleted(key));
+  else if (deletions.isUnclear && !isTime) note(deletionHint(key));
 }
 
 /** Returns the generic hint for keys whose deletion revision is unknown. */
-export function whenDeleted(key: Buffer): string {
+export function deletionHint(key: Buffer): string {
   return `the change log shows when keys were deleted: \`${command('etcd-warden', 'changes', '--since', '1d', key.toString())}\`. Then add --revision with a revision before the deletion`;
 }
 
-function undoText({ revision, deletions }: Undone, line: string): string {
+function undoText({ revision, deletions }: RevisionBeforeDeletions, line: string): string {
   return `${count(deletions, 'key')} with this prefix ${deletions === 1 ? 'was' : 'were'} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\``;
 }
 
@@ -75,16 +75,16 @@ export async function hintBeforeDeletion(
   { key, at }: { readonly key: Buffer; readonly at: bigint },
   directory: KeyDirectory,
 ): Promise<string | undefined> {
-  const undone = (await deletionsIn(directory, key, at, invocation.context.signal)).result();
-  const words = [invocation.arguments[0]!, ...namedBy(invocation), '--revision', String(undone?.revision), '--put-prefix'];
-  return undone && undoText(undone, command('etcd-warden', 'get', ...words));
+  const undone = (await findDeletions(directory, key, at, invocation.context.signal)).result();
+  const args = [invocation.arguments[0]!, ...targetArgs(invocation), '--revision', String(undone?.revision), '--put-prefix'];
+  return undone && undoText(undone, command('etcd-warden', 'get', ...args));
 }
 
 /** Builds the error for a request for a prefix whose keys were deleted. */
-export async function deletedPrefix(
+export async function deletedPrefixError(
   invocation: Invocation,
   wanted: { readonly key: Buffer; readonly at: bigint },
-  { directory, snapshot }: Opened,
+  { directory, snapshot }: InspectedSnapshot,
 ): Promise<WardenError | undefined> {
   const hint = await hintBeforeDeletion(invocation, wanted, directory);
   return hint === undefined
@@ -93,7 +93,7 @@ export async function deletedPrefix(
 }
 
 /** Collects the deletions of keys with this prefix, as far as the backup contains their history. */
-async function deletionsIn(directory: KeyDirectory, prefix: Buffer, until: bigint, signal: AbortSignal): Promise<DeletionSearch> {
+async function findDeletions(directory: KeyDirectory, prefix: Buffer, until: bigint, signal: AbortSignal): Promise<DeletionSearch> {
   const range = prefixRange(prefix);
   directory.expect?.(range);
   const search = new DeletionSearch();
@@ -109,10 +109,10 @@ async function deletionsIn(directory: KeyDirectory, prefix: Buffer, until: bigin
  * contains any trace of the key. This happens at the time of a deletion if nothing was written afterwards and the next
  * backup followed a compaction.
  */
-export async function deletionRecorded(
+export async function recordedDeletionError(
   invocation: Invocation,
   { key, at }: { readonly key: Buffer; readonly at: bigint },
-  { snapshot: { backup } }: Opened,
+  { snapshot: { backup } }: InspectedSnapshot,
   { changeStores: stores, cluster = '', identities }: Sources,
 ): Promise<WardenError | undefined> {
   const { options, context, output } = invocation;
@@ -130,17 +130,17 @@ export async function deletionRecorded(
   for await (const { kept } of found) last = kept;
   if (last?.tombstone !== true) return undefined;
   return new WardenError('nothing-found', `${name} was deleted at revision ${last.main}`, {
-    hint: `to see the last value: \`${command('etcd-warden', 'get', 'latest', ...namedBy(invocation), '--revision', String(last.main - 1n))}\``,
+    hint: `to see the last value: \`${command('etcd-warden', 'get', 'latest', ...targetArgs(invocation), '--revision', String(last.main - 1n))}\``,
   });
 }
 
 /** Returns the arguments that name the key or object on the command line. */
-function namedBy(invocation: Invocation): readonly string[] {
+function targetArgs(invocation: Invocation): readonly string[] {
   const namespace = textOption(invocation, 'namespace');
   return [...invocation.arguments.slice(1), ...(namespace === undefined ? [] : ['-n', namespace])];
 }
 
-interface Wanted {
+interface LastValueQuery {
   readonly key: Buffer;
   readonly prefix: boolean;
   readonly after: bigint;
@@ -151,16 +151,16 @@ interface Wanted {
  * Finds the revision of the last value. Deletions after that revision are what the user wants to undo.
  * @param deletions receives every change that is found
  */
-async function lastValue(
-  { key, prefix, after, untilMs }: Wanted,
+async function findLastValueRevision(
+  { key, prefix, after, untilMs }: LastValueQuery,
   segments: readonly StoredSegment[],
   reading: ReadSegmentOptions,
   deletions: DeletionSearch,
 ): Promise<bigint | undefined> {
   let newest: bigint | undefined;
   const found = datedChanges(segments, reading, ({ main, tombstone }, record) => {
-    const isMeant = prefix ? record.key.subarray(0, key.length).equals(key) : record.key.equals(key);
-    if (!isMeant || main <= after) return undefined;
+    const matches = prefix ? record.key.subarray(0, key.length).equals(key) : record.key.equals(key);
+    if (!matches || main <= after) return undefined;
     if (prefix) deletions.add({ main, tombstone, version: record.version });
     return tombstone ? undefined : main;
   });

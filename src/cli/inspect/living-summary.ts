@@ -5,41 +5,41 @@ import { accessOf } from '../../etcd/access.ts';
 import { chooseMembers } from '../../etcd/choose.ts';
 import type { LiveLimits } from '../../etcd/live-data.ts';
 import { LiveRange } from '../../etcd/live-range.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { liveSide } from '../../inspect/live.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
-import type { LivingOf } from '../../writers/living.ts';
-import { readLiving } from '../../writers/read-living.ts';
+import type { LiveKeyRow } from '../../writers/living.ts';
+import { tallyLiveKeys } from '../../writers/read-living.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, labelled, times } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { rangesOf, type Target } from './objects.ts';
-import { leftText, originColumns, originJson } from './origins.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { resolveRanges, type Target } from './objects.ts';
+import { omittedText, originColumns, originJson } from './origins.ts';
 import { keyJson } from './shared.ts';
 import type { SummaryOptions } from './summary-options.ts';
 
 /** A user is waiting for the result. On larger clusters, whatever cannot be read in time is estimated. */
-const LIMITS: LiveLimits = { mostBytes: Infinity, mostMs: 60_000, prefixes: 5_000, estimateMs: 20_000 };
+const LIMITS: LiveLimits = { maxBytes: Infinity, maxMs: 60_000, prefixes: 5_000, estimateMs: 20_000 };
 
 /** @throws WardenError if the cluster cannot be queried */
-export async function livingSummary(
+export async function summarizeLiveKeys(
   { loaded, context }: Invocation,
   target: Target,
   { limit, depth, separator }: SummaryOptions,
-): Promise<Answer> {
+): Promise<CommandResult> {
   const { signal, logger, config, progress } = context;
   const access = accessOf(clusterOf(config, chosenCluster(loaded)));
-  const [source] = chooseMembers(await lookAtCluster(access, { signal, logger }), 'follower');
+  const [source] = chooseMembers(await probeCluster(access, { signal, logger }), 'follower');
   if (source === undefined) throw new WardenError('unreachable', `no member of ${access.name} responds`);
   const { endpoint, name } = source.status;
   progress({ step: 'read', message: `reading the live keys of ${name || endpoint}` });
   const levels = { depth, separator: Buffer.from(separator) };
-  const ranges = await rangesIn(access, target, signal);
-  const { tally, amount } = await readLiving(access, endpoint, { levels, limits: LIMITS, ranges }, signal);
+  const ranges = await resolveLiveRanges(access, target, signal);
+  const { tally, amount } = await tallyLiveKeys(access, endpoint, { levels, limits: LIMITS, ranges }, signal);
   const { rows, total } = tally.result();
   const shown = rows.slice(0, limit);
   const { key = Buffer.alloc(0), certain } = target;
@@ -58,7 +58,7 @@ export async function livingSummary(
     },
     text: [
       table(COLUMNS, shown),
-      leftText(rows.length - shown.length),
+      omittedText(rows.length - shown.length),
       `${count(total.keys, 'key')} with ${formatBytes(total.bytes)}, written ${times(total.writes)}`,
       labelled('note', [
         ...(amount.whole ? [] : ['not all data could be read in time, so these numbers are estimated from a few keys of each prefix']),
@@ -69,19 +69,19 @@ export async function livingSummary(
 }
 
 /** Kubernetes names can be resolved to key ranges only by reading keys from the cluster. */
-async function rangesIn(access: ClusterAccess, target: Target, signal: AbortSignal): Promise<readonly KeyRange[]> {
+async function resolveLiveRanges(access: ClusterAccess, target: Target, signal: AbortSignal): Promise<readonly KeyRange[]> {
   if (!target.certain) return [prefixRange(target.key ?? Buffer.alloc(0))];
   const live = new LiveRange(access);
   try {
-    return (await rangesOf(target, [{ keys: liveSide(live), name: 'the cluster' }], signal)).ranges;
+    return (await resolveRanges(target, [{ keys: liveSide(live), name: 'the cluster' }], signal)).ranges;
   } finally {
     live.close();
   }
 }
 
-const COLUMNS: readonly Column<LivingOf>[] = [
+const COLUMNS: readonly Column<LiveKeyRow>[] = [
   { title: 'WRITES', type: 'number', value: 'writes' },
   { title: 'WRITTEN', type: 'bytes', value: 'writtenBytes' },
   { title: 'SIZE', type: 'bytes', value: 'bytes' },
-  ...originColumns<LivingOf>(),
+  ...originColumns<LiveKeyRow>(),
 ];

@@ -4,26 +4,29 @@ import { isFileReference } from '../../inspect/open.ts';
 import { command } from '../../quote.ts';
 import { revisionOption, textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { selectorFor, type MomentSelector } from '../restore/moment-selector.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { isPut, type Opened, type Sources, withSnapshot, withSources } from './shared.ts';
+import { selectorFor, type RecoveryPointSelector } from '../restore/moment-selector.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { isPut, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
 
 /** Opens the snapshot named by the first argument, or the point in time given by `--at` or `--revision`. */
-export async function inspect(invocation: Invocation, work: (opened: Opened, sources: Sources) => Promise<Answer>): Promise<Answer> {
+export async function inspect(
+  invocation: Invocation,
+  work: (opened: InspectedSnapshot, sources: Sources) => Promise<CommandResult>,
+): Promise<CommandResult> {
   const [reference = ''] = invocation.arguments;
   const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
   return withSources(invocation, [reference], (sources) =>
-    withMoment(invocation, sources, reference, selection, (opened) => work(opened, sources)),
+    withRecoveryPoint(invocation, sources, reference, selection, (opened) => work(opened, sources)),
   );
 }
 
 /** @param reference the backup to open if no point in time is selected */
-export async function withMoment<Result>(
+export async function withRecoveryPoint<Result>(
   invocation: Invocation,
   sources: Sources,
   reference: string,
-  selection: MomentSelector,
-  work: (opened: Opened) => Promise<Result>,
+  selection: RecoveryPointSelector,
+  work: (opened: InspectedSnapshot) => Promise<Result>,
 ): Promise<Result> {
   const { catalog, stores, changeStores, identities, cluster } = sources;
   const selector = selectorFor(reference, selection, catalog);
@@ -33,27 +36,27 @@ export async function withMoment<Result>(
     return withSnapshot(invocation, sources, reference, work);
   const { context, output } = invocation;
   const { signal } = context;
-  const { chooseMoment } = await import('../../restore/changes/choose.ts');
-  const { openMoment } = await import('../../restore/changes/open.ts');
+  const { chooseRecoveryPoint } = await import('../../restore/changes/choose.ts');
+  const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
   const note = (sentence: string): void => printNote(output, sentence);
   const store = textOption(invocation, 'store');
   const reading = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
-  const commandFor = (...words: readonly string[]): string => command('etcd-warden', 'keys', ...words);
+  const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
   const named = selector ?? { reference: findBackup(catalog, reference).id };
-  const chosen = await chooseMoment({ ...catalog, trust }, named, { ...reading, now: context.now(), command: commandFor });
+  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, { ...reading, now: context.now(), command: commandFor });
   for (const each of chosen.notes) note(each);
   const { backup, revision } = chosen;
-  const whole = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };
-  const moment = chosen.moment ?? whole;
-  if (moment === undefined)
+  const entireBackup = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };
+  const point = chosen.moment ?? entireBackup;
+  if (point === undefined)
     return withSnapshot(invocation, sources, backup.id, (opened) =>
       work(revision === undefined ? opened : { ...opened, held: { ...opened.held, last: revision } }),
     );
   const inputs = { stores, changeStores: reading.stores, identities, store, note };
-  const opened = await openMoment(moment, inputs, context);
+  const opened = await openRecoveryPoint(point, inputs, context);
   try {
-    const compacted = BigInt(moment.backup.manifest.compactRevision);
-    return await work({ ...opened, indexed: false, held: { first: compacted > 1n ? compacted : 1n, last: revision ?? moment.revision } });
+    const compacted = BigInt(point.backup.manifest.compactRevision);
+    return await work({ ...opened, indexed: false, held: { first: compacted > 1n ? compacted : 1n, last: revision ?? point.revision } });
   } finally {
     await opened.close();
   }

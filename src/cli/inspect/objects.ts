@@ -19,31 +19,31 @@ export interface Target {
 }
 
 /** @throws WardenError `usage` */
-export function targetOf(invocation: Invocation, words: readonly string[]): Target {
+export function targetOf(invocation: Invocation, args: readonly string[]): Target {
   const { options } = invocation;
   // In kubectl, `-n=shop` is the same as `-n shop`.
   const namespace = textOption(invocation, 'namespace')?.replace(/^=/u, '');
-  const everywhere = options['allNamespaces'] === true;
-  const certain = namespace !== undefined || everywhere || words.length > 1;
-  if (namespace !== undefined && everywhere) throw usageError('--namespace does not work with --all-namespaces');
+  const allNamespaces = options['allNamespaces'] === true;
+  const certain = namespace !== undefined || allNamespaces || args.length > 1;
+  if (namespace !== undefined && allNamespaces) throw usageError('--namespace does not work with --all-namespaces');
   if (namespace !== undefined && !/^[\w.-]+$/u.test(namespace))
     throw usageError(`${JSON.stringify(namespace)} is not a valid namespace`, 'etcd-warden keys latest -n kube-system');
   if (options['base64Key'] === true && certain) throw usageError('--base64-key works only with a key, not with Kubernetes object names');
   const selection =
-    options['base64Key'] === true ? undefined : parseSelection(words, everywhere ? undefined : (namespace ?? DEFAULT_NAMESPACE));
+    options['base64Key'] === true ? undefined : parseSelection(args, allNamespaces ? undefined : (namespace ?? DEFAULT_NAMESPACE));
   if (selection === undefined && certain)
     throw usageError(
-      `${words.join(' ')} is not a kubectl-style object name`,
+      `${args.join(' ')} is not a kubectl-style object name`,
       'for example: deployment/web, deployment web, configmaps, or no name for all objects',
     );
-  if (selection?.name !== undefined && everywhere)
+  if (selection?.name !== undefined && allNamespaces)
     throw usageError(
       '--all-namespaces does not work with the name of a single object',
-      `specify its namespace: ${words.join(' ')} -n NAMESPACE`,
+      `specify its namespace: ${args.join(' ')} -n NAMESPACE`,
     );
   const manifest = options['yaml'] === true || options['asStored'] === true;
   return {
-    key: words.length === 1 ? keyArgument(invocation, words[0]) : undefined,
+    key: args.length === 1 ? keyArgument(invocation, args[0]) : undefined,
     selection,
     certain: certain || (manifest && selection !== undefined),
   };
@@ -85,35 +85,35 @@ export async function locateOne(
 }
 
 async function isKind({ kinds: [kind = ''] }: ObjectSelection, side: DiffSide, signal: AbortSignal): Promise<boolean> {
-  const { kindsNamed } = await import('../../inspect/objects/kinds.ts');
-  for await (const _ of kindsNamed(kind, side, signal)) return true;
+  const { findKinds } = await import('../../inspect/objects/kinds.ts');
+  for await (const _ of findKinds(kind, side, signal)) return true;
   return false;
 }
 
 /** Builds the error for a Kubernetes object that is not in the data. Returns undefined for other keys. */
-export async function missingObject(
+export async function missingObjectError(
   located: Located,
   side: DiffSide,
   source: string,
   signal: AbortSignal,
 ): Promise<WardenError | undefined> {
   if (located.key === undefined || located.object === undefined) return undefined;
-  const { objectMissing } = await import('../../inspect/objects/find.ts');
-  return objectMissing(located.object, located.selection!, source, side, signal);
+  const { objectMissingError } = await import('../../inspect/objects/find.ts');
+  return objectMissingError(located.object, located.selection!, source, side, signal);
 }
 
 /**
  * Resolves the arguments to key ranges: either the keys with this prefix, or Kubernetes objects.
  * @param sides one side, or the two sides of a comparison
  */
-export async function rangesOf(
+export async function resolveRanges(
   { key = Buffer.alloc(0), selection, certain }: Target,
   sides: readonly { readonly keys: DiffSide; readonly name: string }[],
   signal: AbortSignal,
 ): Promise<{ readonly ranges: readonly KeyRange[]; readonly kubernetes: boolean }> {
   const prefix = { ranges: [prefixRange(key)], kubernetes: false };
   if (selection === undefined || (!certain && selection.kinds.length === 0)) return prefix;
-  const [{ findObject, unknownKind }, { foldersOf, hasKeys }] = await Promise.all([
+  const [{ findObject, unknownKind }, { findResourceRanges, hasKeys }] = await Promise.all([
     import('../../inspect/objects/find.ts'),
     import('../../inspect/objects/folders.ts'),
   ]);
@@ -125,7 +125,7 @@ export async function rangesOf(
       const object = selection.name === undefined ? undefined : await findObject(selection, keys, signal);
       if (selection.name !== undefined && object === undefined) throw unknownKind(selection.kinds[0]!, name);
       const ranges =
-        object === undefined ? (await foldersOf(selection, keys, name, signal)).map(({ range }) => range) : [onlyKey(object.key)];
+        object === undefined ? (await findResourceRanges(selection, keys, name, signal)).map(({ range }) => range) : [onlyKey(object.key)];
       for (const range of ranges) found.set(range.from!.toString('latin1'), range);
     } catch (thrown) {
       const error = asError(thrown);

@@ -31,6 +31,6 @@ export function originJson(origin: Origin | undefined): Record<string, unknown> 
 
 const NO_OBJECT = { kind: undefined, namespace: undefined, writer: undefined };
 
-export function leftText(left: number): Text {
-  return left > 0 && `(${left} smaller rows are not shown)`;
+export function omittedText(omitted: number): Text {
+  return omitted > 0 && `(${omitted} smaller rows are not shown)`;
 }

@@ -1,11 +1,11 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
-import { seenOf } from '../../backup/generation.ts';
+import { observedClusterOf } from '../../backup/generation.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/keys.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import { identityKey, ownKeys } from '../../etcd/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { displayKey } from '../../inspect/display/text.ts';
@@ -15,16 +15,16 @@ import { clusterProblem, historyProblem, keysProblem, warningsOf } from '../../i
 import { leaseAfter, planPut } from '../../inspect/put/plan.ts';
 import type { Change, Put, PutPlan } from '../../inspect/put/types.ts';
 import { prefixRange } from '../../inspect/range.ts';
-import { type SameEtcd, sameEtcd } from '../../inspect/same-etcd.ts';
+import { type SameEtcd, checkSameEtcd } from '../../inspect/same-etcd.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { confirm } from '../output/ask.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
-import { keepWorkingWithoutReader } from '../output/terminal.ts';
+import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import { count, labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { keyJson, leaseJson } from './shared.ts';
 
 interface PutTask {
@@ -40,7 +40,7 @@ interface PutTask {
 const PREVIEW_CHARACTERS = 60;
 
 /** Throws only before the first key is written. Later failures are reported in the result. */
-export async function putKeys(invocation: Invocation, task: PutTask): Promise<Answer> {
+export async function putKeys(invocation: Invocation, task: PutTask): Promise<CommandResult> {
   const { options, context, loaded, json, output } = invocation;
   const { snapshot } = task;
   const { signal, progress, logger } = context;
@@ -56,13 +56,13 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
     refusals.push(refusal);
   };
   progress({ step: 'status', message: 'querying the members of the running cluster' });
-  const view = await lookAtCluster(access, { signal, logger });
+  const view = await probeCluster(access, { signal, logger });
   check(clusterProblem(view, snapshot.backup, permissions));
   const client = new KeysClient(access);
   try {
-    const same = await sameAsBackedUp(client, cluster, view, task, signal);
+    const same = await checkSameHistory(client, cluster, view, task, signal);
     check(historyProblem(same, snapshot, permissions));
-    const plan = await planned(client, invocation, task, ownKeys(cluster.keyPrefix));
+    const plan = await buildPlan(client, invocation, task, ownKeys(cluster.keyPrefix));
     check(keysProblem(plan, permissions));
     const result: Result = {
       plan,
@@ -79,7 +79,7 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
     const confirmed = options['yes'] === true;
     if (!confirmed && !json) output.err(render(planText(result), output.errWidth));
     await confirm(invocation, `put ${count(changes.length, 'key')}`);
-    keepWorkingWithoutReader();
+    keepRunningOnClosedPipe();
     await client.probe(
       changes.map(({ entry }) => entry.key),
       signal,
@@ -107,7 +107,7 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
 }
 
 /** Skips the comparison if the cluster IDs differ, which is already conclusive. */
-async function sameAsBackedUp(
+async function checkSameHistory(
   live: KeysClient,
   { keyPrefix }: ClusterConfig,
   view: ClusterView,
@@ -117,12 +117,12 @@ async function sameAsBackedUp(
   const manifest = snapshot.backup?.manifest;
   if (manifest?.clusterId !== hex(view.clusterId)) return { kind: 'unknown' };
   const revision = BigInt(manifest.revision);
-  const { revision: reached } = seenOf(view);
+  const { revision: reached } = observedClusterOf(view);
   if (reached < revision) return { kind: 'other', why: `the cluster is at revision ${reached}, the backup at ${revision}` };
-  return sameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
+  return checkSameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
 }
 
-async function planned(
+async function buildPlan(
   live: KeysClient,
   invocation: Invocation,
   { key, prefix, at, directory, snapshot }: PutTask,
@@ -153,13 +153,13 @@ async function planned(
     throw new WardenError('refused', `${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, {
       hint: 'the cluster does not need this key',
     });
-  const { hintBeforeDeletion, whenDeleted } = await import('./later-changes.ts');
+  const { hintBeforeDeletion, deletionHint } = await import('./later-changes.ts');
   const deleted = prefix ? await hintBeforeDeletion(invocation, { key, at }, directory) : undefined;
   throw new WardenError(
     'nothing-found',
     `${snapshot.name} has no key ${prefix ? 'with the prefix ' : ''}${displayKey(key)} at revision ${at}`,
     {
-      hint: deleted ?? whenDeleted(key),
+      hint: deleted ?? deletionHint(key),
     },
   );
 }

@@ -8,7 +8,7 @@ const NOW = new Date('2026-11-22T10:00:00Z');
 function since(text: string) {
   const output = recordedOutput();
   const ms = sinceOption({ options: { since: text }, context: { now: () => NOW }, output } as unknown as Invocation);
-  return { time: new Date(ms!).toISOString(), said: output.said };
+  return { time: new Date(ms!).toISOString(), said: output.errLines };
 }
 
 test('a --since in the future may be local time, so a note explains the time zone', () => {

@@ -1,8 +1,8 @@
 /** The part of the change log that the arguments and flags of `changes` select. */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { periodOf } from '../../catalog/find.ts';
 import type { Dated } from '../../changes/dated.ts';
-import { changesSince, type Gap } from '../../changes/since.ts';
+import { readChangesSince, type Gap } from '../../changes/since.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
 import { parseDuration } from '../../config/units.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -15,11 +15,11 @@ import { textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { storesNamed, withCatalog } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { rangesOf, type Target } from './objects.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { resolveRanges, type Target } from './objects.ts';
 import { keyJson, type Sources, withSnapshot } from './shared.ts';
 
-export interface RecordedSince {
+export interface ChangeLogSelection {
   /** The leading fields of the JSON output. */
   readonly head: { readonly cluster: string; readonly since: string | null; readonly prefix: unknown };
   readonly segments: readonly StoredSegment[];
@@ -29,7 +29,7 @@ export interface RecordedSince {
   readonly read: <Kept>(keep: (revision: Revision, record: KeyValue) => Kept | undefined) => AsyncGenerator<Dated<Kept>>;
 }
 
-export interface WantedChanges {
+export interface ChangeQuery {
   readonly target: Target;
   readonly sinceMs: number | undefined;
 }
@@ -38,11 +38,11 @@ export interface WantedChanges {
  * @param work its `open` argument resolves the selected keys, and throws `nothing-found` for an unknown Kubernetes kind
  * @throws WardenError `nothing-found` if there is no change log
  */
-export async function withRecordedSince(
+export async function withChangeLog(
   invocation: Invocation,
-  { target, sinceMs }: WantedChanges,
-  work: (open: () => Promise<RecordedSince>) => Promise<Answer>,
-): Promise<Answer> {
+  { target, sinceMs }: ChangeQuery,
+  work: (open: () => Promise<ChangeLogSelection>) => Promise<CommandResult>,
+): Promise<CommandResult> {
   const { output, context } = invocation;
   const { signal } = context;
   const { key: prefix = Buffer.alloc(0) } = target;
@@ -57,11 +57,11 @@ export async function withRecordedSince(
           hint: 'the daemon records the change log if `changes.keep` is set',
         });
       const note = (sentence: string): void => printNote(output, sentence);
-      const identities = await identityFor(settings);
+      const identities = await loadIdentities(settings);
       const sources = { cluster, catalog, stores: read.stores, changeStores: all, identities };
       const gaps: Gap[] = [];
       return work(async () => {
-        const ranges = target.certain ? await rangesOfObjects(invocation, sources, target) : [prefixRange(prefix)];
+        const ranges = target.certain ? await resolveObjectRanges(invocation, sources, target) : [prefixRange(prefix)];
         return {
           head: {
             cluster,
@@ -71,7 +71,7 @@ export async function withRecordedSince(
           segments,
           gaps,
           read: (keep) =>
-            changesSince(
+            readChangesSince(
               segments,
               { lineages: catalog.generations.map(({ lineage }) => lineage), sinceMs },
               { stores, identities, signal, note },
@@ -94,11 +94,11 @@ function gapText({ after, before, reason }: Gap): string {
 }
 
 /** Uses the newest backup to determine the keys under which objects of this kind are stored. */
-async function rangesOfObjects(invocation: Invocation, sources: Sources, target: Target): Promise<readonly KeyRange[]> {
+async function resolveObjectRanges(invocation: Invocation, sources: Sources, target: Target): Promise<readonly KeyRange[]> {
   return withSnapshot(invocation, sources, 'latest', async ({ directory, held, snapshot }) => {
     directory.expect?.({});
     const side = { keys: snapshotSide(directory, held.last), name: snapshot.name };
-    return (await rangesOf(target, [side], invocation.context.signal)).ranges;
+    return (await resolveRanges(target, [side], invocation.context.signal)).ranges;
   });
 }
 

@@ -6,7 +6,7 @@ import type { StoredSegment } from '../../changes/stored.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import type { KeyRevision } from '../../inspect/types.ts';
 
-export interface RecordedChanges {
+export interface KeyChanges {
   readonly revisions: readonly KeyRevision[];
   /** The time marks before and after each change. */
   readonly marks: RevisionMark[];
@@ -15,12 +15,12 @@ export interface RecordedChanges {
 }
 
 /** @param segments must belong to one lineage */
-export async function changesOfKey(
+export async function readKeyChanges(
   key: Buffer,
   segments: readonly StoredSegment[],
   reading: ReadSegmentOptions,
   preview: (value: Buffer) => string | undefined,
-): Promise<RecordedChanges> {
+): Promise<KeyChanges> {
   const revisions: KeyRevision[] = [];
   const marks: RevisionMark[] = [];
   const previews = new Map<string, string>();

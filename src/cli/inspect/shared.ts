@@ -1,13 +1,13 @@
 /** Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON. */
 import { isUtf8 } from 'node:buffer';
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import { usageError } from '../../errors.ts';
-import { directoryOf } from '../../inspect/directory.ts';
+import { openKeyDirectory } from '../../inspect/directory.ts';
 import type { ShownValue } from '../../inspect/display/value.ts';
 import { isFileReference, openSnapshot } from '../../inspect/open.ts';
-import { heldRevisions, type HeldRevisions } from '../../inspect/state.ts';
+import { readRevisionRange, type RevisionRange } from '../../inspect/state.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { Store } from '../../store/types.ts';
 import { textOption } from '../options.ts';
@@ -15,7 +15,7 @@ import { nullable } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
@@ -31,11 +31,11 @@ export interface Sources {
   readonly identities: readonly string[] | undefined;
 }
 
-export interface Opened {
+export interface InspectedSnapshot {
   readonly snapshot: OpenedSnapshot;
   readonly directory: KeyDirectory;
   readonly indexed: boolean;
-  readonly held: HeldRevisions;
+  readonly held: RevisionRange;
 }
 
 /** Whether the command writes keys from the backup to the cluster. */
@@ -47,8 +47,8 @@ export function isPut({ options }: Pick<Invocation, 'options'>): boolean {
 export async function withSources(
   invocation: Invocation,
   references: readonly string[],
-  work: (sources: Sources) => Promise<Answer>,
-): Promise<Answer> {
+  work: (sources: Sources) => Promise<CommandResult>,
+): Promise<CommandResult> {
   if (references.includes(LIVE))
     throw usageError(
       'only `get` and `diff` can read the running cluster',
@@ -61,7 +61,7 @@ export async function withSources(
       catalog: undefined,
       stores: [],
       changeStores: [],
-      identities: await identityFor(settingsForFile(invocation.loaded)),
+      identities: await loadIdentities(settingsForFile(invocation.loaded)),
     });
   }
   return withCatalog(
@@ -70,7 +70,7 @@ export async function withSources(
       const { stores, cluster, settings, catalog } = read;
       storesNamed(invocation, stores);
       return withChangeStores(invocation, read, async (changeStores) =>
-        work({ cluster, catalog, stores, changeStores, identities: await identityFor(settings) }),
+        work({ cluster, catalog, stores, changeStores, identities: await loadIdentities(settings) }),
       );
     },
     { signed: isPut(invocation) },
@@ -81,17 +81,17 @@ export async function withSnapshot<Result>(
   invocation: Invocation,
   sources: Sources,
   reference: string,
-  work: (opened: Opened) => Promise<Result>,
+  work: (opened: InspectedSnapshot) => Promise<Result>,
 ): Promise<Result> {
   const { signal, progress, config } = invocation.context;
   const note = (sentence: string): void => printNote(invocation.output, sentence);
   const { identities, catalog } = sources;
-  const common = { identities, signal, note, progress, scratchFolder: scratchFolder(config), signedObjects: catalog?.signedObjects };
+  const common = { identities, signal, note, progress, scratchDirectory: scratchDirectory(config), signedObjects: catalog?.signedObjects };
   const snapshot = await openSnapshot(reference, { ...sources, ...common, store: textOption(invocation, 'store') });
   try {
-    const held = await heldRevisions(snapshot, signal);
+    const held = await readRevisionRange(snapshot, signal);
     if (held.newer !== undefined) note(`${snapshot.name} may contain more than is shown: ${held.newer}`);
-    const { directory, indexed } = await directoryOf(snapshot, common);
+    const { directory, indexed } = await openKeyDirectory(snapshot, common);
     try {
       return await work({ snapshot, directory, indexed, held });
     } finally {
@@ -134,7 +134,7 @@ export function valueJson(value: Buffer, { masked, content, kubernetes, sealedBy
   };
 }
 
-export function snapshotJson({ snapshot, held, indexed }: Opened): Record<string, unknown> {
+export function snapshotJson({ snapshot, held, indexed }: InspectedSnapshot): Record<string, unknown> {
   const { name, store, backup } = snapshot;
   const { first: firstRevision, last: revision } = held;
   return nullable({ name, store: store?.name, time: backup?.manifest.time, firstRevision, revision, indexed });

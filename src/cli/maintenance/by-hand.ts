@@ -5,9 +5,9 @@ import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { maintain, type MaintainRequest, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
 import type { Plan, Policy } from '../../maintenance/planner/types.ts';
-import { type HandWork, wayOutOfNoSpace } from '../../maintenance/planner/way-out.ts';
-import { mayPass, restsOf } from '../../maintenance/round.ts';
-import type { ActionResult, RoundResult, Sight } from '../../maintenance/types.ts';
+import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/way-out.ts';
+import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
+import type { ActionResult, RoundResult, Observation } from '../../maintenance/types.ts';
 import { command } from '../../quote.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { confirm } from '../output/ask.ts';
@@ -18,60 +18,64 @@ import { type Column, table } from '../output/table.ts';
 import { count, render, type Text } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { actionText, memberName, planJson, planText, refusalsText, stopsOf } from './plan.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { actionText, memberName, planJson, planText, refusalsText, outagesOf } from './plan.ts';
 
 /** Tests substitute their own implementation. */
 export interface MaintenanceJobs {
-  preview(request: MaintainRequest, context: JobContext): Promise<{ readonly sight: Sight; readonly plan: Plan }>;
+  preview(request: MaintainRequest, context: JobContext): Promise<{ readonly observation: Observation; readonly plan: Plan }>;
   maintain(request: MaintainRequest, context: JobContext): Promise<RoundResult>;
 }
 
 /** @throws WardenError `refused` without confirmation, `interrupted`, and the errors of the jobs */
-export async function maintainByHand(
+export async function runManualMaintenance(
   invocation: Invocation,
-  work: HandWork,
+  work: ManualWork,
   jobs: MaintenanceJobs = { preview: previewMaintenance, maintain },
-): Promise<Answer> {
+): Promise<CommandResult> {
   const { context, loaded, options } = invocation;
   const cluster = chosenCluster(loaded);
-  const request: MaintainRequest = { cluster, work, elected: false, byHand: true };
+  const request: MaintainRequest = { cluster, work, elected: false, manual: true };
   context.progress({ step: 'look', message: `probing the members of ${cluster}` });
-  const { sight, plan } = await jobs.preview(request, context);
+  const { observation, plan } = await jobs.preview(request, context);
   const yes = options['yes'] === true;
   const { maintenance } = clusterOf(loaded.config, cluster);
-  const remarks = [restsText({ maintenance }, plan), warningsOf(request, sight, plan)];
-  const cure = cureText(request, sight, policyOf(maintenance, true));
-  if (options['dryRun'] === true) return dryRun(request, sight, plan, { yes, remarks, cure });
+  const notices = [settleTimeText({ maintenance }, plan), warningsOf(request, observation, plan)];
+  const recoveryHint = noSpaceRecoveryText(request, observation, policyOf(maintenance, true));
+  if (options['dryRun'] === true) return dryRun(request, observation, plan, { yes, remarks: notices, nospaceRecovery: recoveryHint });
   // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
-  if (plan.action === undefined && !(yes && mayPass(plan))) {
+  if (plan.action === undefined && !(yes && isWorthWaiting(plan))) {
     const outcome = plan.complete ? 'nothing' : 'refused';
-    const answer = roundAnswer({ cluster, outcome, actions: [], plan, failure: undefined }, sight, cure);
-    return plan.complete ? answer : withNextSteps(answer, invocation);
+    const commandResult = roundCommandResult({ cluster, outcome, actions: [], plan, failure: undefined }, observation, recoveryHint);
+    return plan.complete ? commandResult : withNextSteps(commandResult, invocation);
   }
-  await confirmPlan(invocation, sight, plan, remarks);
+  await confirmPlan(invocation, observation, plan, notices);
   // etcd finishes a defragmentation even if this command is interrupted.
-  let frozen: string | undefined;
+  let paused: string | undefined;
   const progress: JobContext['progress'] = (event) => {
-    frozen = event.step === 'defrag' && event.finished !== true ? (event.subject ?? 'a member') : undefined;
+    paused = event.step === 'defrag' && event.finished !== true ? (event.subject ?? 'a member') : undefined;
     context.progress(event);
   };
   try {
-    return roundAnswer(await jobs.maintain(request, { ...context, progress }), sight, cure);
+    return roundCommandResult(await jobs.maintain(request, { ...context, progress }), observation, recoveryHint);
   } catch (error) {
-    throw context.signal.aborted ? interrupted(error, context.signal.reason, frozen) : error;
+    throw context.signal.aborted ? interrupted(error, context.signal.reason, paused) : error;
   }
 }
 
 /** Exits with code 14 or 11 if a rule blocks every step. */
 function dryRun(
   request: MaintainRequest,
-  sight: Sight,
+  observation: Observation,
   plan: Plan,
-  { yes, remarks, cure }: { readonly yes: boolean; readonly remarks: Text; readonly cure: Text },
-): Answer {
+  {
+    yes,
+    remarks: notices,
+    nospaceRecovery: recoveryHint,
+  }: { readonly yes: boolean; readonly remarks: Text; readonly nospaceRecovery: Text },
+): CommandResult {
   const { cluster } = request;
-  const { state, notes } = sight;
+  const { state, notes } = observation;
   const outcome =
     plan.cannotEndNospace === true ? 'refused' : plan.action !== undefined ? 'planned' : plan.complete ? 'nothing' : 'refused';
   const result = {
@@ -98,9 +102,9 @@ function dryRun(
     },
     text: [
       `cluster ${cluster} (${state.clusterId}): ${result}`,
-      planText(sight, plan),
-      remarks,
-      cure,
+      planText(observation, plan),
+      notices,
+      recoveryHint,
       rulesTable(plan.gates),
       !yes &&
         plan.gates.some(({ verdict }) => verdict === 'overridden') && ['', 'rules marked `overridden` need your confirmation, or --yes'],
@@ -108,40 +112,40 @@ function dryRun(
   };
 }
 
-async function confirmPlan(invocation: Invocation, sight: Sight, plan: Plan, remarks: Text): Promise<void> {
+async function confirmPlan(invocation: Invocation, observation: Observation, plan: Plan, notices: Text): Promise<void> {
   const { options, json, output, context } = invocation;
-  const { state } = sight;
+  const { state } = observation;
   if (!json && !(options['yes'] === true && options['quiet'] === true))
-    output.err(render([planText(sight, plan), remarks], output.errWidth));
+    output.err(render([planText(observation, plan), notices], output.errWidth));
   const first = plan.action === undefined ? '' : actionText(plan.action, state);
   const what = `${first}${plan.steps.length > 1 ? ` and ${count(plan.steps.length - 1, 'more step')}` : ''}`;
-  const stops = stopsOf(plan, state);
-  const frozen = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [memberName(state, action.member)] : []));
+  const outages = outagesOf(plan, state);
+  const paused = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [memberName(state, action.member)] : []));
   const question = [
-    ...(stops.length === 0 ? [] : ['THE WHOLE CLUSTER WILL BE UNAVAILABLE (see above).']),
-    `${what}${frozen.length === 0 ? '' : `, pausing ${frozen.join(', then ')}`}?`,
+    ...(outages.length === 0 ? [] : ['THE WHOLE CLUSTER WILL BE UNAVAILABLE (see above).']),
+    `${what}${paused.length === 0 ? '' : `, pausing ${paused.join(', then ')}`}?`,
   ].join(' ');
-  await confirm(invocation, [what, ...stops].join('; '), question).catch((error: unknown) => {
+  await confirm(invocation, [what, ...outages].join('; '), question).catch((error: unknown) => {
     throw context.signal.aborted ? interrupted(error, context.signal.reason, undefined) : error;
   });
 }
 
-function isCure({ work }: MaintainRequest): boolean {
+function isNoSpaceRecovery({ work }: MaintainRequest): boolean {
   return work.kind === 'defrag' && work.members === 'all' && !work.worthwhile;
 }
 
-function hasNoSpace({ state }: Sight): boolean {
+function hasNoSpace({ state }: Observation): boolean {
   return state.alarms.some(({ type }) => type === 'NOSPACE');
 }
 
 /** Points to NOSPACE recovery. Otherwise a command could report only "nothing to do" while NOSPACE is active. */
-function cureText(request: MaintainRequest, sight: Sight, policy: Policy): Text {
-  if (request.work.kind === 'disarm' || isCure(request) || !hasNoSpace(sight)) return undefined;
-  const way = wayOutOfNoSpace(sight.state, policy);
+function noSpaceRecoveryText(request: MaintainRequest, observation: Observation, policy: Policy): Text {
+  if (request.work.kind === 'disarm' || isNoSpaceRecovery(request) || !hasNoSpace(observation)) return undefined;
+  const recovery = recoveryAdviceOf(observation.state, policy);
   const hint =
-    way.kind === 'command'
-      ? `run \`${command('etcd-warden', ...way.words)}\`, which compacts, defragments and disarms`
-      : way.kind === 'decision' && way.refusals[0]?.message;
+    recovery.kind === 'command'
+      ? `run \`${command('etcd-warden', ...recovery.args)}\`, which compacts, defragments and disarms`
+      : recovery.kind === 'decision' && recovery.refusals[0]?.message;
   return [
     'warning: NOSPACE is active, so etcd rejects writes. This command does not clear the alarm',
     hint !== false && hint !== undefined && hintLine(hint),
@@ -149,26 +153,26 @@ function cureText(request: MaintainRequest, sight: Sight, policy: Policy): Text 
 }
 
 /** Announces the settle time, so that a wait of half a minute does not look like a hang. */
-function restsText({ maintenance }: Pick<ClusterConfig, 'maintenance'>, plan: Plan): Text {
-  const ms = restsOf(plan, policyOf(maintenance, true));
+function settleTimeText({ maintenance }: Pick<ClusterConfig, 'maintenance'>, plan: Plan): Text {
+  const ms = totalSettleMs(plan, policyOf(maintenance, true));
   return ms > 0 && `note: the command waits between members for the cluster to settle, ${formatDurationShort(ms)} in total (--settle)`;
 }
 
 /** Kubernetes keeps at least the last five minutes. Few clients lag by more revisions than this. */
 const FEW_REVISIONS = 1_000;
 
-function warningsOf(request: MaintainRequest, sight: Sight, { steps }: Plan): Text {
+function warningsOf(request: MaintainRequest, observation: Observation, { steps }: Plan): Text {
   const { work } = request;
   if (work.kind === 'compact' && work.keep !== undefined && 'revisions' in work.keep && work.keep.revisions < FEW_REVISIONS)
     return `warning: this keeps fewer than ${FEW_REVISIONS} revisions; slow watches and paginated lists will have to restart`;
-  if (!isCure(request)) return undefined;
-  if (!hasNoSpace(sight))
+  if (!isNoSpaceRecovery(request)) return undefined;
+  if (!hasNoSpace(observation))
     return work.kind === 'defrag' && work.degraded ? 'note: --degraded has no effect, because NOSPACE is not active' : undefined;
   if (steps.length === 0 || steps.some(({ action }) => action.kind === 'disarm')) return undefined;
   return 'warning: NOSPACE remains active after these steps; `etcd-warden disarm --dry-run` shows the reason';
 }
 
-function roundAnswer(result: RoundResult, sight: Sight, cure: Text): Answer {
+function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
   const { cluster, outcome, actions, plan, failure } = result;
   const code = failure?.code ?? 'failed';
   return {
@@ -180,17 +184,17 @@ function roundAnswer(result: RoundResult, sight: Sight, cure: Text): Answer {
           : 0,
     json: {
       cluster,
-      clusterId: sight.state.clusterId,
+      clusterId: observation.state.clusterId,
       dryRun: false,
       outcome,
       actions: actions.map((action) => ({
         ...pick(action, 'action', 'member', 'tookMs', 'predictedMs', 'beforeBytes', 'afterBytes', 'revision', 'message'),
         reclaimedBytes: reclaimed(action) ?? null,
       })),
-      plan: planJson(plan, sight.state),
+      plan: planJson(plan, observation.state),
       failure,
     },
-    text: [roundText(result), cure],
+    text: [roundText(result), recoveryHint],
   };
 }
 
@@ -239,13 +243,13 @@ const COLUMNS: readonly Column<ActionResult>[] = [
   { title: 'RESULT', wrap: true, value: ({ action, message }) => (action === 'defrag' ? undefined : message) },
 ];
 
-function interrupted(error: unknown, reason: unknown, frozen: string | undefined): unknown {
+function interrupted(error: unknown, reason: unknown, paused: string | undefined): unknown {
   // The job's own error may describe the interruption better.
   if (error instanceof WardenError && error.code === 'interrupted' && error !== reason) return error;
   const stopped = reason instanceof Error ? reason.message : 'stopped';
-  if (frozen === undefined)
+  if (paused === undefined)
     return new WardenError('interrupted', `${stopped}; no further step was started`, { hint: 'rerun the same command to continue' });
-  return new WardenError('interrupted', `${stopped} during the defragmentation of ${frozen}, which may still be unresponsive`, {
+  return new WardenError('interrupted', `${stopped} during the defragmentation of ${paused}, which may still be unresponsive`, {
     hint: 'do not defragment another member until `etcd-warden status` shows that this member responds',
   });
 }

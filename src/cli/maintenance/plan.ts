@@ -2,9 +2,9 @@
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { majority } from '../../etcd/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
-import { TELLING_BYTES } from '../../maintenance/planner/rate.ts';
+import { MIN_MEASURABLE_BYTES } from '../../maintenance/planner/rate.ts';
 import type { Action, ClusterState, MemberState, Plan, Refusal } from '../../maintenance/planner/types.ts';
-import type { Sight } from '../../maintenance/types.ts';
+import type { Observation } from '../../maintenance/types.ts';
 import { nullable, pick } from '../output/json.ts';
 import { aboutMember, rulesText } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
@@ -76,8 +76,8 @@ const STEPS: readonly Column<StepRow>[] = [
 ];
 
 /** Formats the steps, with the warnings and notes to read before confirming. */
-export function planText(sight: Sight, plan: Plan): Text {
-  const { state } = sight;
+export function planText(observation: Observation, plan: Plan): Text {
+  const { state } = observation;
   const warned = plan.gates.filter(({ verdict }) => verdict === 'overridden' || verdict === 'warned');
   return [
     contentText(state),
@@ -86,8 +86,8 @@ export function planText(sight: Sight, plan: Plan): Text {
       plan.steps.map(({ action }, index) => ({ number: index + 1, action, state })),
     ),
     warned.map((gate) => `warning: ${gate.rule}: ${aboutMember(gate)}`),
-    labelled('warning', stopsOf(plan, state)),
-    labelled('note', notesOf(sight, plan)),
+    labelled('warning', outagesOf(plan, state)),
+    labelled('note', notesOf(observation, plan)),
     refusalsText(plan.refusals, plan.action === undefined || plan.cannotEndNospace === true ? 'not done' : 'skipped'),
   ];
 }
@@ -108,23 +108,23 @@ export function byName(a: string, b: string): number {
  * Describes the cluster-wide outage while a member is paused. Everything stops if the other voters have no quorum.
  * Writes and lease renewals stop if the member is the leader. The list is empty if the other members can continue.
  */
-export function stopsOf(plan: Plan, state: ClusterState): string[] {
-  const freezes = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action] : []));
-  const durations = (actions: typeof freezes): string =>
+export function outagesOf(plan: Plan, state: ClusterState): string[] {
+  const pauses = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action] : []));
+  const durations = (actions: typeof pauses): string =>
     actions
       .map(({ member, predictedMs }) => `about ${formatDurationShort(Math.max(1, predictedMs))} (${memberName(state, member)})`)
       .join(', then ');
   const voters = state.members.filter(({ voter }) => voter);
   const up = voters.filter(({ reachable }) => reachable).length;
   const needed = majority(voters.length);
-  if (freezes.length > 0 && up - 1 < needed) {
+  if (pauses.length > 0 && up - 1 < needed) {
     const reason =
       voters.length === 1
         ? 'it has only one voter'
         : `it needs ${needed} of ${voters.length} voters, and ${up} ${up === 1 ? 'is' : 'are'} reachable`;
-    return [`the whole cluster is unavailable for ${durations(freezes)}: no writes, no reads, no lease renewals, because ${reason}`];
+    return [`the whole cluster is unavailable for ${durations(pauses)}: no writes, no reads, no lease renewals, because ${reason}`];
   }
-  const leading = freezes.filter(({ leads }) => leads);
+  const leading = pauses.filter(({ leads }) => leads);
   if (leading.length === 0) return [];
   return [
     `the whole cluster accepts no writes and renews no leases for ${durations(leading)}: the leader is defragmented, because no other voter can take over leadership`,
@@ -132,23 +132,23 @@ export function stopsOf(plan: Plan, state: ClusterState): string[] {
 }
 
 /** Returns notes on how reliable the plan is, and on what the cluster probe found. */
-function notesOf({ state: { members }, notes }: Sight, plan: Plan): string[] {
+function notesOf({ state: { members }, notes }: Observation, plan: Plan): string[] {
   const names = (some: readonly MemberState[]): string =>
     some
       .map(({ name }) => name)
       .toSorted(byName)
       .join(', ');
-  const frozen = new Set(plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action.member] : [])));
-  const guessed = members.filter(({ id, rate }) => frozen.has(id) && !rate.learned);
+  const paused = new Set(plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action.member] : [])));
+  const unmeasured = members.filter(({ id, rate }) => paused.has(id) && !rate.learned);
   const withoutMetrics = members.filter(
     ({ reachable, gauges, gaugesError }) => reachable && gauges === undefined && gaugesError !== undefined,
   );
   const errors = [...Map.groupBy(withoutMetrics, ({ gaugesError }) => gaugesError!)];
   return [
-    ...(guessed.length === 0
+    ...(unmeasured.length === 0
       ? []
       : [
-          `the predicted pause of ${names(guessed)} assumes ${formatBytes(guessed[0]!.rate.bytesPerSecond)}/s: no defragmentation of ${formatBytes(TELLING_BYTES)} or more has been measured yet`,
+          `the predicted pause of ${names(unmeasured)} assumes ${formatBytes(unmeasured[0]!.rate.bytesPerSecond)}/s: no defragmentation of ${formatBytes(MIN_MEASURABLE_BYTES)} or more has been measured yet`,
         ]),
     ...errors.map(([error, some]) => `some rules were not checked, because the metrics of ${names(some)} cannot be read: ${error}`),
     ...notes.filter((note) => !errors.some(([error]) => note.includes(error))),

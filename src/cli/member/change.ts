@@ -12,7 +12,7 @@ import {
   planMemberChange,
 } from '../../member/change-members.ts';
 import { refusedBy } from '../../member/rules.ts';
-import { startText } from '../../member/join.ts';
+import { joinInstructions } from '../../member/join.ts';
 import { command } from '../../quote.ts';
 import { durationOption, textOption } from '../options.ts';
 import { confirm } from '../output/ask.ts';
@@ -21,17 +21,17 @@ import { rulesTable } from '../output/rules.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';
 
 const START_TIMEOUT_MS = 30 * 60_000;
 
-export async function list({ loaded, context, options }: Invocation): Promise<Answer> {
+export async function list({ loaded, context, options }: Invocation): Promise<CommandResult> {
   const view = await listMembers(chosenCluster(loaded), context);
   return { exitCode: options['exitCode'] === true && !view.quorum ? 1 : 0, json: membersJson(view), text: membersText(view) };
 }
 
-export async function change(invocation: Invocation): Promise<Answer> {
+export async function change(invocation: Invocation): Promise<CommandResult> {
   const { context, options, output } = invocation;
   const request = requestOf(invocation);
   context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
@@ -42,7 +42,7 @@ export async function change(invocation: Invocation): Promise<Answer> {
   await confirmPlan(invocation, request, plan);
   const result = await changeMembers(request, context, (start) => {
     // This is printed even with --json, because the command waits until the user has started the new etcd.
-    if (options['quiet'] !== true) output.err(render(verbatim(startText(start)), output.errWidth));
+    if (options['quiet'] !== true) output.err(render(verbatim(joinInstructions(start)), output.errWidth));
   });
   return resultAnswer(request, result, plan);
 }
@@ -74,7 +74,7 @@ function changeText(request: MemberRequest, { change: wanted, stage, member }: M
   return `add ${wanted.name} (${wanted.peerUrls.join(', ')}) as a ${wanted.learner ? 'learner' : 'voter'}${then}`;
 }
 
-function planAnswer(request: MemberRequest, plan: MemberPlan, dryRun: boolean): Answer {
+function planAnswer(request: MemberRequest, plan: MemberPlan, dryRun: boolean): CommandResult {
   const outcome = refusedBy(plan.gates).length > 0 ? 'refused' : plan.stage === 'nothing' ? 'nothing' : 'planned';
   const start = outcome === 'refused' && !dryRun ? undefined : plan.start;
   const what = changeText(request, plan);
@@ -86,7 +86,7 @@ function planAnswer(request: MemberRequest, plan: MemberPlan, dryRun: boolean): 
       `cluster ${request.cluster} (${hex(plan.view.clusterId)}): ${sentence}`,
       dryRun ? gatesText(plan.gates, 'refused', 'overridden', 'warned') : gatesText(plan.gates, 'refused'),
       !dryRun && 'nothing was changed; --dry-run shows every rule with its verdict',
-      start !== undefined && outcome !== 'refused' && ['', verbatim(startText(start))],
+      start !== undefined && outcome !== 'refused' && ['', verbatim(joinInstructions(start))],
       dryRun && rulesTable(plan.gates),
     ],
   };
@@ -140,7 +140,7 @@ async function confirmPlan(invocation: Invocation, request: MemberRequest, plan:
   await confirm(invocation, [what, ...dangers].join('; '), `${what}? ${reason}`);
 }
 
-function resultAnswer(request: MemberRequest, result: MemberResult, plan: MemberPlan): Answer {
+function resultAnswer(request: MemberRequest, result: MemberResult, plan: MemberPlan): CommandResult {
   const { outcome, member, start, hashes, view } = result;
   const { action, cluster } = request;
   const name = member.name === '' ? hex(member.id) : `${member.name} (${hex(member.id)})`;
@@ -156,7 +156,7 @@ function resultAnswer(request: MemberRequest, result: MemberResult, plan: Member
     exitCode: differ ? ERRORS['verification-failed'].exit : 0,
     json: answerJson(request, plan, outcome, false, result, hashes),
     text: [
-      outcome === 'added' && start !== undefined && [verbatim(startText(start)), ''],
+      outcome === 'added' && start !== undefined && [verbatim(joinInstructions(start)), ''],
       `cluster ${cluster}: ${outcome === 'nothing' ? 'nothing to do, ' : ''}${sentence}`,
       hashes !== undefined && `${differ ? 'PROBLEM: ' : ''}${hashes.message}`,
       action === 'add' &&

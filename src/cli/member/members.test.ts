@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
-import { seen, sightOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
 import { jsonText } from '../output/json.ts';
 import { render } from '../output/text.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';
 
-const sight = sightOf(
+const observation = clusterViewOf(
   [
-    seen(1n),
-    seen(2n, { lag: 7n }),
-    seen(3n, { is: 'down' }),
-    seen(4n, { learner: true }),
-    seen(5n, { learner: true, is: 'unstarted' }),
-    seen(6n, { is: 'deaf' }),
+    memberView(1n),
+    memberView(2n, { lag: 7n }),
+    memberView(3n, { is: 'down' }),
+    memberView(4n, { learner: true }),
+    memberView(5n, { learner: true, is: 'unstarted' }),
+    memberView(6n, { is: 'deaf' }),
   ],
   {
     listed: 'memory',
@@ -29,7 +29,7 @@ const sight = sightOf(
 );
 
 test('lists all members, and foreign etcd instances at their addresses', () => {
-  const text = render(membersText({ ...sight, members: sight.members.toReversed() }), Infinity);
+  const text = render(membersText({ ...observation, members: observation.members.toReversed() }), Infinity);
   const lines = text.split('\n');
   expect(lines[0]).toBe('cluster prod (c1): NO QUORUM, 2 of 4 voters respond, 3 are needed');
   const rows = lines.slice(2, 8).map((line) => line.split(/ {2,}/).slice(0, 4));
@@ -56,7 +56,7 @@ test('lists all members, and foreign etcd instances at their addresses', () => {
 });
 
 test('in JSON, IDs are hex and 64-bit numbers are strings', () => {
-  const json = membersJson(sight) as { members: unknown[] };
+  const json = membersJson(observation) as { members: unknown[] };
   expect(json).toMatchObject({
     clusterId: 'c1',
     quorum: false,

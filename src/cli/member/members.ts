@@ -71,7 +71,7 @@ export function membersText(view: ClusterView): Text {
         const known = error === undefined || strays.some(({ endpoint }) => endpoint === error.otherMemberAt);
         return known ? [] : [`${labelOf(member)}: ${error.message}`];
       }),
-      ...alarms.map(({ type, memberId }) => `the ${type} alarm is active${alarmedText(view, memberId)}`),
+      ...alarms.map(({ type, memberId }) => `the ${type} alarm is active${alarmMemberText(view, memberId)}`),
       ...strays.map((stray) => strayText(stray, clusterId)),
       ...(listed === 'memory' ? ['without quorum, the member list may be out of date'] : []),
       ...notes,
@@ -79,7 +79,7 @@ export function membersText(view: ClusterView): Text {
   ];
 }
 
-function alarmedText({ members }: ClusterView, id: bigint): string {
+function alarmMemberText({ members }: ClusterView, id: bigint): string {
   if (id === 0n) return '';
   const member = members.find((one) => one.id === id);
   return ` for ${member === undefined ? `${hex(id)}, which is not a member` : labelOf(member)}`;

@@ -1,12 +1,12 @@
 /** Implements `member replace`. */
 import { resolve } from 'node:path';
-import { completed, withCommands } from '../../doctor/advice/commands.ts';
+import { completeCommand, withCommands } from '../../doctor/advice/commands.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { parsePeerUrls } from '../../etcd/peer-urls.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { openReplace, type ReplacePreview, type ReplaceRequest } from '../../member/replace/replace.ts';
-import type { Replaced, StepDone } from '../../member/replace/run.ts';
+import type { ReplaceOutcome, StepDone } from '../../member/replace/run.ts';
 import { PLATFORMS } from '../../platform/table.ts';
 import { choiceOption, durationOption, flagOf, textOption } from '../options.ts';
 import { confirm } from '../output/ask.ts';
@@ -16,12 +16,12 @@ import { stepsText } from '../output/steps.ts';
 import { render, type Text, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { gatesJson, gatesText } from './members.ts';
 
-export async function replace(invocation: Invocation): Promise<Answer> {
+export async function replace(invocation: Invocation): Promise<CommandResult> {
   const request = requestOf(invocation);
-  const { context, options, output, json, ask } = invocation;
+  const { context, options, output, json, prompt } = invocation;
   context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const task = await openReplace(request, context);
   try {
@@ -37,9 +37,9 @@ export async function replace(invocation: Invocation): Promise<Answer> {
     const done: StepDone[] = [];
     const result = await task
       .run({
-        tell: (text) => output.err(render(verbatim(text), output.errWidth)),
+        print: (text) => output.err(render(verbatim(text), output.errWidth)),
         // --yes does not confirm that the old data has been moved away.
-        ask: json ? undefined : ask,
+        confirm: json ? undefined : prompt,
         onStep: (step) => done.push(step),
       })
       .catch((error: unknown) => {
@@ -73,7 +73,7 @@ function requestOf(invocation: Invocation): ReplaceRequest {
     cluster: chosenCluster(loaded),
     member,
     peerUrls: peerUrls === undefined ? undefined : parsePeerUrls(peerUrls, member),
-    place: dataDir === undefined ? undefined : { dataDir, walDir },
+    dataPaths: dataDir === undefined ? undefined : { dataDir, walDir },
     managedBy: unit !== undefined ? { unit, environmentFile } : staticPod !== undefined ? { staticPod } : undefined,
     healthy: options['healthy'] === true,
     degraded: options['degraded'] === true,
@@ -105,7 +105,7 @@ function answerJson(
   preview: ReplacePreview,
   outcome: 'planned' | 'refused' | 'by-hand' | 'done',
   dryRun: boolean,
-  result: Pick<Replaced, 'steps' | 'remarks'> = { steps: [], remarks: [] },
+  result: Pick<ReplaceOutcome, 'steps' | 'remarks'> = { steps: [], remarks: [] },
 ): Record<string, unknown> {
   const { clusterId, member, memberId, symptoms, gates, steps, managedBy, underWay } = preview;
   const plan = steps.map((step) => pick(step, 'step', 'by', 'what', 'command'));
@@ -126,7 +126,7 @@ function answerJson(
   };
 }
 
-function planAnswer(request: ReplaceRequest, preview: ReplacePreview, dryRun: boolean): Answer {
+function planAnswer(request: ReplaceRequest, preview: ReplacePreview, dryRun: boolean): CommandResult {
   const refused = refusedBy(preview.gates).length > 0;
   return {
     exitCode: refused ? ERRORS.refused.exit : 0,
@@ -141,8 +141,8 @@ function procedureAnswer(
   request: ReplaceRequest,
   { platform, reason, procedure }: NonNullable<ReplacePreview['managedBy']>,
   preview: ReplacePreview,
-): Answer {
-  const steps = stepsText(procedure.map((step) => withCommands(step, (line) => completed(line, flagsFor))));
+): CommandResult {
+  const steps = stepsText(procedure.map((step) => withCommands(step, (line) => completeCommand(line, flagsFor))));
   return {
     exitCode: ERRORS.refused.exit,
     json: { ...answerJson(request, preview, 'by-hand', false), procedure: render(steps, 100) },
@@ -150,14 +150,14 @@ function procedureAnswer(
   };
 }
 
-function resultAnswer(request: ReplaceRequest, preview: ReplacePreview, result: Replaced): Answer {
+function resultAnswer(request: ReplaceRequest, preview: ReplacePreview, result: ReplaceOutcome): CommandResult {
   const messages = result.steps.map(({ message }) => message);
   return {
     json: answerJson(request, preview, 'done', false, result),
     text: [
       messages,
       `cluster ${request.cluster}: ${preview.member} was replaced`,
-      result.remarks.filter((remark) => !messages.some((message) => message.includes(remark))),
+      result.remarks.filter((note) => !messages.some((message) => message.includes(note))),
     ],
   };
 }

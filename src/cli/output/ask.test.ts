@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import type { ReadStream, WriteStream } from 'node:tty';
 import { describe, expect, test } from 'vitest';
-import { askAtTerminal } from './ask.ts';
+import { terminalPrompt } from './ask.ts';
 
 function terminal(input: string, isTTY = true): { stdin: ReadStream; stderr: WriteStream; shown: () => string } {
   const stdin = new PassThrough();
@@ -16,16 +16,16 @@ function terminal(input: string, isTTY = true): { stdin: ReadStream; stderr: Wri
 
 describe('a confirmation prompt', () => {
   test.each(['y\n', 'yes\n', ' YES \n'])('%j confirms', async (input) => {
-    const person = terminal(input);
-    expect(await askAtTerminal(new AbortController().signal, person)!('put them?')).toBe(true);
-    expect(person.shown()).toContain('put them? [y/N] ');
+    const streams = terminal(input);
+    expect(await terminalPrompt(new AbortController().signal, streams)!('put them?')).toBe(true);
+    expect(streams.shown()).toContain('put them? [y/N] ');
   });
 
   test.each(['\n', 'n\n', 'yess\n', 'sure\n', ''])('%j declines', async (input) => {
-    expect(await askAtTerminal(new AbortController().signal, terminal(input))!('put them?')).toBe(false);
+    expect(await terminalPrompt(new AbortController().signal, terminal(input))!('put them?')).toBe(false);
   });
 
   test('is not available without a terminal', () => {
-    expect(askAtTerminal(new AbortController().signal, terminal('y\n', false))).toBeUndefined();
+    expect(terminalPrompt(new AbortController().signal, terminal('y\n', false))).toBeUndefined();
   });
 });

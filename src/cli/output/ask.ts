@@ -12,22 +12,22 @@ import { printable } from './text.ts';
  * @throws WardenError `refused` without confirmation
  */
 export async function confirm(
-  { options, ask, json }: Invocation,
+  { options, prompt, json }: Invocation,
   what: string,
   question = `${what}?`,
   preview = '--dry-run',
 ): Promise<void> {
   if (options['yes'] === true) return;
-  if (ask === undefined || json)
+  if (prompt === undefined || json)
     throw new WardenError('refused', `not confirmed: ${what}`, { hint: `check the plan with ${preview}, then add --yes` });
-  if (!(await ask(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');
+  if (!(await prompt(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');
 }
 
 /** Returns undefined without a terminal. Only `y` and `yes` confirm. */
-export function askAtTerminal(
+export function terminalPrompt(
   signal: AbortSignal,
   { stdin, stderr }: { stdin: ReadStream; stderr: WriteStream } = process,
-): Invocation['ask'] {
+): Invocation['prompt'] {
   if (!stdin.isTTY || !stderr.isTTY) return undefined;
   return async (question) => {
     const lines = createInterface({ input: stdin, output: stderr });
@@ -36,8 +36,8 @@ export function askAtTerminal(
     // In raw mode the terminal sends Ctrl-C as a character, not as a signal.
     lines.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
     try {
-      const answer = await Promise.race([lines.question(`${question} [y/N] `, { signal }), closed.promise]);
-      return /^\s*y(es)?\s*$/iu.test(answer);
+      const response = await Promise.race([lines.question(`${question} [y/N] `, { signal }), closed.promise]);
+      return /^\s*y(es)?\s*$/iu.test(response);
     } finally {
       lines.close();
     }

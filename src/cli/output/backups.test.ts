@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../../test/support/manifests.ts';
 import type { Backup, Catalog, Copy } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
-import { age, BACKUP_COLUMNS, catalogRemarks, type BackupRow } from './backups.ts';
+import { age, BACKUP_COLUMNS, catalogNotes, type BackupRow } from './backups.ts';
 
-const good: Copy = { store: 'local', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true };
+const good: Copy = { store: 'local', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true };
 
 function backup(fields: Partial<Backup> = {}): Backup {
   const manifest = sampleManifest({ stores: ['local', 's3'] });
@@ -26,9 +26,9 @@ function backup(fields: Partial<Backup> = {}): Backup {
 }
 
 function cell(title: string, fields: Partial<Backup>, row: Partial<BackupRow> = {}): unknown {
-  const whole = { backup: backup(fields), generation: undefined, retention: '', nowMs: 0, unreachable: [], ...row };
+  const fullRow = { backup: backup(fields), generation: undefined, retention: '', nowMs: 0, unreachable: [], ...row };
   const value = BACKUP_COLUMNS.find((column) => column.title === title)?.value;
-  return typeof value === 'function' ? value(whole) : undefined;
+  return typeof value === 'function' ? value(fullRow) : undefined;
 }
 
 const check = (outcome: 'ok' | 'failed', level: 'stored' | 'content'): Copy['check'] => ({
@@ -85,18 +85,18 @@ describe('catalog notes', () => {
   };
 
   test('a healthy catalog has none', () => {
-    expect(catalogRemarks(empty)).toEqual([]);
+    expect(catalogNotes(empty)).toEqual([]);
   });
 
   test('names unreadable stores, foreign objects and generations that are not accepted', () => {
     const generation = { lineage: 'abc', clusterId: 'c1', firstId: 'id1', accepted: true, released: false };
-    const remarks = catalogRemarks({
+    const notes = catalogNotes({
       ...empty,
       generations: [generation, { ...generation, lineage: 'def', accepted: false }],
       oddities: [{ store: 's3', key: 'prod/x', kind: 'foreign', detail: 'not a name of ours', modified: new Date(0) }],
       unreachable: [{ store: 'nfs', error: new WardenError('store-unavailable', 'no route') }],
     });
-    expect(remarks).toEqual([
+    expect(notes).toEqual([
       'store nfs could not be listed: no route',
       's3: prod/x: foreign (not a name of ours)',
       'generation 2 (def, cluster c1, since id1) is not accepted, so no older backup is removed; if this is the right cluster: etcd-warden accept-cluster --cluster prod',
@@ -105,16 +105,16 @@ describe('catalog notes', () => {
 
   test('names a modified manifest even if another store has the signed one', () => {
     const backup = { id: '20261122T100000123Z-k3f9qa' };
-    const oddity = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;
-    const oddities = [{ ...oddity, key: `prod/${backup.id}.r7.json` }];
-    const remarks = (backups: unknown[]): string[] => catalogRemarks({ ...empty, oddities, backups: backups as Catalog['backups'] });
-    expect(remarks([backup])).toEqual([`s3: prod/${backup.id}.r7.json: not-signed (its signature is not valid)`]);
-    expect(remarks([])).toEqual([expect.stringContaining(`1 backup without a trusted signature: ${backup.id}`)]);
+    const anomaly = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;
+    const oddities = [{ ...anomaly, key: `prod/${backup.id}.r7.json` }];
+    const notes = (backups: unknown[]): string[] => catalogNotes({ ...empty, oddities, backups: backups as Catalog['backups'] });
+    expect(notes([backup])).toEqual([`s3: prod/${backup.id}.r7.json: not-signed (its signature is not valid)`]);
+    expect(notes([])).toEqual([expect.stringContaining(`1 backup without a trusted signature: ${backup.id}`)]);
   });
 
   test('names backups with an uncertain time, and the bounds that their content shows', () => {
     const backups = [{ id: 'b1', doubt: { afterMs: 0, beforeMs: undefined } }] as unknown as Catalog['backups'];
-    expect(catalogRemarks({ ...empty, backups })).toEqual([
+    expect(catalogNotes({ ...empty, backups })).toEqual([
       'the time of b1 is uncertain: its content shows that the data is newer than 1970-01-01T00:00:00.000Z. The clock was wrong, or the member was lagging',
     ]);
   });

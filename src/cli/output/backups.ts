@@ -1,6 +1,6 @@
 /** Formats backups as tables and as JSON. */
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
-import type { Doubt } from '../../catalog/doubts.ts';
+import type { TimeUncertainty } from '../../catalog/doubts.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
@@ -81,7 +81,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
     ...pick(backup, 'id', 'cluster'),
     time: new Date(timeMs).toISOString(),
     ...(backup.undated === true ? { undated: true } : {}),
-    ...(backup.doubt === undefined ? {} : { doubt: doubtJson(backup.doubt) }),
+    ...(backup.doubt === undefined ? {} : { doubt: uncertaintyJson(backup.doubt) }),
     ...pick(manifest, 'revision', 'compactRevision', 'clusterId', 'lineage', 'keyCount', 'label', 'imported', 'stores'),
     plainBytes: manifest.plain.bytes,
     storedBytes: manifest.stored.bytes,
@@ -102,42 +102,42 @@ export function catalogJson({ generations, seams, oddities, unreachable }: Catal
   return {
     generations,
     seams: seams.map((seam) => pick(seam, 'id', 'lineage', 'accepted')),
-    oddities: oddities.map((oddity) => ({ ...oddity, modified: oddity.modified.toISOString() })),
+    oddities: oddities.map((anomaly) => ({ ...anomaly, modified: anomaly.modified.toISOString() })),
     unreachable: unreachable.map(({ store, error }) => ({ store, message: error.message })),
   };
 }
 
 /** Limits the listed IDs, because a store can have hundreds of older backups. */
-const NAMED = 20;
+const MAX_LISTED_IDS = 20;
 
-function unsignedRemark(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[] {
+function unsignedNote(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[] {
   const ids = unsignedBackups(catalog);
   if (ids.length === 0) return [];
-  const more = ids.length > NAMED ? ` and ${ids.length - NAMED} older ones` : '';
+  const more = ids.length > MAX_LISTED_IDS ? ` and ${ids.length - MAX_LISTED_IDS} older ones` : '';
   return [
-    `${count(ids.length, 'backup')} without a trusted signature: ${ids.slice(-NAMED).join(', ')}${more}. Restores and retention ignore them. If you trust them, run \`etcd-warden sign\``,
+    `${count(ids.length, 'backup')} without a trusted signature: ${ids.slice(-MAX_LISTED_IDS).join(', ')}${more}. Restores and retention ignore them. If you trust them, run \`etcd-warden sign\``,
   ];
 }
 
-function doubtText({ id, doubt }: Backup): string | undefined {
+function uncertainTimeText({ id, doubt }: Backup): string | undefined {
   if (doubt === undefined) return undefined;
-  const { after, before } = doubtJson(doubt);
+  const { after, before } = uncertaintyJson(doubt);
   const bounds = [after && `newer than ${after}`, before && `older than ${before}`].filter(Boolean).join(' and ');
   const data = bounds === '' ? '' : `: its content shows that the data is ${bounds}`;
   return `the time of ${id} is uncertain${data}. The clock was wrong, or the member was lagging`;
 }
 
-function doubtJson(doubt: Doubt): Record<'after' | 'before', string | null> {
+function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', string | null> {
   const text = (ms: number | undefined): string | null => (ms === undefined ? null : new Date(ms).toISOString());
   return { after: text(doubt.afterMs), before: text(doubt.beforeMs) };
 }
 
 /** Lists problems in the catalog that the operator should know about. */
-export function catalogRemarks({ cluster, backups, generations, seams, oddities, unreachable }: Catalog): string[] {
+export function catalogNotes({ cluster, backups, generations, seams, oddities, unreachable }: Catalog): string[] {
   const accept = `if this is the right cluster: ${command('etcd-warden', 'accept-cluster', '--cluster', cluster)}`;
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
-    ...unsignedRemark({ backups, oddities }),
+    ...unsignedNote({ backups, oddities }),
     ...oddities
       // If another store has the signed manifest, this copy was modified or replaced.
       .filter(({ kind, key }) => kind !== 'not-signed' || backups.some(({ id }) => id === idOfManifest(key)))
@@ -157,6 +157,6 @@ export function catalogRemarks({ cluster, backups, generations, seams, oddities,
         ({ id }) =>
           `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
       ),
-    ...backups.flatMap((backup) => doubtText(backup) ?? []),
+    ...backups.flatMap((backup) => uncertainTimeText(backup) ?? []),
   ];
 }

@@ -8,13 +8,13 @@ describe('failures', () => {
   test('prints the message and the hint to stderr', () => {
     const output = recordedOutput();
     printFailure(describeFailure(new WardenError('locked', 'the lock is taken', { hint: 'wait' })), output, false);
-    expect(output).toMatchObject({ printed: [], said: ['error: the lock is taken\nhint: wait'] });
+    expect(output).toMatchObject({ printed: [], errLines: ['error: the lock is taken\nhint: wait'] });
   });
 
   test('with --json, prints one document to stdout', () => {
     const output = recordedOutput();
     printFailure(describeFailure(new WardenError('locked', 'the lock is taken', { hint: 'wait' })), output, true);
-    expect(output.said).toEqual([]);
+    expect(output.errLines).toEqual([]);
     expect(JSON.parse(output.printed.join(''))).toEqual({ error: { code: 'locked', message: 'the lock is taken', hint: 'wait' } });
   });
 

@@ -9,7 +9,7 @@ export interface NextRuns {
   readonly next: readonly { readonly time: string; readonly local: string }[];
 }
 
-const SHOWN = 2;
+const RUNS_SHOWN = 2;
 
 /** Returns undefined for a cluster without a schedule. */
 export function nextRuns({ backup: { schedule } }: Pick<ClusterConfig, 'backup'>, now: Date): NextRuns | undefined {
@@ -17,7 +17,7 @@ export function nextRuns({ backup: { schedule } }: Pick<ClusterConfig, 'backup'>
   if (cron === undefined) return undefined;
   const runs = runsOf(cron, timeZone);
   const next: NextRuns['next'][number][] = [];
-  for (let at = runs.next(now.getTime()); at !== undefined && next.length < SHOWN; at = runs.next(at))
+  for (let at = runs.next(now.getTime()); at !== undefined && next.length < RUNS_SHOWN; at = runs.next(at))
     next.push({ time: new Date(at).toISOString(), local: localTime(at, timeZone) });
   return { cron, timeZone, next };
 }

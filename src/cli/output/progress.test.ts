@@ -39,7 +39,7 @@ describe('progress', () => {
     expect(output.drawn.length).toBeLessThanOrEqual(11);
     progress.end();
     expect(output.drawn.at(-1)).toBe('');
-    expect(output.said).toEqual([]);
+    expect(output.errLines).toEqual([]);
   });
 
   test('the live line is truncated to the terminal width', () => {
@@ -64,21 +64,21 @@ describe('progress', () => {
     watched.update({ step: 'defrag', message: 'm2 is defragmented' });
     vi.advanceTimersByTime(1000);
     watched.update(done);
-    expect(live.said).toEqual(['m2 was defragmented in 4s']);
+    expect(live.errLines).toEqual(['m2 was defragmented in 4s']);
     expect(live.drawn.at(-1)).toBe('');
     watched.end();
     const output = recordedOutput();
     const progress = progressLine(output, { quiet: false });
     progress.update(done);
     vi.advanceTimersByTime(9_999);
-    expect(output.said).toEqual([]);
+    expect(output.errLines).toEqual([]);
     vi.advanceTimersByTime(1);
     progress.update({ ...done, message: 'm3 was defragmented in 5s' });
-    expect(output.said).toEqual(['m2 was defragmented in 4s', 'still working (10s)', 'm3 was defragmented in 5s']);
+    expect(output.errLines).toEqual(['m2 was defragmented in 4s', 'still working (10s)', 'm3 was defragmented in 5s']);
     progress.end();
     const quiet = recordedOutput({ live: true });
     progressLine(quiet, { quiet: true }).update(done);
-    expect(quiet.said).toEqual([]);
+    expect(quiet.errLines).toEqual([]);
   });
 
   test('a log file gets a line every 10 s, even without new events', () => {
@@ -86,16 +86,16 @@ describe('progress', () => {
     const progress = progressLine(output, { quiet: false });
     progress.update({ step: 'stream', message: 'streaming', bytes: 10 * MIB, totalBytes: 100 * MIB });
     vi.advanceTimersByTime(9_999);
-    expect(output.said).toEqual([]);
+    expect(output.errLines).toEqual([]);
     vi.advanceTimersByTime(20_001);
-    expect(output.said).toEqual([
+    expect(output.errLines).toEqual([
       'streaming: 10.0 MiB of 100 MiB, 1.00 MiB/s, 1m30s left',
       'streaming: 10.0 MiB of 100 MiB, 512 KiB/s, 3m left',
       'streaming: 10.0 MiB of 100 MiB, 341 KiB/s, 4m30s left',
     ]);
     progress.end();
     vi.advanceTimersByTime(60_000);
-    expect(output.said).toHaveLength(3);
+    expect(output.errLines).toHaveLength(3);
     expect(output.drawn).toEqual([]);
   });
 
@@ -107,7 +107,7 @@ describe('progress', () => {
     progress.update({ step: 'read', message: 'reading b', bytes: 2 * MIB });
     vi.advanceTimersByTime(1000);
     progress.end();
-    expect(output.said).toEqual(['reading b: 2.00 MiB, 2.00 MiB/s']);
+    expect(output.errLines).toEqual(['reading b: 2.00 MiB, 2.00 MiB/s']);
   });
 
   test('a note clears the live line first', () => {
@@ -118,7 +118,7 @@ describe('progress', () => {
     progress.note('SIGINT: stopping');
     progress.end();
     expect(output.drawn).toEqual(['reading', '']);
-    expect(output.said).toEqual(['SIGINT: stopping']);
+    expect(output.errLines).toEqual(['SIGINT: stopping']);
   });
 
   test('after a prompt or a printed plan, progress is reported within 10 s, even without new events', () => {
@@ -132,7 +132,7 @@ describe('progress', () => {
     resume();
     vi.advanceTimersByTime(10_000);
     progress.end();
-    expect(output.said).toEqual(['the plan', 'probing the members (10s)', 'probing the members (10s)']);
+    expect(output.errLines).toEqual(['the plan', 'probing the members (10s)', 'probing the members (10s)']);
   });
 
   test('--quiet prints nothing', () => {
@@ -141,6 +141,6 @@ describe('progress', () => {
     progress.update({ step: 'read', message: 'reading' });
     vi.advanceTimersByTime(60_000);
     progress.end();
-    expect([...output.drawn, ...output.said]).toEqual([]);
+    expect([...output.drawn, ...output.errLines]).toEqual([]);
   });
 });

@@ -2,7 +2,7 @@
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { ProgressEvent } from '../../context.ts';
 import type { Output } from './terminal.ts';
-import { cutTo, printable } from './text.ts';
+import { truncateTo, printable } from './text.ts';
 
 const LIVE_INTERVAL_MS = 100;
 /** Without new events, the live line is redrawn at this interval, so that its times advance. */
@@ -13,7 +13,7 @@ const LONG_STEP_MS = 2000;
 /** The first bytes of a step often arrive with its first event, which would give an absurd rate. */
 const RATE_AFTER_MS = 250;
 /** Shown between two steps, so that the command does not appear to hang. */
-const BETWEEN: ProgressEvent = { step: 'next', message: 'still working' };
+const BETWEEN_STEPS: ProgressEvent = { step: 'next', message: 'still working' };
 
 export interface ProgressLine {
   update(event: ProgressEvent): void;
@@ -29,28 +29,28 @@ export interface ProgressLine {
 
 export function progressLine(output: Output, options: { readonly quiet: boolean }): ProgressLine {
   let latest: ProgressEvent | undefined;
-  const began = performance.now();
+  const startedAt = performance.now();
   let stepStart = 0;
   let shownAt = performance.now();
   let drawn = false;
   /** Step results that are printed only if the command turns out to take long. */
-  const held: string[] = [];
+  const pendingResults: string[] = [];
   // A timer is needed, because stuck work reports no events.
-  const ticking = options.quiet ? undefined : setInterval(show, output.live ? LIVE_TICK_MS : LOG_INTERVAL_MS);
-  ticking?.unref();
+  const timer = options.quiet ? undefined : setInterval(show, output.live ? LIVE_TICK_MS : LOG_INTERVAL_MS);
+  timer?.unref();
 
   function show(): void {
     if (latest === undefined) return;
     shownAt = performance.now();
     const text = describeProgress(latest, shownAt - stepStart);
     if (!output.live) {
-      for (const result of held.splice(0)) output.err(result);
+      for (const result of pendingResults.splice(0)) output.err(result);
       output.err(text);
       return;
     }
     drawn = true;
     // The line is truncated, because a wrapped line cannot be replaced.
-    output.rewrite(cutTo(text, Math.max(10, output.errWidth - 1)));
+    output.rewrite(truncateTo(text, Math.max(10, output.errWidth - 1)));
   }
 
   function clear(): void {
@@ -78,9 +78,9 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
       if (options.quiet) return;
       if (event.finished === true) {
         // In a log file, the final result of a short command is enough.
-        held.push(printable(event.message ?? event.step));
-        if (output.live || performance.now() - began >= LOG_INTERVAL_MS) held.splice(0).forEach(note);
-        latest = BETWEEN;
+        pendingResults.push(printable(event.message ?? event.step));
+        if (output.live || performance.now() - startedAt >= LOG_INTERVAL_MS) pendingResults.splice(0).forEach(note);
+        latest = BETWEEN_STEPS;
         stepStart = performance.now();
         return;
       }
@@ -93,7 +93,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
     note,
     pause,
     end() {
-      clearInterval(ticking);
+      clearInterval(timer);
       pause();
     },
   };

@@ -1,5 +1,5 @@
 /** Prints steps. Commands are never wrapped, so that they can be copied. */
-import { placeText, type Step } from '../../step.ts';
+import { locationSuffix, type Step } from '../../step.ts';
 import { indented, render, type Text, verbatim } from './text.ts';
 
 const INDENT = 3;
@@ -28,13 +28,13 @@ function groupText(group: readonly Step[], number: number): Text {
   const first = group[0]!;
   if (group.length === 1 && isShort(first))
     return [
-      hanging(`${number}. ${first.title}${placeText(first)}`, INDENT),
+      hanging(`${number}. ${first.title}${locationSuffix(first)}`, INDENT),
       first.commands.length > 0 && indented(verbatim(first.commands.join('\n')), INDENT + 2),
     ];
   const shared = notesOf(first).filter((note) => group.every((step) => notesOf(step).includes(note)));
-  const lastAnswer = group.at(-1)!.answer;
+  const lastExpectedOutput = group.at(-1)!.answer;
   return [
-    hanging(`${number}. ${first.title}${group.length === 1 ? placeText(first) : ''}`, INDENT),
+    hanging(`${number}. ${first.title}${group.length === 1 ? locationSuffix(first) : ''}`, INDENT),
     indented(
       [
         first.why,
@@ -46,7 +46,7 @@ function groupText(group: readonly Step[], number: number): Text {
             .map(noteText),
           commandsText(step.commands),
           // Expected output that is the same for all members is printed once, at the end.
-          step.answer !== undefined && (step.answer !== lastAnswer || index === group.length - 1) && ['', `prints: ${step.answer}`],
+          step.answer !== undefined && (step.answer !== lastExpectedOutput || index === group.length - 1) && ['', `prints: ${step.answer}`],
         ]),
       ],
       INDENT,

@@ -28,7 +28,7 @@ interface Rendered extends Pick<Column<unknown>, 'title' | 'wrap' | 'spare'> {
 
 const GAP = '  ';
 /** Below this width, wrapped text would have one word on each line. */
-const LEAST_WRAPPED = 24;
+const MIN_WRAP_WIDTH = 24;
 
 /** A table prints nothing without rows. */
 export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Text {
@@ -52,7 +52,7 @@ export function renderTable<Row>(
     const widths = fit(shown, width);
     if (widths !== undefined) {
       const lines = renderLines(shown, widths, rows.length);
-      return (part === 'next' ? lines.slice(1) : [...lines, ...remark(all, shown, width)]).join('\n');
+      return (part === 'next' ? lines.slice(1) : [...lines, ...hiddenColumnsNote(all, shown, width)]).join('\n');
     }
     const spare = Math.max(...shown.map((column) => column.spare ?? -1));
     if (spare < 0) return `${part === 'next' ? '\n' : ''}${renderLists(all, rows.length, width)}`;
@@ -84,8 +84,8 @@ function fit(columns: readonly Rendered[], width: number): number[] | undefined 
   if (total <= width) return widths;
   const last = columns.at(-1);
   if (last?.wrap !== true) return undefined;
-  const room = width - (total - last.width);
-  return room < LEAST_WRAPPED ? undefined : [...widths.slice(0, -1), room];
+  const available = width - (total - last.width);
+  return available < MIN_WRAP_WIDTH ? undefined : [...widths.slice(0, -1), available];
 }
 
 function renderLines(columns: readonly Rendered[], widths: readonly number[], rows: number): string[] {
@@ -106,25 +106,27 @@ function renderLines(columns: readonly Rendered[], widths: readonly number[], ro
 }
 
 /** Names the dropped columns, so that a reader does not mistake them for missing data. */
-function remark(all: readonly Rendered[], shown: readonly Rendered[], width: number): string[] {
+function hiddenColumnsNote(all: readonly Rendered[], shown: readonly Rendered[], width: number): string[] {
   const hidden = all.filter((column) => !shown.includes(column)).map(({ title }) => title);
   return hidden.length === 0 ? [] : wrap(`(hidden columns: ${hidden.join(', ')}; use --json or a wider terminal)`, width);
 }
 
 function renderLists(columns: readonly Rendered[], rows: number, width: number): string {
   const label = Math.max(...columns.map(({ title }) => widthOf(title)));
-  const room = Math.max(10, width - label - GAP.length);
+  const available = Math.max(10, width - label - GAP.length);
   const lists = Array.from({ length: rows }, (_, row) =>
     columns
       .filter(({ cells }) => cells[row] !== '')
-      .flatMap(({ title, cells }) => wrap(cells[row]!, room).map((piece, at) => `${(at === 0 ? title : '').padEnd(label)}${GAP}${piece}`))
+      .flatMap(({ title, cells }) =>
+        wrap(cells[row]!, available).map((piece, at) => `${(at === 0 ? title : '').padEnd(label)}${GAP}${piece}`),
+      )
       .join('\n'),
   );
   return lists.join('\n\n');
 }
 
 /** A batch has enough rows to find good widths, and few enough to show the first rows quickly. */
-const ROWS = 200;
+const BATCH_ROWS = 200;
 
 /** Streams a table that does not fit in memory, printing the rows as they arrive. */
 export async function printTable<Row>(columns: readonly Column<Row>[], rows: AsyncIterable<Row>, output: Output): Promise<void> {
@@ -137,7 +139,7 @@ export async function printTable<Row>(columns: readonly Column<Row>[], rows: Asy
   }
   for await (const row of rows) {
     pending.push(row);
-    if (pending.length >= ROWS) await flush();
+    if (pending.length >= BATCH_ROWS) await flush();
   }
   await flush();
 }

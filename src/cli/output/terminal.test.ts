@@ -1,6 +1,6 @@
 import { PassThrough, Writable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
-import { endQuietlyOnClosedPipe, keepWorkingWithoutReader, terminalOutput } from './terminal.ts';
+import { exitQuietlyOnClosedPipe, keepRunningOnClosedPipe, terminalOutput } from './terminal.ts';
 
 type Facts = { readonly isTTY?: boolean; readonly columns?: number };
 
@@ -56,7 +56,7 @@ function failing(code: string): Writable {
 
 async function written(stdout: Writable, stderr: Writable): Promise<number[]> {
   const exits: number[] = [];
-  endQuietlyOnClosedPipe((code) => exits.push(code), { stdout, stderr });
+  exitQuietlyOnClosedPipe((code) => exits.push(code), { stdout, stderr });
   stdout.write('x');
   stderr.write('y');
   await new Promise((resolve) => setImmediate(resolve));
@@ -80,7 +80,7 @@ describe('a closed pipe', () => {
   });
 
   test('does not terminate a command that makes changes', async () => {
-    keepWorkingWithoutReader();
+    keepRunningOnClosedPipe();
     expect(await written(failing('EPIPE'), failing('EPIPE'))).toEqual([]);
     expect(await written(failing('ENOSPC'), new PassThrough())).toEqual([]);
   });

@@ -10,7 +10,7 @@ export interface Output {
    * Prints a chunk of a long result, without a line break. Resolves when the next chunk can be written, so that a slow
    * reader applies backpressure.
    */
-  write(piece: string | Buffer): Promise<void>;
+  write(chunk: string | Buffer): Promise<void>;
   /** Prints progress, warnings and errors to standard error. */
   err(text: string): void;
   /** Replaces the last line of a live standard error. */
@@ -28,7 +28,7 @@ export interface Output {
 }
 
 /** The fallback for terminals that do not report their width, such as a serial console or `docker run -t`. */
-const USUAL_WIDTH = 80;
+const DEFAULT_WIDTH = 80;
 
 /** `COLUMNS` also sets the width for a pipe into a pager. */
 export function terminalOutput(
@@ -38,14 +38,14 @@ export function terminalOutput(
   const wanted = Number(env['COLUMNS']);
   const widthOf = (stream: NodeJS.WriteStream): number => {
     if (Number.isInteger(wanted) && wanted > 0) return wanted;
-    return stream.isTTY ? stream.columns || USUAL_WIDTH : Infinity;
+    return stream.isTTY ? stream.columns || DEFAULT_WIDTH : Infinity;
   };
   const live = stderr.isTTY && env['TERM'] !== 'dumb';
   const color = live && !env['NO_COLOR'];
   return {
     out: (text) => void stdout.write(`${text}\n`),
-    // A failed write also emits an error event, which endQuietlyOnClosedPipe handles.
-    write: (piece) => new Promise((resolve) => void stdout.write(piece, () => resolve())),
+    // A failed write also emits an error event, which exitQuietlyOnClosedPipe handles.
+    write: (chunk) => new Promise((resolve) => void stdout.write(chunk, () => resolve())),
     err: (text) => void stderr.write(`${text}\n`),
     rewrite: (text) => void stderr.write(`\r\u001b[K${text}`),
     terminal: stdout.isTTY,
@@ -57,8 +57,8 @@ export function terminalOutput(
 }
 
 /** Prints a note that is not part of the result. */
-export function printNote(output: Output, sentence: string, label: 'note' | 'warning' = 'note'): void {
-  output.err(`${output.style('yellow', `${label}:`)} ${printable(sentence)}`);
+export function printNote(output: Output, message: string, label: 'note' | 'warning' = 'note'): void {
+  output.err(`${output.style('yellow', `${label}:`)} ${printable(message)}`);
 }
 
 /** The exit code that a shell reports for a process killed by SIGPIPE: 128 + 13. */
@@ -68,7 +68,7 @@ const SIGPIPE_EXIT = 141;
  * Node ignores SIGPIPE. Without this function, `etcd-warden list | head -1` would crash with a stack trace. Other write
  * failures, such as a full disk behind a redirection, terminate the command with a message.
  */
-export function endQuietlyOnClosedPipe(
+export function exitQuietlyOnClosedPipe(
   exit: (code: number) => void = (code) => process.exit(code),
   { stdout, stderr }: { stdout: NodeJS.WritableStream; stderr: NodeJS.WritableStream } = process,
 ): void {
@@ -76,13 +76,13 @@ export function endQuietlyOnClosedPipe(
   stdout.on('error', (error: NodeJS.ErrnoException) => {
     const closed = error.code === 'EPIPE' || error.code === 'ERR_STREAM_DESTROYED';
     if (!closed) stderr.write(`error: standard output: ${error.message}\n`);
-    if (!keepWorking) exit(closed ? SIGPIPE_EXIT : 1);
+    if (!keepRunning) exit(closed ? SIGPIPE_EXIT : 1);
   });
 }
 
-let keepWorking = false;
+let keepRunning = false;
 
 /** A command that makes changes must not exit because its output pipe was closed. */
-export function keepWorkingWithoutReader(): void {
-  keepWorking = true;
+export function keepRunningOnClosedPipe(): void {
+  keepRunning = true;
 }

@@ -62,10 +62,10 @@ export function printable(text: string): string {
 }
 
 /** Breaks lines at spaces where possible, and never splits a character. */
-export function wrap(text: string, room: number): string[] {
+export function wrap(text: string, maxWidth: number): string[] {
   const lines: string[] = [];
   let rest = [...text];
-  for (let fitting = fittingIn(rest, room); fitting < rest.length; fitting = fittingIn(rest, room)) {
+  for (let fitting = fittingIn(rest, maxWidth); fitting < rest.length; fitting = fittingIn(rest, maxWidth)) {
     const space = rest.lastIndexOf(' ', fitting);
     const cut = space > 0 ? space : Math.max(1, fitting);
     lines.push(rest.slice(0, cut).join(''));
@@ -75,9 +75,9 @@ export function wrap(text: string, room: number): string[] {
 }
 
 /** Truncates a text to fit on one line. */
-export function cutTo(text: string, room: number): string {
+export function truncateTo(text: string, maxWidth: number): string {
   const characters = [...text];
-  return characters.slice(0, fittingIn(characters, room)).join('');
+  return characters.slice(0, fittingIn(characters, maxWidth)).join('');
 }
 
 /** Returns the width of a text in terminal columns, ignoring escape sequences. */
@@ -85,11 +85,11 @@ export function widthOf(text: string): number {
   return [...stripVTControlCharacters(text)].reduce((sum, character) => sum + columnsOf(character), 0);
 }
 
-function fittingIn(characters: readonly string[], room: number): number {
+function fittingIn(characters: readonly string[], maxWidth: number): number {
   // No character takes more than two columns.
-  if (characters.length * 2 <= room) return characters.length;
+  if (characters.length * 2 <= maxWidth) return characters.length;
   let width = 0;
-  const beyond = characters.findIndex((character) => (width += columnsOf(character)) > room);
+  const beyond = characters.findIndex((character) => (width += columnsOf(character)) > maxWidth);
   return beyond === -1 ? characters.length : beyond;
 }
 

@@ -1,6 +1,6 @@
 /** Formats the point-in-time recovery window. */
 import type { StoredChanges } from '../../changes/stored.ts';
-import type { RecoveryGap, RecoveryWindow, Moment } from '../../changes/window.ts';
+import type { RecoveryGap, RecoveryWindow, RecoveryPoint } from '../../changes/window.ts';
 import type { Text } from './text.ts';
 
 const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
@@ -12,17 +12,19 @@ const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
 export function windowText(window: RecoveryWindow | undefined): Text {
   return (
     window && [
-      `point-in-time recovery is possible from ${momentText(window.first)} to ${momentText(window.last)}`,
-      window.gaps.map(({ after, before, reason }) => `except between ${momentText(after)} and ${momentText(before)}: ${REASONS[reason]}`),
+      `point-in-time recovery is possible from ${pointInTimeText(window.first)} to ${pointInTimeText(window.last)}`,
+      window.gaps.map(
+        ({ after, before, reason }) => `except between ${pointInTimeText(after)} and ${pointInTimeText(before)}: ${REASONS[reason]}`,
+      ),
     ]
   );
 }
 
 /** Names unreachable stores, which can explain gaps. */
-export function changesRemarks(changes: Pick<StoredChanges, 'unreachable'> | undefined): string[] {
+export function changeLogNotes(changes: Pick<StoredChanges, 'unreachable'> | undefined): string[] {
   return changes?.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`) ?? [];
 }
 
-function momentText({ timeMs, revision }: Moment): string {
+function pointInTimeText({ timeMs, revision }: RecoveryPoint): string {
   return `${new Date(timeMs).toISOString().slice(0, 19)}Z (revision ${revision})`;
 }

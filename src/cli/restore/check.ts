@@ -4,47 +4,47 @@ import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/access.ts';
 import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from '../../format/restore-record.ts';
 import { checkRestored, type RestoredCheck, type RestoredMember } from '../../restore/check/check.ts';
-import { recordOfCluster } from '../../restore/check/find-record.ts';
-import { recordFileAt } from '../../restore/check/record-file.ts';
+import { findRestoreRecord } from '../../restore/check/find-record.ts';
+import { findRecordFile } from '../../restore/check/record-file.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { byName } from '../maintenance/plan.ts';
 import { durationOption, textOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 
-const TIMEOUT_MS = 60_000;
+const CHECK_TIMEOUT_MS = 60_000;
 const EXIT_CODES = { restored: 0, agreed: 3, waiting: 1, inconclusive: 1, differs: 13 } as const;
 
-export async function check(invocation: Invocation): Promise<Answer> {
+export async function check(invocation: Invocation): Promise<CommandResult> {
   const { loaded, context } = invocation;
   const { signal, progress } = context;
   const cluster = clusterOf(context.config, chosenCluster(loaded));
   // Without a value, `--check` is `true` and means the configured endpoints.
   const endpoints = (textOption(invocation, 'check') ?? '').split(/[\s,]+/).filter((each) => each !== '');
   const access = { ...accessOf(cluster), ...(endpoints.length === 0 ? {} : { endpoints }) };
-  const timeoutMs = durationOption(invocation, 'timeout') ?? TIMEOUT_MS;
+  const timeoutMs = durationOption(invocation, 'timeout') ?? CHECK_TIMEOUT_MS;
   const started = performance.now();
   const path = textOption(invocation, 'record');
   const record =
     path === undefined
-      ? await recordOfCluster({ records: await knownRecords(invocation, cluster.restore.dataDir), access, signal, progress, timeoutMs })
+      ? await findRestoreRecord({ records: await loadRecords(invocation, cluster.restore.dataDir), access, signal, progress, timeoutMs })
       : await readRecord(path);
-  const restMs = Math.max(0, timeoutMs - (performance.now() - started));
-  return checkAnswer(record, await checkRestored({ record, access, signal, progress, timeoutMs: restMs }));
+  const remainingMs = Math.max(0, timeoutMs - (performance.now() - started));
+  return checkAnswer(record, await checkRestored({ record, access, signal, progress, timeoutMs: remainingMs }));
 }
 
 /** Loads the restore records from the file next to the data directory and from the stores. */
-async function knownRecords(invocation: Invocation, configured: string | undefined): Promise<RestoreRecord[]> {
+async function loadRecords(invocation: Invocation, configured: string | undefined): Promise<RestoreRecord[]> {
   const dataDir = textOption(invocation, 'dataDir') ?? configured;
   const records: RestoreRecord[] = [];
   if (dataDir !== undefined) {
-    const beside = await readRecord(`${dataDir.replace(/\/+$/u, '')}.restore.json`).catch((error: unknown) => {
+    const localRecord = await readRecord(`${dataDir.replace(/\/+$/u, '')}.restore.json`).catch((error: unknown) => {
       if (error instanceof WardenError && error.code === 'nothing-found') return undefined;
       throw error;
     });
-    if (beside !== undefined) records.push(beside);
+    if (localRecord !== undefined) records.push(localRecord);
   }
   try {
     await withCatalog(invocation, async ({ catalog: { acceptances } }) => {
@@ -71,7 +71,7 @@ function withFileHint(error: unknown): unknown {
 async function readRecord(path: string): Promise<RestoreRecord> {
   let bytes: Buffer;
   try {
-    bytes = await readFile(await recordFileAt(path));
+    bytes = await readFile(await findRecordFile(path));
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code === 'ENOENT' ? 'nothing-found' : 'disk-failed';
     throw new WardenError(code, `the restore record ${path} cannot be read: ${asError(cause).message}`, {
@@ -89,7 +89,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
   }
 }
 
-function checkAnswer(record: RestoreRecord, result: RestoredCheck): Answer {
+function checkAnswer(record: RestoreRecord, result: RestoredCheck): CommandResult {
   const { outcome, members, reasons, notes } = result;
   return {
     exitCode: EXIT_CODES[outcome],

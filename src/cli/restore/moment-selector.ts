@@ -6,7 +6,7 @@ import { isFileReference } from '../../inspect/open.ts';
 import { firstRevision } from '../../changes/window.ts';
 import type { BackupSelector } from '../../restore/choose-backup.ts';
 
-export interface MomentSelector {
+export interface RecoveryPointSelector {
   readonly at: string | undefined;
   readonly revision: bigint | undefined;
 }
@@ -15,7 +15,11 @@ export interface MomentSelector {
  * @returns undefined if the named backup is sufficient
  * @throws WardenError `usage`
  */
-export function selectorFor(reference: string, { at, revision }: MomentSelector, catalog: Catalog | undefined): BackupSelector | undefined {
+export function selectorFor(
+  reference: string,
+  { at, revision }: RecoveryPointSelector,
+  catalog: Catalog | undefined,
+): BackupSelector | undefined {
   if (at !== undefined) {
     if (revision !== undefined) throw usageError('--at does not work with --revision');
     if (reference === 'latest') return { at };

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../config/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import type { RestoreOrder } from '../../restore/prepare.ts';
-import { fileNamed, restoreOrder } from './order.ts';
+import type { RestoreOptions } from '../../restore/prepare.ts';
+import { snapshotFileOf, parseRestoreOptions } from './order.ts';
 
-function order(options: Readonly<Record<string, unknown>>, cluster?: ClusterConfig, ...words: string[]): RestoreOrder {
-  return restoreOrder({ arguments: words, options }, cluster, '/var/lib/etcd-warden');
+function parse(options: Readonly<Record<string, unknown>>, cluster?: ClusterConfig, ...args: string[]): RestoreOptions {
+  return parseRestoreOptions({ arguments: args, options }, cluster, '/var/lib/etcd-warden');
 }
 
 /** Builds a configuration from environment variables only, without a file. */
@@ -17,7 +17,7 @@ const usage = (message: string): unknown => expect.objectContaining({ code: 'usa
 
 describe('restore flags', () => {
   test('a backup without flags restores one member with default settings', () => {
-    expect(order({}, undefined, 'latest')).toEqual({
+    expect(parse({}, undefined, 'latest')).toEqual({
       source: { reference: 'latest', latest: false, at: undefined, revision: undefined },
       store: undefined,
       members: { initialCluster: undefined, members: [], advertised: undefined, planOnly: false },
@@ -25,7 +25,7 @@ describe('restore flags', () => {
       attempt: 1,
       dataDir: undefined,
       walDir: undefined,
-      folder: process.cwd(),
+      directory: process.cwd(),
       content: { only: [], without: [], defragmented: false, bump: 'auto' },
       etcdVersion: undefined,
       builder: 'auto',
@@ -39,14 +39,14 @@ describe('restore flags', () => {
   });
 
   test('a reference with a slash or a dot is a file, and store flags are rejected with it', () => {
-    expect(order({ revision: '7' }, undefined, './snapshot.db').source).toEqual({ file: './snapshot.db', revision: 7n });
-    expect(fileNamed({ arguments: ['2026-11-22T10:00:00.123'], options: {} })).toBeUndefined();
+    expect(parse({ revision: '7' }, undefined, './snapshot.db').source).toEqual({ file: './snapshot.db', revision: 7n });
+    expect(snapshotFileOf({ arguments: ['2026-11-22T10:00:00.123'], options: {} })).toBeUndefined();
     for (const name of ['latest', 'at', 'store'])
-      expect(() => order({ [name]: 'x' }, undefined, 'a.db')).toThrow(usage(`--${name} does not work with a file`));
+      expect(() => parse({ [name]: 'x' }, undefined, 'a.db')).toThrow(usage(`--${name} does not work with a file`));
   });
 
   test('etcdutl flags are accepted', () => {
-    const { members, token } = order({
+    const { members, token } = parse({
       name: ['m1'],
       member: ['m2'],
       initialClusterToken: 'mine',
@@ -58,7 +58,7 @@ describe('restore flags', () => {
   });
 
   test('--bump-revision, --mark-compacted and --no-bump control the revision bump', () => {
-    const bump = (options: Readonly<Record<string, unknown>>): unknown => order(options).content.bump;
+    const bump = (options: Readonly<Record<string, unknown>>): unknown => parse(options).content.bump;
     expect(bump({ bump: true })).toBe('auto');
     expect(bump({ bump: false })).toBe('none');
     expect(bump({ bumpRevision: '1000000000', markCompacted: true })).toEqual({ by: 1_000_000_000n });
@@ -71,32 +71,32 @@ describe('restore flags', () => {
   });
 
   test('empty paths and prefixes are rejected', () => {
-    expect(order({ only: ['/a', '/ü'], without: ['/a/b'] }).content).toMatchObject({
+    expect(parse({ only: ['/a', '/ü'], without: ['/a/b'] }).content).toMatchObject({
       only: [Buffer.from('/a'), Buffer.from('/ü')],
       without: [Buffer.from('/a/b')],
     });
     for (const [name, flag] of Object.entries({ dataDir: 'data-dir', walDir: 'wal-dir' }))
-      expect(() => order({ [name]: '' })).toThrow(usage(`--${flag} needs a path`));
-    for (const name of ['only', 'without']) expect(() => order({ [name]: [''] })).toThrow(usage(`--${name} needs a prefix`));
+      expect(() => parse({ [name]: '' })).toThrow(usage(`--${flag} needs a path`));
+    for (const name of ['only', 'without']) expect(() => parse({ [name]: [''] })).toThrow(usage(`--${name} needs a prefix`));
   });
 
   test('a token must not contain spaces or be combined with --attempt', () => {
-    expect(order({ attempt: '3' }).attempt).toBe(3);
-    expect(() => order({ attempt: '0' })).toThrow(usage('--attempt must be an integer of at least 1'));
-    expect(() => order({ attempt: '2', initialClusterToken: 'x' })).toThrow(usage('--attempt does not work with --initial-cluster-token'));
+    expect(parse({ attempt: '3' }).attempt).toBe(3);
+    expect(() => parse({ attempt: '0' })).toThrow(usage('--attempt must be an integer of at least 1'));
+    expect(() => parse({ attempt: '2', initialClusterToken: 'x' })).toThrow(usage('--attempt does not work with --initial-cluster-token'));
     for (const token of ['', 'a b'])
-      expect(() => order({ initialClusterToken: token })).toThrow(usage('must not be empty or contain spaces'));
+      expect(() => parse({ initialClusterToken: token })).toThrow(usage('must not be empty or contain spaces'));
   });
 
   test('invalid choices are rejected', () => {
-    expect(order({ builder: 'native', platform: 'rke2', etcdutl: 'etcdutl' })).toMatchObject({
+    expect(parse({ builder: 'native', platform: 'rke2', etcdutl: 'etcdutl' })).toMatchObject({
       builder: 'native',
       platform: 'rke2',
       etcdutl: 'etcdutl',
     });
-    expect(order({ etcdutl: './etcdutl' }).etcdutl).toBe(`${process.cwd()}/etcdutl`);
-    expect(() => order({ builder: 'best' })).toThrow(usage('--builder must be one of auto, native, etcdutl, not "best"'));
-    expect(() => order({ platform: 'docker' })).toThrow(usage('--platform must be one of'));
+    expect(parse({ etcdutl: './etcdutl' }).etcdutl).toBe(`${process.cwd()}/etcdutl`);
+    expect(() => parse({ builder: 'best' })).toThrow(usage('--builder must be one of auto, native, etcdutl, not "best"'));
+    expect(() => parse({ platform: 'docker' })).toThrow(usage('--platform must be one of'));
   });
 
   test('the configuration applies where no flag is given', () => {
@@ -109,7 +109,7 @@ describe('restore flags', () => {
       ETCD_WARDEN_PLATFORM: 'systemd',
       ETCD_WARDEN_ETCDUTL: '/opt/etcdutl',
     });
-    expect(order({}, cluster)).toMatchObject({
+    expect(parse({}, cluster)).toMatchObject({
       members: { initialCluster: 'm1=http://a:2380' },
       dataDir: '/data',
       walDir: '/wal',
@@ -128,7 +128,7 @@ describe('restore flags', () => {
       etcdutl: 'e',
     };
     const { initialCluster, ...others } = flags;
-    expect(order(flags, cluster)).toMatchObject({ members: { initialCluster }, ...others });
-    expect(order({ initialCluster: ['m1=http://a:1,', 'm2=http://b:1'] }).members.initialCluster).toBe('m1=http://a:1,,m2=http://b:1');
+    expect(parse(flags, cluster)).toMatchObject({ members: { initialCluster }, ...others });
+    expect(parse({ initialCluster: ['m1=http://a:1,', 'm2=http://b:1'] }).members.initialCluster).toBe('m1=http://a:1,,m2=http://b:1');
   });
 });

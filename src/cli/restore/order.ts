@@ -4,25 +4,25 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/table.ts';
-import type { DataDirOrder } from '../../restore/from-data/source.ts';
-import type { RestoreOrder } from '../../restore/prepare.ts';
+import type { DataDirOptions } from '../../restore/from-data/source.ts';
+import type { RestoreOptions } from '../../restore/prepare.ts';
 import type { Content } from '../../restore/types.ts';
 import { choiceOption, flagOf, listOption, numberOption, revisionOption, textOption } from '../options.ts';
 import type { Invocation } from '../verb.ts';
 
-type Given = Pick<Invocation, 'arguments' | 'options'>;
+type RestoreArgs = Pick<Invocation, 'arguments' | 'options'>;
 
 /** This covers one week at 1500 writes per second, which is more than any cluster writes between the backup and the restore. */
-const USUAL_BUMP = 1_000_000_000n;
+const TYPICAL_BUMP = 1_000_000_000n;
 
 /**
  * @param cluster provides the settings for flags that are not given
  * @throws WardenError `usage`
  */
-export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, stateDir: string): RestoreOrder {
+export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): RestoreOptions {
   const { options } = given;
   const settings = cluster?.restore;
-  const file = fileNamed(given);
+  const file = snapshotFileOf(given);
   const revision = revisionOption(given);
   const etcdutl = textOption(given, 'etcdutl') ?? settings?.etcdutl;
   const member = memberDirectory(given, cluster, stateDir);
@@ -45,7 +45,7 @@ export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, s
     attempt: numberOption(given, 'attempt', 1) ?? 1,
     dataDir: pathOf(given, 'dataDir') ?? settings?.dataDir,
     walDir: pathOf(given, 'walDir') ?? settings?.walDir,
-    folder: process.cwd(),
+    directory: process.cwd(),
     content: {
       only: prefixesOf(given, 'only'),
       without: prefixesOf(given, 'without'),
@@ -54,7 +54,7 @@ export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, s
     },
     etcdVersion: textOption(given, 'etcdVersion') ?? settings?.etcdVersion,
     builder: choiceOption(given, 'builder', ['auto', 'native', 'etcdutl']) ?? settings?.builder ?? 'auto',
-    etcdutl: programOf(etcdutl),
+    etcdutl: resolveBinary(etcdutl),
     platform: choiceOption(given, 'platform', ['auto', ...PLATFORMS, 'statefulset'] as const) ?? settings?.platform ?? 'auto',
     replace: options['replace'] === true,
     owner: textOption(given, 'owner'),
@@ -64,20 +64,20 @@ export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, s
 }
 
 /** A name without a slash is looked up on the PATH. */
-function programOf(name: string | undefined): string | undefined {
+function resolveBinary(name: string | undefined): string | undefined {
   return name?.includes('/') === true ? resolve(name) : name;
 }
 
 /** Returns undefined without `--from-data-dir`. */
-function memberDirectory(given: Given, cluster: ClusterConfig | undefined, stateDir: string): DataDirOrder | undefined {
+function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): DataDirOptions | undefined {
   const path = pathOf(given, 'fromDataDir');
   const walDir = pathOf(given, 'fromWalDir');
   const etcd = textOption(given, 'etcd');
   if (path === undefined) {
-    const alone = ['fromWalDir', 'etcd', 'onto'].find((name) => given.options[name] !== undefined);
-    if (alone === undefined) return undefined;
+    const misplaced = ['fromWalDir', 'etcd', 'onto'].find((name) => given.options[name] !== undefined);
+    if (misplaced === undefined) return undefined;
     throw usageError(
-      `--${flagOf(alone)} also needs --from-data-dir`,
+      `--${flagOf(misplaced)} also needs --from-data-dir`,
       '--from-data-dir specifies the data directory of a member that is no longer running',
     );
   }
@@ -105,12 +105,12 @@ export function etcdFor(
   named: string | undefined,
   cluster: ClusterConfig | undefined,
   stateDir: string,
-): Pick<DataDirOrder, 'etcd' | 'folder'> {
-  return { etcd: programOf(named ?? cluster?.drill.etcd), folder: cluster?.drill.folder ?? stateDir };
+): Pick<DataDirOptions, 'etcd' | 'directory'> {
+  return { etcd: resolveBinary(named ?? cluster?.drill.etcd), directory: cluster?.drill.folder ?? stateDir };
 }
 
 /** Returns the snapshot file to restore, or undefined if a backup is restored. */
-export function fileNamed({ arguments: [reference], options }: Given): string | undefined {
+export function snapshotFileOf({ arguments: [reference], options }: RestoreArgs): string | undefined {
   if (reference === undefined || !isFileReference(reference)) return undefined;
   const other = ['latest', 'at', 'store'].find((name) => options[name] !== undefined);
   if (other === undefined) return reference;
@@ -118,13 +118,13 @@ export function fileNamed({ arguments: [reference], options }: Given): string | 
 }
 
 /** An empty prefix would match every key. */
-function prefixesOf(given: Given, name: 'only' | 'without'): Buffer[] {
+function prefixesOf(given: RestoreArgs, name: 'only' | 'without'): Buffer[] {
   const prefixes = listOption(given, name);
   if (prefixes.includes('')) throw usageError(`--${name} needs a prefix that is not empty`);
   return prefixes.map((prefix) => Buffer.from(prefix));
 }
 
-function bumpOf(given: Given): Content['bump'] {
+function bumpOf(given: RestoreArgs): Content['bump'] {
   const by = revisionOption(given, 'bumpRevision');
   const mark = given.options['markCompacted'] === true;
   if (given.options['bump'] === false) {
@@ -133,11 +133,11 @@ function bumpOf(given: Given): Content['bump'] {
   }
   if (by !== undefined) return { by };
   // Bumped revisions are always marked as compacted, because watchers would otherwise wait forever.
-  if (mark) throw usageError('--mark-compacted also needs --bump-revision', `--bump-revision ${USUAL_BUMP} is a typical value`);
+  if (mark) throw usageError('--mark-compacted also needs --bump-revision', `--bump-revision ${TYPICAL_BUMP} is a typical value`);
   return 'auto';
 }
 
-function tokenOf(given: Given): string | undefined {
+function tokenOf(given: RestoreArgs): string | undefined {
   const token = textOption(given, 'initialClusterToken');
   if (token === undefined) return undefined;
   if (token === '' || /[\s\0]/u.test(token))
@@ -148,7 +148,7 @@ function tokenOf(given: Given): string | undefined {
 }
 
 /** An empty path, for example from an unset environment variable, would resolve to the current directory. */
-function pathOf(given: Given, name: 'dataDir' | 'walDir' | 'fromDataDir' | 'fromWalDir'): string | undefined {
+function pathOf(given: RestoreArgs, name: 'dataDir' | 'walDir' | 'fromDataDir' | 'fromWalDir'): string | undefined {
   const path = textOption(given, name);
   if (path !== '') return path;
   throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');

@@ -5,12 +5,12 @@ const stores = [
   { name: 'local', kind: 'local' as const, location: '/home/ops/backups' },
   { name: 'offsite', kind: 's3' as const, location: 's3://bucket/etcd' },
 ];
-const places = { folder: '/home/ops', stores };
+const context = { directory: '/home/ops', stores };
 
 function given(options: Readonly<Record<string, unknown>>): string[] {
   return [
-    ...givenFlags(options, 'call', ['config', 'cluster', 'to', 'from'], places),
-    ...givenFlags(options, 'cluster', ['cacert', 'user', 'insecure-skip-tls-verify'], places),
+    ...givenFlags(options, 'call', ['config', 'cluster', 'to', 'from'], context),
+    ...givenFlags(options, 'cluster', ['cacert', 'user', 'insecure-skip-tls-verify'], context),
   ];
 }
 
@@ -26,7 +26,7 @@ test('the commands in a plan work from any directory', () => {
 test('a store name takes precedence over a directory name', () => {
   expect(given({ from: ['backups'] })).toEqual(['--from', '/home/ops/backups']);
   expect(
-    givenFlags({ from: ['backups'] }, 'call', ['from'], { folder: '/home/ops', stores: [{ ...stores[0]!, name: 'backups' }] }),
+    givenFlags({ from: ['backups'] }, 'call', ['from'], { directory: '/home/ops', stores: [{ ...stores[0]!, name: 'backups' }] }),
   ).toEqual(['--from', 'backups']);
 });
 

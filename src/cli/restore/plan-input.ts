@@ -4,25 +4,25 @@ import type { Backup } from '../../catalog/types.ts';
 import { flagOptions } from '../../config/flags.ts';
 import { dataKey, manifestKey } from '../../format/keys.ts';
 import type { PlanInput, PlanSource } from '../../restore/plan/types.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOrder } from '../../restore/prepare.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import type { Store } from '../../store/types.ts';
 import type { Invocation } from '../verb.ts';
 
 /** These flags are passed on to the commands in the plan. */
-export const READ_BACKUPS = ['identity-file', 'signing-trusted'];
-export const REACH_ETCD = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
+export const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
+export const ETCD_ACCESS_FLAGS = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
 
 export function planInput(
   { options, context }: Pick<Invocation, 'options' | 'context'>,
-  order: RestoreOrder,
+  order: RestoreOptions,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
 ): PlanInput {
   const { request, minor, builder, platform, everyTarget } = prepared;
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
-    givenFlags(options, scope, names, { folder: order.folder, stores: inputs.stores });
+    givenFlags(options, scope, names, { directory: order.directory, stores: inputs.stores });
   // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
-  const someHere = everyTarget.some(({ here }) => here);
+  const hasLocalMember = everyTarget.some(({ here }) => here);
   return {
     time: context.now().toISOString(),
     source: planSource(order, prepared, inputs),
@@ -34,13 +34,13 @@ export function planInput(
     minor: minor.minor,
     minorReason: minor.reason,
     builder: { name: builder.name, reason: builder.reason },
-    builderAsked: order.builder,
+    requestedBuilder: order.builder,
     platform: platform.platform,
     platformReason: platform.reason,
     unit: platform.unit,
     settings: platform.settings,
     form: platform.form,
-    targets: everyTarget.map((target) => ({ ...target, here: someHere ? target.here : undefined })),
+    targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.foreign.includes(endpoint)),
     owner: order.owner,
     acceptSuspect: order.acceptSuspect,
@@ -48,21 +48,21 @@ export function planInput(
     sourceFlags: [
       ...given('call'),
       ...given('store'),
-      ...given('cluster', READ_BACKUPS),
+      ...given('cluster', BACKUP_READ_FLAGS),
       ...(options['acceptUnsigned'] === true ? ['--accept-unsigned'] : []),
     ],
     configured: context.config.file !== undefined,
-    accessFlags: [...given('call', ['config', 'cluster']), ...given('cluster', REACH_ETCD)],
+    accessFlags: [...given('call', ['config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
   };
 }
 
-function planSource(order: RestoreOrder, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
+function planSource(order: RestoreOptions, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
   const { backup, name, databaseBytes, kubernetes, encrypted } = request.source;
   const manifest = backup?.manifest;
-  const whole = backup?.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present').map(({ store }) => store);
+  const storesWithCopy = backup?.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present').map(({ store }) => store);
   return {
     kind: backup === undefined ? 'file' : 'backup',
-    name: backup?.id ?? resolve(order.folder, name),
+    name: backup?.id ?? resolve(order.directory, name),
     time: manifest?.time,
     askedTime: chosen?.asked?.time,
     cluster: backup?.cluster,
@@ -79,7 +79,7 @@ function planSource(order: RestoreOrder, { request, chosen, summary }: PreparedR
     ...(manifest?.files === undefined ? {} : { files: manifest.files }),
     ...(manifest?.kubernetes === undefined ? {} : { apiServer: manifest.kubernetes }),
     stores: stores
-      .filter((store) => whole?.includes(store.name))
+      .filter((store) => storesWithCopy?.includes(store.name))
       .map((store) => ({
         name: store.name,
         address: store.location,
@@ -99,7 +99,7 @@ function segmentsOn(store: string, chosen: PreparedRestore['chosen']): string[] 
 }
 
 /** These flags affect the members, their paths, or the data. */
-const SHAPING = [
+const PLAN_FLAGS = [
   'image',
   'credentials',
   'initial-cluster',
@@ -118,7 +118,7 @@ const SHAPING = [
 
 /** Returns the `restore` flags that another plan for the same StatefulSet also needs. */
 export function ownFlags(options: Invocation['options']): string[] {
-  const flags = SHAPING.flatMap((name) => {
+  const flags = PLAN_FLAGS.flatMap((name) => {
     const value = options[name.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
     if (value === undefined || value === false) return [];
     return value === true ? [`--${name}`] : (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, String(each)]);
@@ -137,15 +137,15 @@ export function givenFlags(
   options: Invocation['options'],
   scope: FlagScope,
   names: readonly string[] | undefined,
-  { folder, stores }: { readonly folder: string; readonly stores: readonly Pick<Store, 'name' | 'kind' | 'location'>[] },
+  { directory, stores }: { readonly directory: string; readonly stores: readonly Pick<Store, 'name' | 'kind' | 'location'>[] },
 ): string[] {
   const absolute = (flags: string, text: string): string => {
-    const path = resolve(folder, text);
+    const path = resolve(directory, text);
     if (flags.endsWith('<path>')) return path;
     // The name of a configured store takes precedence over a directory name.
-    const isFolder =
+    const isDirectory =
       !stores.some(({ name }) => name === text) && stores.some(({ kind, location }) => kind === 'local' && location === path);
-    return flags.endsWith('<store>') && isFolder ? path : text;
+    return flags.endsWith('<store>') && isDirectory ? path : text;
   };
   return flagOptions(scope).flatMap(({ name, key, flags }) => {
     const value = options[key];

@@ -176,14 +176,14 @@ describe('the plan text', () => {
 
 describe('the remaining steps for a restored member', () => {
   test('are the steps after its restore, excluding the steps of other members', () => {
-    const left = render(remainingText(planRestore(plannedInput({ platform: 'plain' })), ['m2']), Infinity);
-    expect(left.match(STEP_TITLES)).toEqual([
+    const remaining = render(remainingText(planRestore(plannedInput({ platform: 'plain' })), ['m2']), Infinity);
+    expect(remaining.match(STEP_TITLES)).toEqual([
       "1. check that etcd starts with these settings, on each member's host",
       '2. start etcd on every member, on m2 (10.0.0.2)',
       '3. check the restored cluster, on this host (m1)',
       '4. start the clients, wherever they run',
       "5. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",
     ]);
-    expect(left).not.toContain('--name=m1');
+    expect(remaining).not.toContain('--name=m1');
   });
 });

@@ -15,7 +15,7 @@ export function planText(plan: RestorePlan): Text {
     plan.warnings.map((sentence) => `warning: ${sentence}`),
     '',
     stepsText(plan.steps),
-    withoutWarden(plan),
+    etcdutlText(plan),
     'Not in any snapshot:',
     plan.notInSnapshot.map(({ what, where }) => hanging(`- ${what} (${where})`, 2)),
   ]);
@@ -66,7 +66,7 @@ function summaryOf(plan: RestorePlan): [string, Text][] {
       ['cluster ID', clusterId],
       ['members', members.map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join(',')}`)],
     );
-  rows.push(['revisions', raisedText(plan.revisions)]);
+  rows.push(['revisions', bumpText(plan.revisions)]);
   return rows;
 }
 
@@ -80,14 +80,14 @@ function revisionText({ revision, compactRevision }: RestorePlan['source']): str
   return `${revision} (${BigInt(compactRevision) < 1n ? 'with full history' : `history since ${compactRevision}`})`;
 }
 
-function raisedText({ raised, by, from, to, why }: RestorePlan['revisions']): string {
+function bumpText({ raised, by, from, to, why }: RestorePlan['revisions']): string {
   if (raised === 'no') return `not bumped: ${why}`;
   const range = from === undefined || to === undefined ? '' : `, from ${from} to ${to}`;
   return `bumped${by === undefined ? '' : ` by ${by}`}${range}${raised === 'yes' ? ':' : ','} ${why}`;
 }
 
 /** Formats the instructions for hosts without etcd-warden. */
-function withoutWarden({ members, jobs }: RestorePlan): Text {
+function etcdutlText({ members, jobs }: RestorePlan): Text {
   if (jobs !== undefined) return undefined;
   const others = members.filter(({ here }) => here !== true);
   const reason = others.map(({ etcdutl }) => (etcdutl.possible ? undefined : etcdutl.reason)).find((one) => one !== undefined);
@@ -96,12 +96,15 @@ function withoutWarden({ members, jobs }: RestorePlan): Text {
       `On a host without etcd-warden, etcdutl cannot restore the member: ${reason}. Restore the member on this host, and copy its data directory.`,
       '',
     ];
-  const ways = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
-  if (ways.length === 0) return undefined;
+  const alternatives = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
+  if (alternatives.length === 0) return undefined;
   return [
     'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
     indented(
-      [ways[0]!.notes.map(noteText), ways.map(({ name, host, commands }) => ['', `${name} (${host})`, commandsText(commands)])],
+      [
+        alternatives[0]!.notes.map(noteText),
+        alternatives.map(({ name, host, commands }) => ['', `${name} (${host})`, commandsText(commands)]),
+      ],
       INDENT,
     ),
     '',

@@ -2,15 +2,15 @@ import { describe, expect, test } from 'vitest';
 import { noDifferences } from '../../inspect/diff.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
 import type { Preview } from '../../restore/preview/preview.ts';
-import { type Fate, Tally } from '../../restore/preview/tally.ts';
+import { type RestoreEffect, Tally } from '../../restore/preview/tally.ts';
 import { render } from '../output/text.ts';
 import { previewText } from './preview.ts';
 
-const command = (words: readonly string[]): string => `restore ${words.join(' ')}`;
+const command = (args: readonly string[]): string => `restore ${args.join(' ')}`;
 const CLUSTER = { kind: 'cluster', name: 'main', revision: 20n, quorum: true, sameHistory: true } as const;
 
 function previewed(
-  keys: readonly (readonly [key: string, fate: Fate])[],
+  keys: readonly (readonly [key: string, fate: RestoreEffect])[],
   changes: Partial<NonNullable<Preview['compared']>> = {},
 ): Preview {
   const tally = new Tally(RESOURCES, 2);

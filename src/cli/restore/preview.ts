@@ -4,9 +4,9 @@ import { formatDurationShort } from '../../config/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/shell.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
-import type { Newer } from '../../restore/preview/newer.ts';
-import type { Part, Preview, Present } from '../../restore/preview/preview.ts';
-import { FATES, type Fate, type Group, type Restless, total } from '../../restore/preview/tally.ts';
+import type { NewerRestorePoint } from '../../restore/preview/newer.ts';
+import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
+import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';
 import { durationOption, numberOption, textOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
@@ -20,13 +20,13 @@ import { narrow } from './plan-text.ts';
 type Detail = 'names' | 'summary';
 
 /** Builds a `restore` command from these arguments that reads the same stores. */
-type Command = (words: readonly string[]) => string;
+type Command = (args: readonly string[]) => string;
 
 /** The steps are the point of a plan, so its comparison has a shorter timeout. */
-const LIMIT_MS = { names: 60_000, summary: 20_000 };
-const NAMES = 10;
+const PREVIEW_TIMEOUT_MS = { names: 60_000, summary: 20_000 };
+const DEFAULT_NAME_LIMIT = 10;
 
-export async function previewOf(
+export async function runPreview(
   detail: Detail,
   invocation: Invocation,
   settings: ClusterConfig | undefined,
@@ -35,19 +35,19 @@ export async function previewOf(
 ): Promise<{ readonly exitCode: number; readonly json: Record<string, unknown>; readonly text: Text }> {
   const { options, context } = invocation;
   const { previewRestore } = await import('../../restore/preview/preview.ts');
-  const limit = numberOption(invocation, 'limit', 0) ?? NAMES;
+  const limit = numberOption(invocation, 'limit', 0) ?? DEFAULT_NAME_LIMIT;
   const wanted = {
     ...inputs,
     changeStores: inputs.changeStores ?? inputs.stores,
     store: textOption(invocation, 'store'),
     keyPrefix: settings?.keyPrefix,
     names: detail === 'summary' ? 0 : options['full'] === true ? Infinity : limit,
-    limitMs: durationOption(invocation, 'timeout') ?? LIMIT_MS[detail],
+    timeoutMs: durationOption(invocation, 'timeout') ?? PREVIEW_TIMEOUT_MS[detail],
   };
   const preview = await previewRestore(prepared, wanted, context);
-  const given = { folder: process.cwd(), stores: inputs.stores };
+  const given = { directory: process.cwd(), stores: inputs.stores };
   const flags = (['call', 'store', 'cluster'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given));
-  const command: Command = (words) => shellCommand('etcd-warden', 'restore', ...words, ...flags, '--preview');
+  const command: Command = (args) => shellCommand('etcd-warden', 'restore', ...args, ...flags, '--preview');
   const { compared, error } = preview;
   return {
     exitCode: compared === undefined ? 1 : error === undefined ? 0 : 3,
@@ -56,9 +56,9 @@ export async function previewOf(
   };
 }
 
-const ROWS = 15;
+const SUMMARY_ROWS = 15;
 
-const RESTLESS: Readonly<Record<Restless['what'], readonly [one: string, several: string]>> = {
+const VOLATILE_LABELS: Readonly<Record<VolatileObjects['what'], readonly [one: string, several: string]>> = {
   events: ['event', 'events'],
   leases: ['lease', 'leases'],
   'node-status': ['node status', 'node statuses'],
@@ -73,7 +73,7 @@ export function previewText(preview: Preview, detail: Detail, command: Command):
     compared !== undefined && [
       partText(compared.part, preview),
       compared.groups.length > 0 && ['', groupsText(compared.groups, detail), '', LEGEND],
-      restlessText(compared.restless),
+      volatileText(compared.restless),
     ],
     newer.length > 0 && ['', 'Newer data that you could restore instead:', '', newer.map((each) => newerText(each, command))],
   ];
@@ -98,17 +98,17 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
   return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${presentText(compared.with)}.`;
 }
 
-function presentText({ kind, name, revision, quorum, sameHistory, refusal }: Present): string {
-  const remarks = [
+function presentText({ kind, name, revision, quorum, sameHistory, refusal }: CurrentData): string {
+  const notes = [
     ...(refusal === undefined ? [] : [refusal]),
     ...(kind === 'cluster' && !quorum ? ['it has no quorum, so its newest changes may be missing'] : []),
     ...(sameHistory ? [] : ['values were compared, because its history may differ from that of the backup']),
   ];
   const what = kind === 'cluster' ? 'the running cluster' : `${name} on this host`;
-  return `${what} at revision ${revision}${remarks.length === 0 ? '' : ` (${remarks.join('; ')})`}`;
+  return `${what} at revision ${revision}${notes.length === 0 ? '' : ` (${notes.join('; ')})`}`;
 }
 
-function partText(part: Part | undefined, { error }: Preview): Text {
+function partText(part: ComparedPart | undefined, { error }: Preview): Text {
   if (part === undefined) return undefined;
   const done = [
     ...(part.volumesAndNodes ? ['volumes and nodes'] : []),
@@ -119,17 +119,17 @@ function partText(part: Part | undefined, { error }: Preview): Text {
 }
 
 function groupsText(groups: readonly Group[], detail: Detail): Text {
-  const shown = detail === 'names' ? groups : groups.slice(0, Math.max(ROWS, groups.filter(({ outside }) => outside).length));
-  const left = groups.length - shown.length;
+  const shown = detail === 'names' ? groups : groups.slice(0, Math.max(SUMMARY_ROWS, groups.filter(({ outside }) => outside).length));
+  const omitted = groups.length - shown.length;
   return [
     table(COLUMNS, shown),
-    left > 0 && `(${count(left, 'smaller row')}: see \`restore --preview\`)`,
+    omitted > 0 && `(${count(omitted, 'smaller row')}: see \`restore --preview\`)`,
     detail === 'names' &&
       groups.map((group) => [
         '',
         titleOf(group),
         indented(
-          FATES.map((fate) => namesText(group, fate)),
+          RESTORE_EFFECTS.map((fate) => namesText(group, fate)),
           2,
         ),
       ]),
@@ -141,35 +141,35 @@ const COLUMNS: readonly Column<Group>[] = [
   { title: 'BACK', type: 'number', value: 'back' },
   { title: 'CHANGED', type: 'number', value: 'changed' },
   { title: 'NAMESPACE', value: 'namespace' },
-  { title: 'KIND', wrap: true, value: whatOf },
+  { title: 'KIND', wrap: true, value: kindText },
 ];
 
-function whatOf({ kind, resource, prefix }: Group): string {
+function kindText({ kind, resource, prefix }: Group): string {
   if (prefix === undefined) return kind ?? resource ?? '';
   return prefix.length === 0 ? '(other keys)' : displayKey(prefix);
 }
 
 function titleOf(group: Group): string {
-  return `${whatOf(group)}${group.namespace === undefined ? '' : ` in ${group.namespace}`}`;
+  return `${kindText(group)}${group.namespace === undefined ? '' : ` in ${group.namespace}`}`;
 }
 
-function namesText({ names, ...counts }: Group, fate: Fate): Text {
+function namesText({ names, ...counts }: Group, fate: RestoreEffect): Text {
   const shown = names[fate];
-  const left = counts[fate] - shown.length;
+  const omitted = counts[fate] - shown.length;
   return [
     shown.map((name) => `${fate.padEnd(9)}${displayKey(name)}`),
-    left > 0 && `${fate.padEnd(9)}(${left} more: use --limit or --full)`,
+    omitted > 0 && `${fate.padEnd(9)}(${omitted} more: use --limit or --full)`,
   ];
 }
 
-function restlessText(restless: readonly Restless[]): Text {
-  if (restless.length === 0) return undefined;
-  const all = restless.map(({ what, count: number }) => `${number} ${RESTLESS[what][number === 1 ? 0 : 1]}`);
+function volatileText(volatile: readonly VolatileObjects[]): Text {
+  if (volatile.length === 0) return undefined;
+  const all = volatile.map(({ what, count: number }) => `${number} ${VOLATILE_LABELS[what][number === 1 ? 0 : 1]}`);
   return `Not counted, because they change constantly: ${all.join(', ')}.`;
 }
 
-function newerText({ kind, time, revision, words }: Newer, command: Command): Text {
-  return verbatim(`    ${command(words)}   # ${kind === 'backup' ? 'backup' : 'change log'} as of ${time}, revision ${revision}`);
+function newerText({ kind, time, revision, args }: NewerRestorePoint, command: Command): Text {
+  return verbatim(`    ${command(args)}   # ${kind === 'backup' ? 'backup' : 'change log'} as of ${time}, revision ${revision}`);
 }
 
 function previewJson({ compared, newer, error, ...age }: Preview, command: Command): Record<string, unknown> {
@@ -177,14 +177,14 @@ function previewJson({ compared, newer, error, ...age }: Preview, command: Comma
     ...nullable(age),
     compared: compared === undefined ? null : comparedJson(compared),
     ...(error === undefined ? {} : { error }),
-    newer: newer.map(({ words, ...each }) => ({ ...each, command: command(words) })),
+    newer: newer.map(({ args, ...each }) => ({ ...each, command: command(args) })),
   };
 }
 
 function comparedJson({
   with: { refusal: _refusal, ...present },
   groups,
-  restless,
+  restless: volatile,
   counts,
   part,
 }: NonNullable<Preview['compared']>): Record<string, unknown> {
@@ -197,8 +197,8 @@ function comparedJson({
       gone,
       back,
       changed,
-      names: Object.fromEntries(FATES.map((fate) => [fate, names[fate].map((name) => displayKey(name))])),
+      names: Object.fromEntries(RESTORE_EFFECTS.map((fate) => [fate, names[fate].map((name) => displayKey(name))])),
     })),
-    restless,
+    restless: volatile,
   };
 }

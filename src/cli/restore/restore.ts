@@ -1,5 +1,5 @@
 /** Implements `restore`: chooses the backup, plans, asks for confirmation, and builds the data directories. */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import type { TimeMark } from '../../changes/moment.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatBytes } from '../../config/units.ts';
@@ -9,11 +9,11 @@ import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { type PerformedRestore, performRestore } from '../../restore/perform.ts';
 import { withSurvivor } from '../../restore/from-data/plan.ts';
-import { CARRIED } from '../../restore/plan/commands.ts';
-import { GUESSED_CLIENTS } from '../../restore/plan/notes.ts';
+import { STAGING_DIR } from '../../restore/plan/commands.ts';
+import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';
-import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOrder } from '../../restore/prepare.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../../restore/prepare.ts';
 import type { BuiltDatabase } from '../../restore/types.ts';
 import type { Store } from '../../store/types.ts';
 import { textOption } from '../options.ts';
@@ -22,31 +22,31 @@ import { pick } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { count, labelled, type Text } from '../output/text.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 import { withChangeStores } from './change-stores.ts';
-import { fileNamed, restoreOrder } from './order.ts';
-import { newestFor, newestForPods, noteNewer, storeFlags, wardenFor } from './newest.ts';
+import { snapshotFileOf, parseRestoreOptions } from './order.ts';
+import { chooseNewest, chooseNewestForPods, noteNewer, storeFlags, commandBuilderFor } from './newest.ts';
 import { planInput } from './plan-input.ts';
-import { previewOf } from './preview.ts';
+import { runPreview } from './preview.ts';
 import { planText, remainingSteps, remainingText } from './plan-text.ts';
-import { lookAtDisk, sourcesJson, sourcesText } from './sources.ts';
+import { previewDisk, candidatesJson, candidatesText } from './sources.ts';
 import type { GivenStatefulSet } from './statefulset.ts';
 
-export async function restore(invocation: Invocation): Promise<Answer> {
-  const pods = asksForPods(invocation) ? await (await import('./statefulset.ts')).readStatefulSet(invocation) : undefined;
-  const inputsOf = async (
+export async function restore(invocation: Invocation): Promise<CommandResult> {
+  const pods = isStatefulSetPlan(invocation) ? await (await import('./statefulset.ts')).readStatefulSet(invocation) : undefined;
+  const loadInputs = async (
     settings: ClusterConfig | undefined,
     backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>,
   ): Promise<RestoreInputs> => ({
     ...backups,
-    identities: await identityFor(settings),
+    identities: await loadIdentities(settings),
     access: settings && accessOf(settings),
-    ask: invocation.json || invocation.options['yes'] === true ? undefined : invocation.ask,
+    ask: invocation.json || invocation.options['yes'] === true ? undefined : invocation.prompt,
   });
   const { fromDataDir, onto } = invocation.options;
-  if (fileNamed(invocation) !== undefined || (fromDataDir !== undefined && onto === undefined)) {
+  if (snapshotFileOf(invocation) !== undefined || (fromDataDir !== undefined && onto === undefined)) {
     const settings = settingsForFile(invocation.loaded);
-    return restoreFrom(invocation, settings, await inputsOf(settings, { stores: [], catalog: undefined }), pods);
+    return restoreFrom(invocation, settings, await loadInputs(settings, { stores: [], catalog: undefined }), pods);
   }
   let isListed = false;
   const answer = withCatalog(
@@ -56,7 +56,7 @@ export async function restore(invocation: Invocation): Promise<Answer> {
       const { stores, settings, catalog } = read;
       storesNamed(invocation, stores);
       return withChangeStores(invocation, read, async (changeStores) =>
-        restoreFrom(invocation, settings, await inputsOf(settings, { stores, catalog, changeStores }), pods),
+        restoreFrom(invocation, settings, await loadInputs(settings, { stores, catalog, changeStores }), pods),
       );
     },
     { quick: true, signed: true },
@@ -65,45 +65,45 @@ export async function restore(invocation: Invocation): Promise<Answer> {
     // Even without a store, a member may still have the data.
     if (isListed || invocation.options['plan'] !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
     const settings = settingsForFile(invocation.loaded);
-    return restoreFrom(invocation, settings, await inputsOf(settings, { stores: [], catalog: undefined }), pods, error);
+    return restoreFrom(invocation, settings, await loadInputs(settings, { stores: [], catalog: undefined }), pods, error);
   });
 }
 
-/** @param otherwise the reason why there is no backup, which is thrown unless a member has the data */
+/** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
 async function restoreFrom(
   invocation: Invocation,
   settings: ClusterConfig | undefined,
   inputs: RestoreInputs,
   pods: GivenStatefulSet | undefined,
-  otherwise?: WardenError,
-): Promise<Answer> {
-  const { context, output, ask, options } = invocation;
-  const given = restoreOrder(invocation, settings, context.config.stateDir);
+  noBackupError?: WardenError,
+): Promise<CommandResult> {
+  const { context, output, prompt, options } = invocation;
+  const given = parseRestoreOptions(invocation, settings, context.config.stateDir);
   const inPods = pods?.orderFrom(given);
-  const asked = inPods?.order ?? given;
-  if ('member' in asked.source && options['preview'] === true)
-    return lookAtDisk({ dataDir: asked.source.member.path, walDir: asked.source.member.walDir }, context.signal);
+  const requested = inPods?.order ?? given;
+  if ('member' in requested.source && options['preview'] === true)
+    return previewDisk({ dataDir: requested.source.member.path, walDir: requested.source.member.walDir }, context.signal);
   const newest =
     options['plan'] !== true
       ? undefined
       : pods === undefined
-        ? await newestFor(invocation, asked, settings, inputs)
-        : await newestForPods(invocation, asked, inputs, pods);
+        ? await chooseNewest(invocation, requested, settings, inputs)
+        : await chooseNewestForPods(invocation, requested, inputs, pods);
   if (newest?.elsewhere !== undefined) return newest.elsewhere;
-  if (otherwise !== undefined && newest?.order === undefined) throw otherwise;
-  const order = newest?.order ?? asked;
+  if (noBackupError !== undefined && newest?.order === undefined) throw noBackupError;
+  const order = newest?.order ?? requested;
   const prepared = await prepareRestore(order, inputs, context);
   try {
     if (invocation.options['preview'] === true) {
       for (const note of prepared.chosen?.notes ?? []) printNote(output, note);
-      const { json: found, ...answer } = await previewOf('names', invocation, settings, prepared, inputs);
+      const { json: found, ...answer } = await runPreview('names', invocation, settings, prepared, inputs);
       return { ...answer, json: { outcome: 'previewed', ...found } };
     }
     const plan = planOf(invocation, order, prepared, inputs, inPods?.plannerFor(prepared, inputs));
     const { notes, refusals } = prepared;
     if (order.members.planOnly) {
       // A member's data is the current state, so there is nothing to compare it with.
-      const preview = 'member' in order.source ? undefined : await previewOf('summary', invocation, settings, prepared, inputs);
+      const preview = 'member' in order.source ? undefined : await runPreview('summary', invocation, settings, prepared, inputs);
       return {
         json: {
           outcome: 'planned',
@@ -111,11 +111,11 @@ async function restoreFrom(
           notes,
           refusals: refusals.map(errorDetails),
           ...(preview === undefined ? {} : { preview: preview.json }),
-          ...(newest?.judged === undefined ? {} : { newest: sourcesJson(newest.judged) }),
+          ...(newest?.ranked === undefined ? {} : { newest: candidatesJson(newest.ranked) }),
         },
         text: [
-          newest?.judged && sourcesText(newest.judged, wardenFor(invocation, inputs), pods === undefined),
-          barriersText(prepared),
+          newest?.ranked && candidatesText(newest.ranked, commandBuilderFor(invocation, inputs), pods === undefined),
+          refusalsAndNotesText(prepared),
           preview?.text,
           '',
           planText(plan),
@@ -129,7 +129,7 @@ async function restoreFrom(
     // Without a terminal, --replace alone is sufficient.
     const replaced = replacedBy(prepared);
     if (replaced.length > 0) await noteNewer(invocation, order, inputs);
-    if (replaced.length > 0 && ask !== undefined)
+    if (replaced.length > 0 && prompt !== undefined)
       await confirm(
         invocation,
         `replace ${replaced.join(', ')}`,
@@ -145,33 +145,33 @@ async function restoreFrom(
 
 function planOf(
   invocation: Invocation,
-  order: RestoreOrder,
+  order: RestoreOptions,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
   planPods: PlanInput['planPods'],
 ): RestorePlan {
   const plan = planRestore({
     ...planInput(invocation, order, prepared, inputs),
-    ...(planPods === undefined ? {} : { planPods, builder: IN_JOBS }),
+    ...(planPods === undefined ? {} : { planPods, builder: JOB_BUILDER }),
   });
   if (!('member' in order.source) || !order.members.planOnly) return plan;
   const { path, walDir, etcd, onto } = order.source.member;
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
-  const warden = wardenFor(invocation, inputs, prepared.platform.platform);
+  const warden = commandBuilderFor(invocation, inputs, prepared.platform.platform);
   return withSurvivor(plan, {
     ...prepared.survivor!,
     dataDir: path,
     walDir,
     etcd,
     onto: onto === undefined ? [] : ['--onto', onto, ...storeFlags(invocation, inputs)],
-    backup: hasStore ? warden('backup') : warden('backup', '--to', CARRIED),
+    backup: hasStore ? warden('backup') : warden('backup', '--to', STAGING_DIR),
     accept: hasStore ? warden('accept-cluster') : undefined,
   });
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */
-function asksForPods(invocation: Invocation): boolean {
+function isStatefulSetPlan(invocation: Invocation): boolean {
   const { options, loaded } = invocation;
   if (options['plan'] !== true) return false;
   const platform = textOption(invocation, 'platform')?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform;
@@ -179,9 +179,9 @@ function asksForPods(invocation: Invocation): boolean {
 }
 
 /** The etcd-warden image does not contain etcdutl. */
-const IN_JOBS = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
+const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
 
-function barriersText({ notes, refusals }: PreparedRestore): Text {
+function refusalsAndNotesText({ notes, refusals }: PreparedRestore): Text {
   if (notes.length + refusals.length === 0) return undefined;
   return [
     refusals.map(({ message, hint }) => `this restore would currently be refused: ${message}${hint === undefined ? '' : ` (${hint})`}`),
@@ -203,28 +203,28 @@ function restoredText(
   stores: readonly Store[],
 ): Text {
   // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
-  const placeOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
+  const locationOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
   const { database, targets, builder, record } = built;
   const { cluster, minor, source } = prepared.request;
   const { revision, keyCount, bytes, hash, compactRevision, raisedFrom, droppedAlarms, orphanedLeases } = database;
   const members = targets.map(({ member }) => member);
-  const raised =
+  const bumped =
     raisedFrom === undefined ? '' : ` (bumped from ${raisedFrom}; older revisions are marked as compacted, so that watchers resync)`;
   const compacted = String(compactRevision) === '-1' ? 'never compacted' : `compacted to revision ${compactRevision}`;
   return [
     targets.map(({ member, dataDir, walDir, kept, record: path }) => [
       `${member} is ready in ${dataDir}${walDir === undefined ? '' : `, its WAL in ${walDir}`}`,
-      kept.map((place) => `  old data: ${place}`),
+      kept.map((keptPath) => `  old data: ${keptPath}`),
       `  restore record: ${path} (used by \`restore --check\`)`,
     ]),
-    `from ${source.name}${database.source.store === undefined ? '' : ` in ${placeOf(database.source.store)}`}: ${comparedText(database, prepared)}`,
-    `revision ${revision}${raised}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}, HashKV ${hash}, ${compacted}`,
+    `from ${source.name}${database.source.store === undefined ? '' : ` in ${locationOf(database.source.store)}`}: ${comparedText(database, prepared)}`,
+    `revision ${revision}${bumped}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}, HashKV ${hash}, ${compacted}`,
     `cluster ${hex(cluster.clusterId)}, token ${cluster.token}, attempt ${record.attempt}, for etcd ${minor}`,
     `built by ${builder.name}: ${builder.reason}`,
     droppedAlarms > 0 && `dropped: ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
-    announced.length > 0 && `recorded in ${announced.map(placeOf).join(', ')}, so that backups of the new cluster are accepted`,
-    labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENTS)]),
+    announced.length > 0 && `recorded in ${announced.map(locationOf).join(', ')}, so that backups of the new cluster are accepted`,
+    labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
     '',
     plan.platform.name === 'statefulset'
       ? 'NOT FINISHED: do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
@@ -243,22 +243,22 @@ function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: 
     return `its SHA-256 matches, and all changes up to revision ${revision} are present${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the data matches the last HashKV recorded from a member before that point`}`;
   if (!source.compared) return `its SHA-256 is ${source.databaseSha256}, but there was no checksum to compare it with`;
   const { proof, backup } = request.source;
-  const proved = proof !== undefined && backup !== undefined && isOfThisFile(proof, backup.manifest);
+  const proved = proof !== undefined && backup !== undefined && proofMatchesFile(proof, backup.manifest);
   return `the SHA-256 matches${proved ? `, and the HashKV matches that of ${proof.members.join(', ')}` : ''}`;
 }
 
 /** Checks whether the proof applies to this file. A member may have compacted past the backup revision before it computed its hash. */
-function isOfThisFile(proof: Proof, manifest: Manifest): boolean {
-  const [revision, own, asked] = [BigInt(manifest.revision), BigInt(manifest.compactRevision), BigInt(proof.compactRevision)];
-  return proof.revision === manifest.revision && asked <= revision && (asked >= own || own === 0n);
+function proofMatchesFile(proof: Proof, manifest: Manifest): boolean {
+  const [revision, own, proofCompacted] = [BigInt(manifest.revision), BigInt(manifest.compactRevision), BigInt(proof.compactRevision)];
+  return proof.revision === manifest.revision && proofCompacted <= revision && (proofCompacted >= own || own === 0n);
 }
 
 function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Record<string, unknown> {
   if (chosen?.moment === undefined) return {};
-  const { moment, placed } = chosen;
+  const { moment: point, placed } = chosen;
   const timeOf = (mark: TimeMark | undefined): string | null => (mark === undefined ? null : new Date(mark.timeMs).toISOString());
   const { before, after } = placed ?? {};
-  return { changes: { revision: moment.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
+  return { changes: { revision: point.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
 }
 
 function restoredJson(

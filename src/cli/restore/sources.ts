@@ -2,27 +2,27 @@
 import { formatDurationShort } from '../../config/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/places-in-use.ts';
 import { command } from '../../quote.ts';
-import { lookAtDataDir } from '../../restore/from-data/look.ts';
+import { inspectDataDir } from '../../restore/from-data/look.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
-import { answerOf } from '../../restore/sources/answer.ts';
-import { judgeSources } from '../../restore/sources/judge.ts';
-import { diskSource } from '../../restore/sources/look.ts';
-import type { DataSource, JudgedSources } from '../../restore/sources/types.ts';
+import { formatSurvivorArg } from '../../restore/sources/answer.ts';
+import { rankSources } from '../../restore/sources/judge.ts';
+import { inspectDisk } from '../../restore/sources/look.ts';
+import type { DataSource, RankedSources } from '../../restore/sources/types.ts';
 import { type Step, stepJson } from '../../step.ts';
 import { nullable } from '../output/json.ts';
 import { stepsText } from '../output/steps.ts';
 import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
-import type { Answer } from '../verb.ts';
+import type { CommandResult } from '../verb.ts';
 import { narrow } from './plan-text.ts';
 
 /**
  * @param warden builds a command that reads the same stores
  * @param hasDisks whether members have disks on other hosts
  */
-export function sourcesText(
-  { sources, why, open, best }: JudgedSources,
-  warden: (...words: readonly string[]) => string,
+export function candidatesText(
+  { sources, why, open, best }: RankedSources,
+  warden: (...args: readonly string[]) => string,
   hasDisks = true,
 ): Text {
   const backup = sources.find(({ kind }) => kind === 'backup');
@@ -37,7 +37,7 @@ export function sourcesText(
     '',
     table(
       [
-        { title: 'SOURCE', value: sourceText },
+        { title: 'SOURCE', value: candidateText },
         { title: 'REVISION', type: 'number', value: revisionText },
         { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} in term ${term}`), spare: 1 },
         { title: 'TIME', value: 'time' },
@@ -63,10 +63,10 @@ export function sourcesText(
 }
 
 /** The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk. */
-export function planElsewhere(judged: JudgedSources, source: DataSource, warden: (...words: readonly string[]) => string): Answer {
+export function planOnOtherHost(ranked: RankedSources, source: DataSource, warden: (...args: readonly string[]) => string): CommandResult {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
-  const machine = host ?? (kind === 'member' ? hostOf(place) : name);
+  const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
   const steps: Step[] = [
     ...(kind === 'member'
       ? [
@@ -82,45 +82,49 @@ export function planElsewhere(judged: JudgedSources, source: DataSource, warden:
     {
       title: 'print the plan on the host that has the newest data',
       why: 'only that host can read the disk',
-      where: `${name} (${machine})`,
+      where: `${name} (${hostName})`,
       commands: [command('etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
       answer: 'the remaining steps; it changes nothing',
       notes: [
         'change the data directory if etcd uses a different one on that host',
-        `if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:\n${command('ssh', machine, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY} && tar -C ${COPY} -xf -)`,
+        `if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:\n${command('ssh', hostName, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY_DIRECTORY} && tar -C ${COPY_DIRECTORY} -xf -)`,
       ],
     },
   ];
   return {
-    json: { outcome: 'planned', steps: steps.map(stepJson), newest: sourcesJson(judged) },
-    text: narrow([sourcesText(judged, warden), stepsText(steps)]),
+    json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
   };
 }
 
 /**
  * Only a backup can bring the data of one pod to the other volumes.
- * @param again the command that makes a new plan from that backup
+ * @param replanCommand the command that makes a new plan from that backup
  */
-export function backupBefore(judged: JudgedSources, { name }: DataSource, backup: string, again: string): Answer {
+export function planBackupFirst(ranked: RankedSources, { name }: DataSource, backup: string, replanCommand: string): CommandResult {
   const steps: Step[] = [
     {
       title: `take a backup of ${name}, which is still running`,
-      why: judged.why,
+      why: ranked.why,
       where: 'this host',
       commands: [backup],
       answer: '"complete"',
     },
-    { title: 'print the plan again, so that it uses this backup', commands: [again], answer: 'the remaining steps; it changes nothing' },
+    {
+      title: 'print the plan again, so that it uses this backup',
+      commands: [replanCommand],
+      answer: 'the remaining steps; it changes nothing',
+    },
   ];
   return {
-    json: { outcome: 'planned', steps: steps.map(stepJson), newest: sourcesJson(judged) },
-    text: narrow([`The newest data is in a pod: ${judged.why}.`, '', stepsText(steps)]),
+    json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps)]),
   };
 }
 
-const COPY = '/var/tmp/etcd-warden-restore/copy';
+const COPY_DIRECTORY = '/var/tmp/etcd-warden-restore/copy';
 
-function sourceText({ kind, name, place, host }: DataSource): string {
+function candidateText({ kind, name, place, host }: DataSource): string {
   if (kind === 'member') return `${name}, running at ${place}`;
   if (kind === 'disk') return `disk of ${name}: ${host === undefined ? '' : `${host}:`}${place}`;
   return kind === 'backup' ? `backup ${name}` : `backup ${name} plus the change log`;
@@ -130,7 +134,7 @@ function revisionText({ revision, waiting = 0 }: DataSource): string | undefined
   return revision === undefined || waiting === 0 ? revision : `${revision} + ${waiting}`;
 }
 
-export function sourcesJson({ sources, best, why }: JudgedSources): Record<string, unknown> {
+export function candidatesJson({ sources, best, why }: RankedSources): Record<string, unknown> {
   return {
     why,
     sources: sources.map(({ disk: _disk, foreign: _foreign, doubts, unfit = false, ...facts }) => ({
@@ -150,19 +154,19 @@ export function sourcesJson({ sources, best, why }: JudgedSources): Record<strin
 }
 
 /** Implements `restore --from-data-dir DIR --preview`, which describes a local disk for a plan on another host. */
-export async function lookAtDisk(
+export async function previewDisk(
   disk: { readonly dataDir: string; readonly walDir: string | undefined },
   signal: AbortSignal,
-): Promise<Answer> {
-  await lookAtDataDir(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
-  const found = await diskSource(disk, signal);
-  const judged = judgeSources(found === undefined ? [] : [found]);
+): Promise<CommandResult> {
+  await inspectDataDir(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
+  const found = await inspectDisk(disk, signal);
+  const ranked = rankSources(found === undefined ? [] : [found]);
   if (found === undefined || found.unfit === true)
-    return { exitCode: 1, json: { outcome: 'previewed', ...sourcesJson(judged) }, text: found?.doubts.join('; ') };
-  const word = answerOf(found, disk.dataDir);
+    return { exitCode: 1, json: { outcome: 'previewed', ...candidatesJson(ranked) }, text: found?.doubts.join('; ') };
+  const survivorArg = formatSurvivorArg(found, disk.dataDir);
   const ageMs = found.time === undefined ? 0 : Math.max(0, Date.now() - Date.parse(found.time));
   return {
-    json: { outcome: 'previewed', ...sourcesJson(judged), survivor: word },
+    json: { outcome: 'previewed', ...candidatesJson(ranked), survivor: survivorArg },
     text: [
       `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
       `Its Raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting} log entries`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
@@ -170,7 +174,7 @@ export async function lookAtDisk(
       '',
       'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',
       '',
-      verbatim(`    --survivor ${word}`),
+      verbatim(`    --survivor ${survivorArg}`),
     ],
   };
 }

@@ -14,25 +14,25 @@ import { usageError } from '../../errors.ts';
 import { partOf, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import { readManifests } from '../../kubernetes/read-manifests.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { fromOutside } from '../../platform/statefulset/hosts.ts';
+import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, findEtcd, unitOf } from '../../platform/statefulset/read.ts';
 import { command } from '../../quote.ts';
 import { refused } from '../../restore/errors.ts';
 import { refuseUnstartable } from '../../restore/plan/statefulset/gates.ts';
-import { FILES } from '../../restore/plan/statefulset/job.ts';
+import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job.ts';
 import { type FoundMembers, membersOf, targetsOf } from '../../restore/plan/statefulset/members.ts';
 import { planStatefulSet } from '../../restore/plan/statefulset/plan.ts';
 import type { StatefulSetInput, WardenContainer } from '../../restore/plan/statefulset/types.ts';
-import { wardenIn } from '../../restore/plan/statefulset/warden.ts';
+import { findWardenContainer } from '../../restore/plan/statefulset/warden.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOrder } from '../../restore/prepare.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import { listOption, textOption } from '../options.ts';
 import type { Invocation } from '../verb.ts';
-import { wardenFor } from './newest.ts';
-import { givenFlags, REACH_ETCD, READ_BACKUPS } from './plan-input.ts';
+import { commandBuilderFor } from './newest.ts';
+import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
 
 /** This is more than the size of all objects in a large namespace. */
-const LONGEST_BYTES = 64 * 1024 * 1024;
+const MAX_MANIFEST_BYTES = 64 * 1024 * 1024;
 
 export interface GivenStatefulSet {
   /** The StatefulSet as `NAMESPACE/NAME`. */
@@ -40,33 +40,33 @@ export interface GivenStatefulSet {
   /** A separate etcd-warden workload, whose manifest determines how the Jobs read the backup. */
   readonly beside: string | undefined;
   /** @throws WardenError `usage` if the manifest lacks required information, `refused` if the pods could not start afterwards */
-  orderFrom(order: RestoreOrder): OrderInPods;
+  orderFrom(order: RestoreOptions): PodRestore;
 }
 
-interface OrderInPods {
-  readonly order: RestoreOrder;
+interface PodRestore {
+  readonly order: RestoreOptions;
   /** @throws WardenError `refused` if no pod can read the backup */
   plannerFor(prepared: PreparedRestore, inputs: RestoreInputs): PlanInput['planPods'];
 }
 
-interface Found {
+interface ManifestContents {
   readonly set: EtcdStatefulSet;
   readonly warden: WardenContainer | undefined;
   readonly image: string;
 }
 
-const COMMAND = 'kubectl get statefulset NAME -n NAMESPACE -o yaml | etcd-warden restore --latest --plan --manifest -';
+const EXAMPLE_COMMAND = 'kubectl get statefulset NAME -n NAMESPACE -o yaml | etcd-warden restore --latest --plan --manifest -';
 
 /** @throws WardenError `usage` */
 export async function readStatefulSet(invocation: Invocation): Promise<GivenStatefulSet> {
-  const found = await findIn(invocation);
+  const found = await loadManifests(invocation);
   return {
     unit: unitOf(found.set),
     beside: found.warden?.isSidecar === false ? found.warden.workload : undefined,
     orderFrom(order) {
       const members = membersFor(order, found.set);
       return {
-        order: orderInPods(order, found.set, members),
+        order: optionsForPods(order, found.set, members),
         plannerFor(prepared, inputs) {
           const pods = inputOf(invocation, found, members, prepared, inputs);
           return (input, revisions) => planStatefulSet(input, pods, revisions);
@@ -76,17 +76,18 @@ export async function readStatefulSet(invocation: Invocation): Promise<GivenStat
   };
 }
 
-async function findIn(invocation: Invocation): Promise<Found> {
+async function loadManifests(invocation: Invocation): Promise<ManifestContents> {
   const { context } = invocation;
   const files = listOption(invocation, 'manifest');
   const platform = textOption(invocation, 'platform') ?? 'auto';
   if (!/^(?:auto|statefulset)$/i.test(platform))
     throw usageError(`--manifest does not work with --platform ${platform}`, '--manifest is for etcd in a StatefulSet: omit --platform');
-  if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', COMMAND);
+  if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', EXAMPLE_COMMAND);
   const objects: JsonObject[] = [];
-  for (const file of files) objects.push(...readManifests(await textIn(file, context.signal), file === '-' ? 'standard input' : file));
+  for (const file of files)
+    objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
   const set = findEtcd(objects);
-  const warden = wardenIn(objects, set);
+  const warden = findWardenContainer(objects, set);
   const image = textOption(invocation, 'image') ?? warden?.image;
   if (image === undefined || image === '')
     throw usageError(
@@ -96,26 +97,26 @@ async function findIn(invocation: Invocation): Promise<Found> {
   return { set, warden, image };
 }
 
-async function textIn(file: string, signal: AbortSignal): Promise<string> {
-  if (file === '-' && process.stdin.isTTY) throw usageError('standard input is a terminal, not a manifest', COMMAND);
-  const pieces: Buffer[] = [];
+async function readManifestText(file: string, signal: AbortSignal): Promise<string> {
+  if (file === '-' && process.stdin.isTTY) throw usageError('standard input is a terminal, not a manifest', EXAMPLE_COMMAND);
+  const chunks: Buffer[] = [];
   let bytes = 0;
   try {
     const input = file === '-' ? process.stdin : createReadStream(file);
-    for await (const piece of addAbortSignal(signal, input)) {
-      pieces.push(piece as Buffer);
-      bytes += (piece as Buffer).length;
-      if (bytes > LONGEST_BYTES) break;
+    for await (const chunk of addAbortSignal(signal, input)) {
+      chunks.push(chunk as Buffer);
+      bytes += (chunk as Buffer).length;
+      if (bytes > MAX_MANIFEST_BYTES) break;
     }
   } catch (error) {
     signal.throwIfAborted();
     throw usageError(`the manifest ${file} cannot be read: ${readFailure(error)}`);
   }
-  if (bytes > LONGEST_BYTES) throw usageError(`${file} is larger than 64 MiB`, 'pass only the etcd StatefulSet');
-  return toUtf8(Buffer.concat(pieces)).toString();
+  if (bytes > MAX_MANIFEST_BYTES) throw usageError(`${file} is larger than 64 MiB`, 'pass only the etcd StatefulSet');
+  return toUtf8(Buffer.concat(chunks)).toString();
 }
 
-function membersFor(order: RestoreOrder, set: EtcdStatefulSet): FoundMembers {
+function membersFor(order: RestoreOptions, set: EtcdStatefulSet): FoundMembers {
   if ('member' in order.source || 'file' in order.source) {
     const file = 'file' in order.source ? order.source.file : 'FILE';
     const store = `\`${command('etcd-warden', 'import', file, '--to', 's3://BUCKET/PREFIX')}\``;
@@ -130,7 +131,7 @@ function membersFor(order: RestoreOrder, set: EtcdStatefulSet): FoundMembers {
   return found;
 }
 
-function orderInPods(order: RestoreOrder, set: EtcdStatefulSet, { members, initialCluster }: FoundMembers): RestoreOrder {
+function optionsForPods(order: RestoreOptions, set: EtcdStatefulSet, { members, initialCluster }: FoundMembers): RestoreOptions {
   return {
     ...order,
     platform: 'statefulset',
@@ -142,18 +143,18 @@ function orderInPods(order: RestoreOrder, set: EtcdStatefulSet, { members, initi
 
 function inputOf(
   invocation: Invocation,
-  { set, warden, image }: Found,
+  { set, warden, image }: ManifestContents,
   { members, pattern }: FoundMembers,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
 ): StatefulSetInput {
   refuseUnreadable(prepared, inputs, warden);
   const { options } = invocation;
-  const given = { folder: process.cwd(), stores: inputs.stores };
+  const given = { directory: process.cwd(), stores: inputs.stores };
   const files = new Map<string, string>();
-  const reading = [...storesInPods(invocation, inputs, warden), ...givenFlags(options, 'cluster', READ_BACKUPS, given)];
+  const reading = [...storesInPods(invocation, inputs, warden), ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
   const flags = inPod(reading, files);
-  const access = inPod(givenFlags(options, 'cluster', REACH_ETCD, given), files);
+  const access = inPod(givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given), files);
   return {
     set,
     members,
@@ -165,13 +166,13 @@ function inputOf(
     flags: options['acceptUnsigned'] === true ? [...flags, '--accept-unsigned'] : flags,
     access,
     files: [...files].map(([key, path]) => ({ key, path })),
-    backup: fromOutside(unitOf(set), wardenFor(invocation, inputs)('backup')),
+    backup: viaKubectlExec(unitOf(set), commandBuilderFor(invocation, inputs)('backup')),
   };
 }
 
 /** The etcd-warden container has its own configuration, with its own stores and keys. */
 function storesInPods({ options, loaded }: Invocation, { stores }: RestoreInputs, warden: WardenContainer | undefined): string[] {
-  const given = { folder: process.cwd(), stores };
+  const given = { directory: process.cwd(), stores };
   const cluster = givenFlags(options, 'call', ['cluster'], given);
   const isNamed = loaded.selected.from.length > 0;
   if (warden !== undefined && !isNamed) return ['--config', warden.config, ...cluster];
@@ -195,13 +196,13 @@ const KEYS_OR_FILE = 'signing-trusted';
 
 /** @param files receives the local files that the flags refer to */
 function inPod(flags: readonly string[], files: Map<string, string>): string[] {
-  return flags.map((word, index) => {
+  return flags.map((arg, index) => {
     const flag = flags[index - 1]?.replace(/^--/, '') ?? '';
-    if (word.startsWith('--') || !(FILE_FLAGS.has(flag) || (flag === KEYS_OR_FILE && /^\.{0,2}\//.test(word)))) return word;
+    if (arg.startsWith('--') || !(FILE_FLAGS.has(flag) || (flag === KEYS_OR_FILE && /^\.{0,2}\//.test(arg)))) return arg;
     // A flag can be repeated.
     const key = files.has(flag) ? `${flag}-${index}` : flag;
-    files.set(key, resolve(word));
-    return `${FILES}/${key}`;
+    files.set(key, resolve(arg));
+    return `${SECRETS_MOUNT_PATH}/${key}`;
   });
 }
 

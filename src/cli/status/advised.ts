@@ -4,7 +4,7 @@ import type { StoredSegment } from '../../changes/stored.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { advise, type AdviceFacts, nextSteps } from '../../doctor/advice.ts';
-import { adviceFacts, newestFacts } from '../../doctor/advice/facts.ts';
+import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
 import { emptyView } from '../../doctor/silent.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -27,8 +27,15 @@ export async function adviseStatus(
 ): Promise<{ readonly advised: readonly Finding[]; readonly steps: readonly Step[] }> {
   const seen = view instanceof Error ? emptyView(name) : view;
   const known = () => (maintenance instanceof Error ? Promise.reject(maintenance) : Promise.resolve(maintenance));
-  const newest = await newestFacts({ cluster, view: seen, context }, findings, { catalog, segments: () => Promise.resolve(segments) });
-  const facts = await adviceFacts({ cluster, view: seen, context, maintenance: known }, findings, { recorded, unreachable, ...newest });
+  const newest = await collectRecoveryFacts({ cluster, view: seen, context }, findings, {
+    catalog,
+    segments: () => Promise.resolve(segments),
+  });
+  const facts = await collectAdviceFacts({ cluster, view: seen, context, maintenance: known }, findings, {
+    recorded,
+    unreachable,
+    ...newest,
+  });
   const advised = advise(findings, facts);
   return { advised, steps: nextSteps(advised) };
 }

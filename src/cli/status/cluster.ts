@@ -1,10 +1,10 @@
 /** Reports the members of a cluster for `status`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { countChanges, leaderMemoryFile, type LeaderCounts } from '../../daemon/leader-changes.ts';
+import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/leader-changes.ts';
 import { hex } from '../../etcd/ids.ts';
 import { knownQuorum } from '../../etcd/quorum.ts';
 import type { ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
-import { type Absent, absentOf, remarksOf } from '../../etcd/view.ts';
+import { type Absent, absentOf, notesOf } from '../../etcd/view.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
 import type { PastDefrag, Quota } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport } from '../../maintenance/status.ts';
@@ -44,13 +44,13 @@ export interface ClusterReport {
 }
 
 /** The daemon writes its state at least once an hour. */
-const WATCHED_MS = 2 * 60 * 60_000;
+const MAX_STATE_AGE_MS = 2 * 60 * 60_000;
 
 /** Counts recent leader changes, if a daemon on this host has recorded them. Never rejects. */
-export async function leaderChangesOf(stateDir: string, cluster: string, nowMs: number): Promise<LeaderCounts | undefined> {
-  const { memory } = await leaderMemoryFile(stateDir, cluster).read();
-  const isWatched = memory.last !== undefined && nowMs - memory.last.seenMs < WATCHED_MS;
-  return isWatched ? countChanges(memory, nowMs) : undefined;
+export async function readLeaderChanges(stateDir: string, cluster: string, nowMs: number): Promise<LeaderCounts | undefined> {
+  const { state } = await leaderHistoryFile(stateDir, cluster).read();
+  const isWatched = state.last !== undefined && nowMs - state.last.seenMs < MAX_STATE_AGE_MS;
+  return isWatched ? countChanges(state, nowMs) : undefined;
 }
 
 /** @param view must include the results of linearizable reads */
@@ -63,7 +63,7 @@ export function reportCluster(view: ClusterView, maintenance: MaintenanceReport 
     leaderChanges: changes === undefined ? null : { lastHour: changes.hour, lastDay: changes.day },
     members: [...present, ...absentOf(view).map(absentReport)].map((member) => withMaintenance(member, maintenance)),
     alarms: alarms.toSorted((a, b) => (`${a.type} ${a.memberId}` < `${b.type} ${b.memberId}` ? -1 : 1)),
-    notes: remarksOf(view),
+    notes: notesOf(view),
   };
 }
 
@@ -97,7 +97,7 @@ function absentReport({ endpoint, name, error, stray }: Absent): MemberReport {
 /** Adds the maintenance data for a member. There is none for unreachable members. */
 export function withMaintenance(member: MemberReport, maintenance: MaintenanceReport | Error): MemberReport {
   const { id = '', dbSize, quota: reported } = member;
-  const state = maintenance instanceof Error ? undefined : maintenance.sight.state;
+  const state = maintenance instanceof Error ? undefined : maintenance.observation.state;
   const known = state?.members.find((one) => one.id === id && one.reachable)?.quota;
   const { bytes: quota, source: quotaSource } = known ?? { bytes: reported, source: reported === undefined ? undefined : 'status' };
   const defrag = state?.past.defrags[id];
@@ -137,7 +137,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'TERM', type: 'number', spare: 7, value: 'raftTerm' },
   { title: 'LAG', type: 'number', spare: 1, value: 'raftLag' },
   { title: 'READ', type: 'duration', value: 'readLatencyMs' },
-  { title: 'DEFRAG', type: 'number', spare: 2, value: defragged },
+  { title: 'DEFRAG', type: 'number', spare: 2, value: lastDefragText },
   { title: 'ALARMS', value: ({ alarms }) => alarms.join(' ') || '-' },
 ];
 
@@ -145,14 +145,14 @@ function freeBytes({ dbSize, dbSizeInUse }: Row): number | undefined {
   return dbSize === undefined || dbSizeInUse === undefined ? undefined : Math.max(0, dbSize - dbSizeInUse);
 }
 
-function defragged({ lastDefrag, nowMs }: Row): string | undefined {
+function lastDefragText({ lastDefrag, nowMs }: Row): string | undefined {
   return lastDefrag && `${formatDurationShort(Math.max(0, nowMs - Date.parse(lastDefrag.time)))} ago`;
 }
 
 /** Without quorum, even a healthy member fails linearizable reads, so it does not count as faulty. */
 function faultyOf({ members, quorum }: ClusterReport): readonly MemberReport[] {
-  const works = ({ role }: MemberReport): boolean => quorum === false && role !== 'unreachable' && role !== 'stray';
-  return members.filter((member) => member.error !== undefined && !works(member));
+  const isHealthy = ({ role }: MemberReport): boolean => quorum === false && role !== 'unreachable' && role !== 'stray';
+  return members.filter((member) => member.error !== undefined && !isHealthy(member));
 }
 
 export function unhealthyMembers(report: ClusterReport): string[] {
@@ -190,20 +190,20 @@ export function clusterText(report: ClusterReport, maintenance: MaintenanceRepor
 
 /** Also covers members that have no row in the table because they are down or were removed. */
 function alarmText({ alarms }: ClusterReport, maintenance: MaintenanceReport | Error): Text {
-  const state = maintenance instanceof Error ? undefined : maintenance.sight.state;
-  const armed = (type: string): string =>
+  const state = maintenance instanceof Error ? undefined : maintenance.observation.state;
+  const membersWithAlarm = (type: string): string =>
     alarms
       .filter((alarm) => alarm.type === type)
       .map(({ memberId }) => state?.members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`)
       .join(', ');
-  const [corrupt, noSpace] = [armed('CORRUPT'), armed('NOSPACE')];
+  const [corrupt, noSpace] = [membersWithAlarm('CORRUPT'), membersWithAlarm('NOSPACE')];
   return [
     corrupt !== '' && `CORRUPT: members have different data (${corrupt})`,
     noSpace !== '' && [`NOSPACE: the quota is exceeded, so etcd rejects writes (${noSpace})`, state && contentText(state)],
   ];
 }
 
-const SOURCES: Readonly<Record<Quota['source'], string>> = {
+const QUOTA_SOURCES: Readonly<Record<Quota['source'], string>> = {
   status: 'reported by the members',
   metrics: "from the members' metrics",
   configured: 'from the configuration, because the members do not report it',
@@ -215,6 +215,6 @@ function quotaText(members: readonly MemberReport[]): Text {
   const sources = new Set(members.flatMap(({ quotaSource }) => quotaSource ?? []));
   return [...sources].map((source) => {
     const names = members.filter(({ quotaSource }) => quotaSource === source).map(({ name, endpoint }) => name ?? endpoint);
-    return `quota${sources.size === 1 ? '' : ` of ${names.join(', ')}`}: ${SOURCES[source]}`;
+    return `quota${sources.size === 1 ? '' : ` of ${names.join(', ')}`}: ${QUOTA_SOURCES[source]}`;
   });
 }

@@ -15,12 +15,12 @@ export interface Fault {
 }
 
 /** These findings are already covered by the notes of `status`. */
-const NOTED: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);
+const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);
 
 /** @param steps the next steps for the operator */
 export function findingsText(findings: readonly Finding[], faults: readonly Fault[], steps: readonly Step[] = []): Text {
   const explaining = new Set(faults.flatMap(({ codes }) => codes));
-  const others = findings.filter(({ code }) => !explaining.has(code) && !NOTED.has(code));
+  const others = findings.filter(({ code }) => !explaining.has(code) && !COVERED_BY_NOTES.has(code));
   const reasons = faults.flatMap(({ codes, otherwise }) => {
     const found = findings.filter(({ code }) => codes.includes(code)).map(headline);
     return found.length === 0 ? [otherwise] : found;

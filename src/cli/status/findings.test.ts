@@ -11,7 +11,7 @@ import { protectionOf } from './protection.ts';
 test('reports a member that is close to its quota, as doctor does', () => {
   const found = (dbSize: number): string[] => {
     const state = clusterOf(3, { each: () => ({ dbSize: dbSize * MIB, dbSizeInUse: dbSize * MIB }) });
-    const report = { sight: { state }, plan: { refusals: [], complete: true }, samples: { sizes: [] } };
+    const report = { observation: { state }, plan: { refusals: [], complete: true }, samples: { sizes: [] } };
     return quotaFindings(report as unknown as MaintenanceReport, maintenanceConfig(), undefined).map(({ code }) => code);
   };
   expect(found(2040)).toEqual(['quota-near']);
@@ -25,9 +25,9 @@ test('reports a store that has received no backup for too long, as the daemon do
     seedBackup(hour < '10' ? [disk, bucket] : [disk], { time: `2026-11-22T${hour}:00:00.000Z`, stores });
   const catalog = await readCatalog([disk, bucket], 'prod', { signal: new AbortController().signal });
   const found = (time: string): string[] => {
-    const scene = { drilled: false, foreign: undefined, nowMs: Date.parse(time), maxAgeMs: 2 * 3_600_000 };
+    const context = { drilled: false, foreign: undefined, nowMs: Date.parse(time), maxAgeMs: 2 * 3_600_000 };
     const config = clusterConfig({ backup: { stores } });
-    return backupFindings(catalog, protectionOf(catalog), config, scene).flatMap(({ code, measured }) =>
+    return backupFindings(catalog, protectionOf(catalog), config, context).flatMap(({ code, measured }) =>
       code === 'copies-missing' ? [measured] : [],
     );
   };

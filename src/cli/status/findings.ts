@@ -3,20 +3,20 @@ import { newestReadable } from '../../backup/survey.ts';
 import { currentGeneration } from '../../catalog/generations.ts';
 import { isImported, type Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import type { BackupFacts, SurveyedStores } from '../../doctor/backups/facts.ts';
-import { judgeBackups } from '../../doctor/backups/judge.ts';
-import { judgeMembers } from '../../doctor/members/judge.ts';
+import type { BackupFacts, StoresInventory } from '../../doctor/backups/facts.ts';
+import { evaluateBackups } from '../../doctor/backups/judge.ts';
+import { evaluateMembers } from '../../doctor/members/judge.ts';
 import { quotaFacts } from '../../doctor/quota/facts.ts';
-import { judgeQuota } from '../../doctor/quota/judge.ts';
+import { evaluateQuota } from '../../doctor/quota/judge.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { errorDetails } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
-import type { MaintenanceReport, Outlook } from '../../maintenance/status.ts';
+import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { command } from '../../quote.ts';
 import { drillsOn } from '../../verify/drill-survey.ts';
-import { provable } from '../../verify/proof/history.ts';
-import { surveyVerification } from '../../verify/verification-plan.ts';
+import { provableBackups } from '../../verify/proof/history.ts';
+import { summarizeVerification } from '../../verify/verification-plan.ts';
 import type { Protection } from './protection.ts';
 
 /** @param view must include the results of linearizable reads */
@@ -26,7 +26,7 @@ export function clusterFindings(view: ClusterView): Finding[] {
     .map(({ memberId }) => labelOf(view.members.find(({ id }) => id === memberId) ?? { id: memberId, name: '' }))
     .join(', ');
   return [
-    ...judgeMembers(view),
+    ...evaluateMembers(view),
     ...(full.length === 0 ? [] : [{ code: 'no-space' as const, subject: names, measured: `the NOSPACE alarm is active for ${names}` }]),
   ];
 }
@@ -35,17 +35,17 @@ export function clusterFindings(view: ClusterView): Finding[] {
 export function quotaFindings(
   report: MaintenanceReport,
   maintenance: ClusterConfig['maintenance'],
-  outlook: Outlook | undefined,
+  outlook: QuotaForecast | undefined,
 ): Finding[] {
-  return judgeQuota(quotaFacts(report, maintenance, { by: 'hand', outlook }))
+  return evaluateQuota(quotaFacts(report, maintenance, { by: 'hand', outlook }))
     .filter(({ code }) => code === 'quota-near')
     .map(({ before = [], change: _change, after: _after, ...finding }) => ({
       ...finding,
-      steps: before.map(({ title, words }) => ({ title, commands: [command('etcd-warden', ...words)] })),
+      steps: before.map(({ title, args }) => ({ title, commands: [command('etcd-warden', ...args)] })),
     }));
 }
 
-interface BackupScene {
+interface BackupCheckContext {
   readonly drilled: boolean;
   readonly foreign: string | undefined;
   readonly nowMs: number;
@@ -57,7 +57,7 @@ export function backupFindings(
   catalog: Catalog,
   protection: Protection,
   cluster: ClusterConfig,
-  { drilled, foreign, nowMs, maxAgeMs }: BackupScene,
+  { drilled, foreign, nowMs, maxAgeMs }: BackupCheckContext,
 ): Finding[] {
   const { backups, generations } = catalog;
   const { latest, disagreement, proved } = protection;
@@ -73,25 +73,25 @@ export function backupFindings(
     unaccepted: generation?.accepted === false ? generation : undefined,
     foreign,
     disagreement,
-    survey: {
+    inventory: {
       stores: stores.map((store) => copiesOn(catalog, store)),
       readable: newestReadable(backups),
-      verification: surveyVerification(catalog, stores, undefined, nowMs),
+      verification: summarizeVerification(catalog, stores, undefined, nowMs),
       proof: {
         newestProvedMs: proved && Date.parse(proved.time),
-        wanting: provable(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
+        wanting: provableBackups(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
       },
     },
     drills: { enabled: drilled, maxAgeMs: cluster.drill.maxAgeMs, stores: stores.map((store) => drillsOn(catalog, store)) },
   };
-  return judgeBackups(facts, nowMs);
+  return evaluateBackups(facts, nowMs);
 }
 
 /**
  * Counts only the backups after the newest verified copy. The daemon also evaluates the retention rules for each older
  * backup, which takes longer than everything else combined.
  */
-function copiesOn({ backups, unreachable }: Catalog, store: string): SurveyedStores['stores'][number] {
+function copiesOn({ backups, unreachable }: Catalog, store: string): StoresInventory['stores'][number] {
   const error = unreachable.find((each) => each.store === store)?.error;
   if (error !== undefined) return { store, error: errorDetails(error), newestVerifiedMs: undefined, missing: 0 };
   const intended = backups.filter((backup) => !isImported(backup) && backup.manifest.stores.includes(store));

@@ -1,14 +1,14 @@
 /** Reports the next maintenance step and the quota forecast for `status`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { GRAVE } from '../../maintenance/planner/defragmentation.ts';
+import { CRITICAL_RULES } from '../../maintenance/planner/defragmentation.ts';
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
-import type { MaintenanceReport, Outlook } from '../../maintenance/status.ts';
+import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';
 import { nullable } from '../output/json.ts';
 import type { Text } from '../output/text.ts';
 
 /** These rules mean that no action is needed, so `nothing is due` is sufficient. */
-const WELL: ReadonlySet<Refusal['rule']> = new Set([
+const BENIGN_RULES: ReadonlySet<Refusal['rule']> = new Set([
   'not-needed',
   'done',
   'kubernetes-compacts',
@@ -17,21 +17,21 @@ const WELL: ReadonlySet<Refusal['rule']> = new Set([
   'no-time-known',
 ]);
 
-export function maintenanceText(maintenance: MaintenanceReport | Error, outlook: Outlook | undefined, nowMs: number): Text {
+export function maintenanceText(maintenance: MaintenanceReport | Error, outlook: QuotaForecast | undefined, nowMs: number): Text {
   if (maintenance instanceof Error) return `maintenance: unknown, because the cluster probe failed: ${maintenance.message}`;
-  const { sight, plan, enabled } = maintenance;
-  const { state } = sight;
+  const { observation, plan, enabled } = maintenance;
+  const { state } = observation;
   const { failure } = state.past;
   const steps = plan.steps.map(({ action }) => actionText(action, state)).join(', then ');
   const next =
     plan.action === undefined
       ? idleText(plan)
-      : `${steps}${freezeText(plan.action, state)}${enabled ? '' : '; run it manually, because maintenance.enabled is off'}`;
+      : `${steps}${pauseText(plan.action, state)}${enabled ? '' : '; run it manually, because maintenance.enabled is off'}`;
   return [
     compactionText(maintenance, nowMs),
     `maintenance: ${next}`,
     refusalsText(
-      plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !WELL.has(rule)),
+      plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !BENIGN_RULES.has(rule)),
       'not now',
     ),
     plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
@@ -43,21 +43,21 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, outlook:
 /** While the cluster is unhealthy, it is unknown whether anything is due. */
 function idleText({ complete, refusals }: Plan): string {
   if (complete) return 'nothing is due';
-  return refusals.some(({ rule }) => GRAVE.has(rule)) ? 'waiting until the cluster is healthy' : 'due, but NOT POSSIBLE';
+  return refusals.some(({ rule }) => CRITICAL_RULES.has(rule)) ? 'waiting until the cluster is healthy' : 'due, but NOT POSSIBLE';
 }
 
 function duration(ms: number): string {
   return formatDurationShort(Math.max(0, ms));
 }
 
-function freezeText(action: Action, { members }: ClusterState): string {
+function pauseText(action: Action, { members }: ClusterState): string {
   if (action.kind !== 'defrag') return '';
   const member = members.find(({ id }) => id === action.member);
-  const guess = member?.rate.learned === false ? ', a rough estimate' : '';
-  return ` (${member?.name ?? action.member} blocked for about ${formatDurationShort(Math.max(1, action.predictedMs))}${guess})`;
+  const estimateNote = member?.rate.learned === false ? ', a rough estimate' : '';
+  return ` (${member?.name ?? action.member} blocked for about ${formatDurationShort(Math.max(1, action.predictedMs))}${estimateNote})`;
 }
 
-function compactionText({ sight: { state } }: MaintenanceReport, nowMs: number): string {
+function compactionText({ observation: { state } }: MaintenanceReport, nowMs: number): string {
   const { past, compactRevision, revision, kubernetes } = state;
   const reached =
     compactRevision === undefined ? 'unknown' : compactRevision > 0n ? `to revision ${compactRevision} of ${revision}` : 'never';
@@ -65,7 +65,7 @@ function compactionText({ sight: { state } }: MaintenanceReport, nowMs: number):
   return `compacted: ${[reached, own, kubernetes === true ? 'Kubernetes compacts this cluster' : undefined].filter(Boolean).join('; ')}`;
 }
 
-function forecastText(outlook: Outlook | undefined, nowMs: number): string {
+function forecastText(outlook: QuotaForecast | undefined, nowMs: number): string {
   if (outlook === undefined) return 'forecast: unknown, because there are too few measurements';
   const { member, bytesPerDay, reachedMs, from } = outlook;
   const growth = `growth ${formatBytes(bytesPerDay)} per day${from === 'samples' ? '' : ', based on backup sizes'}`;
@@ -74,10 +74,10 @@ function forecastText(outlook: Outlook | undefined, nowMs: number): string {
     : `forecast: ${member} will reach its quota in ${duration(reachedMs - nowMs)} (${growth})`;
 }
 
-export function maintenanceJson(maintenance: MaintenanceReport | Error, outlook: Outlook | undefined): Record<string, unknown> {
+export function maintenanceJson(maintenance: MaintenanceReport | Error, outlook: QuotaForecast | undefined): Record<string, unknown> {
   if (maintenance instanceof Error) return { error: maintenance.message };
-  const { sight, plan, enabled } = maintenance;
-  const { state, notes } = sight;
+  const { observation, plan, enabled } = maintenance;
+  const { state, notes } = observation;
   const { compaction, failure } = state.past;
   const { steps, refusals, noSpace, again } = planJson(plan, state);
   const time = (ms: number): string => new Date(ms).toISOString();

@@ -4,14 +4,14 @@ import { type Catalog, isImported, isProved } from '../../catalog/types.ts';
 import { formatAgo, formatDurationShort } from '../../config/units.ts';
 import { unrepaired } from '../../etcd/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { drillsOn, failedDrill, type SurveyedDrill } from '../../verify/drill-survey.ts';
+import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-survey.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
-import { catalogRemarks } from '../output/backups.ts';
+import { catalogNotes } from '../output/backups.ts';
 import { count, labelled, type Text } from '../output/text.ts';
 import type { Fault } from './findings-text.ts';
 
 export type Protection = ReturnType<typeof protectionOf>;
-type ReportedDrill = Omit<SurveyedDrill, 'atMs'> & { readonly time: string };
+type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
 
 /**
  * Returns the JSON fields that docs/json.md describes. Imported backups do not count as `latest`.
@@ -48,7 +48,7 @@ function timeOf({ timeMs }: { readonly timeMs: number }): string {
   return new Date(timeMs).toISOString();
 }
 
-function reported(drill: SurveyedDrill | undefined): ReportedDrill | undefined {
+function reported(drill: DrillRecord | undefined): ReportedDrill | undefined {
   if (drill === undefined) return undefined;
   const { atMs, ...rest } = drill;
   return { time: timeOf({ timeMs: atMs }), ...rest };
@@ -114,16 +114,16 @@ export function protectionText(
             disagreement && `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`,
             `${foreign === undefined ? 'protected' : 'backups'} since ${since}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect`,
           ],
-    labelled('note', catalogRemarks(catalog)),
+    labelled('note', catalogNotes(catalog)),
   ];
 }
 
 function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): string {
   if (failure !== undefined) return `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`;
-  const undone =
+  const inconclusive =
     last?.outcome === 'inconclusive' ? `the last drill could not run, ${ago(last)}: ${last.reason ?? 'no reason is recorded'}` : undefined;
-  if (success === undefined) return `newest drill of ${store}: none; ${undone ?? 'test a restore with `etcd-warden drill`'}`;
+  if (success === undefined) return `newest drill of ${store}: none; ${inconclusive ?? 'test a restore with `etcd-warden drill`'}`;
   const took = success.recoveryMs === undefined ? '' : `, recovered in ${formatDurationShort(success.recoveryMs)}`;
   const offline = success.level === 'offline' ? ', offline' : '';
-  return [`newest drill of ${store}: ${success.id ?? ''}, ${ago(success)}${took}${offline}`, undone].filter(Boolean).join('; ');
+  return [`newest drill of ${store}: ${success.id ?? ''}, ${ago(success)}${took}${offline}`, inconclusive].filter(Boolean).join('; ');
 }

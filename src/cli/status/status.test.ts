@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { defragOf, memberState, NOW_MS, planOf, sightOf } from '../../../test/support/plans.ts';
-import type { MaintenanceReport, Outlook } from '../../maintenance/status.ts';
+import { defragOf, memberState, NOW_MS, planOf, observationOf } from '../../../test/support/plans.ts';
+import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import { render } from '../output/text.ts';
 import { type ClusterReport, clusterText as clusterPieces, type MemberReport, unhealthyMembers, withMaintenance } from './cluster.ts';
@@ -11,7 +11,7 @@ const clusterText = (report: ClusterReport, maintenance: MaintenanceReport | Err
     clusterPieces({ ...report, members: report.members.map((one) => withMaintenance(one, maintenance)) }, maintenance, 'prod', NOW_MS),
     width,
   );
-const maintenanceText = (maintenance: MaintenanceReport | Error, outlook?: Outlook, width = Infinity): string =>
+const maintenanceText = (maintenance: MaintenanceReport | Error, outlook?: QuotaForecast, width = Infinity): string =>
   render(maintenancePieces(maintenance, outlook, NOW_MS), width);
 
 const HOUR = 3_600_000;
@@ -46,7 +46,7 @@ function report(
 
 function maintenance(fields: Partial<MaintenanceReport> = {}, state: Partial<ClusterState> = {}): MaintenanceReport {
   return {
-    sight: sightOf(['m1', 'm2', 'm3'], state),
+    observation: observationOf(['m1', 'm2', 'm3'], state),
     plan: planOf([]),
     enabled: true,
     samples: { clusterId: 'abcd', marks: [], sizes: [] },
@@ -95,15 +95,15 @@ describe('members', () => {
   });
 
   test('lists the members for each quota source', () => {
-    const sight = sightOf(['m1', 'm2', 'm3', 'm4']);
+    const observation = observationOf(['m1', 'm2', 'm3', 'm4']);
     const sources = ['metrics', 'configured', 'default', 'status'] as const;
-    const members = sight.state.members.map((one, index) => ({
+    const members = observation.state.members.map((one, index) => ({
       ...one,
       quota: { bytes: index === 1 ? undefined : 1024 ** 3, source: sources[index]! },
     }));
     const text = clusterText(
       report(['m1', 'm2', 'm3', 'm4'].map((name) => member(name, { quota: undefined }))),
-      maintenance({ sight: { ...sight, state: { ...sight.state, members } } }),
+      maintenance({ observation: { ...observation, state: { ...observation.state, members } } }),
     );
     expect(text).toContain(
       "quota of m1: from the members' metrics\nquota of m2: from the configuration, because the members do not report it\n",
@@ -132,9 +132,9 @@ describe('members', () => {
       error: 'connection refused',
     };
     const full = { ...report([member('m1'), down, member('m3')]), alarms };
-    const told = 'NOSPACE: the quota is exceeded, so etcd rejects writes';
-    expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${told} (m2, member ID dead)`);
-    expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${told} (member ID 2a, member ID dead)`);
+    const alarmLine = 'NOSPACE: the quota is exceeded, so etcd rejects writes';
+    expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${alarmLine} (m2, member ID dead)`);
+    expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${alarmLine} (member ID 2a, member ID dead)`);
   });
 
   test('without quorum, does not report responding members as unhealthy', () => {
@@ -192,9 +192,9 @@ describe('maintenance', () => {
   });
 
   test('marks a predicted pause that is only a rough estimate', () => {
-    const sight = sightOf(['m1', 'm2', 'm3']);
-    const members = sight.state.members.map((one) => memberState(one.name, { rate: { bytesPerSecond: 200e6, learned: false } }));
-    expect(lines({ plan: planOf([defragOf('m2')]), sight: { ...sight, state: { ...sight.state, members } } })[1]).toBe(
+    const observation = observationOf(['m1', 'm2', 'm3']);
+    const members = observation.state.members.map((one) => memberState(one.name, { rate: { bytesPerSecond: 200e6, learned: false } }));
+    expect(lines({ plan: planOf([defragOf('m2')]), observation: { ...observation, state: { ...observation.state, members } } })[1]).toBe(
       'maintenance: defrag m2 (m2 blocked for about 1.6s, a rough estimate)',
     );
   });

@@ -1,19 +1,19 @@
-import { foreignHistory } from '../../backup/generation.ts';
-import { loadCatalog, PATIENCE_MS } from '../../catalog/load.ts';
+import { foreignHistoryReason } from '../../backup/generation.ts';
+import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { maxAgeFor } from '../../catalog/rhythm.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, changesOfCluster } from '../../changes/of-cluster.ts';
+import { type ClusterChanges, readClusterChanges } from '../../changes/of-cluster.ts';
 import { recoveryWindow, windowJson } from '../../changes/window.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { IN_DANGER } from '../../doctor/quota/judge.ts';
-import { judgeStuck } from '../../doctor/stuck.ts';
+import { evaluateStuckProcesses } from '../../doctor/stuck.ts';
 import { accessOf } from '../../etcd/access.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import { QUORUM_UNKNOWN } from '../../etcd/quorum.ts';
-import { outlookOf, reportMaintenance } from '../../maintenance/status.ts';
-import { processesGivenUp } from '../../store/local/given-up.ts';
+import { quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
+import { readStuckProcesses } from '../../store/local/given-up.ts';
 import { stepJson } from '../../step.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import { catalogJson } from '../output/backups.ts';
@@ -21,36 +21,36 @@ import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { nextRuns, nextRunsText } from '../output/next-runs.ts';
 import { labelled, type Text } from '../output/text.ts';
-import { changesRemarks, windowText } from '../output/window.ts';
-import { chosenCluster, clusterIn, requireStore } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { type ClusterReport, clusterText, leaderChangesOf, reportCluster, unhealthyMembers } from './cluster.ts';
-import { describeWork, firstBackupSince, workOn, workText } from './work.ts';
+import { changeLogNotes, windowText } from '../output/window.ts';
+import { chosenCluster, resolveCluster, requireStore } from '../selection.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { type ClusterReport, clusterText, readLeaderChanges, reportCluster, unhealthyMembers } from './cluster.ts';
+import { describeWork, firstBackupSince, readHolders, workText } from './work.ts';
 import { findingsJson, findingsText, type Fault } from './findings-text.ts';
 import { backupFindings, clusterFindings, quotaFindings } from './findings.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
 import { protectionFaults, protectionOf, protectionText } from './protection.ts';
 
 /** If the members or the stores cannot be read, the result still contains the other parts. */
-export async function status(invocation: Invocation): Promise<Answer> {
+export async function status(invocation: Invocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
-  if (options['watched'] === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).statusOfWatched(invocation);
+  if (options['watched'] === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
   const startedMs = context.now().getTime();
   // Both requests are shared, so that each member and each store is queried only once.
-  const asking = lookAtCluster(accessOf(cluster), { signal: context.signal, logger: context.logger, reads: true });
+  const probing = probeCluster(accessOf(cluster), { signal: context.signal, logger: context.logger, reads: true });
   const listing = options['clusterOnly'] === true ? undefined : listStores(invocation, cluster);
   const listedBackups = listing?.then((both) => both.catalog);
   // Maintenance may finish before it awaits the backups. A failure is reported below.
   listedBackups?.catch(() => undefined);
   const isScheduled = hasSchedule(loaded, cluster);
   const [view, maintenance, listed, work] = await Promise.all([
-    asking.catch(asError),
-    asking.then((seen) => reportMaintenance(cluster, context, { view: seen, catalog: listedBackups })).catch(asError),
+    probing.catch(asError),
+    probing.then((seen) => reportMaintenance(cluster, context, { view: seen, catalog: listedBackups })).catch(asError),
     listing?.catch(asError),
     cluster.coordinate
-      ? asking.then(
-          (seen) => workOn(cluster, seen, context),
+      ? probing.then(
+          (seen) => readHolders(cluster, seen, context),
           () => undefined,
         )
       : undefined,
@@ -59,15 +59,15 @@ export async function status(invocation: Invocation): Promise<Answer> {
   context.signal.throwIfAborted();
   const now = context.now();
   const nowMs = now.getTime();
-  const changes = await leaderChangesOf(loaded.config.stateDir, cluster.name, nowMs);
+  const changes = await readLeaderChanges(loaded.config.stateDir, cluster.name, nowMs);
   const report = view instanceof Error ? view : reportCluster(view, maintenance, changes);
   const backups = catalog === undefined || catalog instanceof Error ? undefined : catalog;
   const recorded = listed instanceof Error ? undefined : listed?.changes;
   const maxAgeMs = maxAgeFor(cluster.backup, backups?.backups ?? []);
   const window = backups && recorded && recoveryWindow(backups, recorded.segments);
   const protection = backups && protectionOf(backups, view instanceof Error ? undefined : view);
-  const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistory(backups, view, startedMs);
-  const outlook = maintenance instanceof Error ? undefined : outlookOf(maintenance, backups, nowMs);
+  const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistoryReason(backups, view, startedMs);
+  const outlook = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, backups, nowMs);
   const schedule = isScheduled ? nextRuns(cluster, now) : undefined;
   // Without a configuration file, only the backups provide the cluster name.
   const name = backups?.cluster ?? cluster.name;
@@ -76,14 +76,16 @@ export async function status(invocation: Invocation): Promise<Answer> {
     ...clusterFaults(report),
     ...(protection === undefined ? [] : protectionFaults(protection, maxAgeMs, nowMs, firstSinceMs)),
     ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups do not belong to this cluster' }]),
-    ...(catalog instanceof Error ? [{ codes: [], otherwise: unreadable(catalog) }] : []),
+    ...(catalog instanceof Error ? [{ codes: [], otherwise: unreadableText(catalog) }] : []),
   ];
   const drilled = loaded.config.file !== undefined && cluster.drill.schedule.cron !== undefined;
   // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
   const seen =
-    view instanceof Error ? await (await import('../../doctor/silent.ts')).silenceFindings(cluster, view, context) : clusterFindings(view);
+    view instanceof Error
+      ? await (await import('../../doctor/silent.ts')).diagnoseProbeError(cluster, view, context)
+      : clusterFindings(view);
   const findings = [
-    ...judgeStuck(await processesGivenUp(loaded.config.stateDir, nowMs), nowMs),
+    ...evaluateStuckProcesses(await readStuckProcesses(loaded.config.stateDir, nowMs), nowMs),
     ...seen,
     ...(maintenance instanceof Error ? [] : quotaFindings(maintenance, cluster.maintenance, outlook)),
     ...(backups === undefined || protection === undefined
@@ -109,9 +111,9 @@ export async function status(invocation: Invocation): Promise<Answer> {
           recorded: protection?.disagreement,
         });
   const isInDanger = !(view instanceof Error) && findings.some(({ code }) => IN_DANGER.has(code));
-  const living = maintenance instanceof Error ? undefined : maintenance.sight.state.live?.writer;
+  const liveWriter = maintenance instanceof Error ? undefined : maintenance.observation.state.live?.writer;
   const writer = isInDanger
-    ? await (await import('./writer.ts')).largestWriter({ cluster, view, name: backups?.cluster, living }, context)
+    ? await (await import('./writer.ts')).reportLargestWriter({ cluster, view, name: backups?.cluster, fromLiveKeys: liveWriter }, context)
     : undefined;
   return {
     exitCode: faults.length === 0 ? 0 : 1,
@@ -145,7 +147,7 @@ export async function status(invocation: Invocation): Promise<Answer> {
         ? errorText('backups', catalog)
         : protection && protectionText(protection, backups, { maxAgeMs, nowMs, foreign, firstSinceMs }),
       windowText(window),
-      labelled('note', changesRemarks(recorded)),
+      labelled('note', changeLogNotes(recorded)),
       // If there is no backup yet, the daemon does not wait for the scheduled time.
       schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),
@@ -182,30 +184,30 @@ async function listStores(
   const { loaded, context } = invocation;
   requireStore(cluster);
   return withStores(loaded.config, cluster.backup.stores, context.logger, async (stores) => {
-    const name = loaded.config.file === undefined ? await clusterIn(invocation, stores) : cluster.name;
-    const catalog = await loadCatalog(stores, name, context, { patienceMs: PATIENCE_MS });
-    return { catalog, changes: await changesOfCluster(stores, catalog, context) };
+    const name = loaded.config.file === undefined ? await resolveCluster(invocation, stores) : cluster.name;
+    const catalog = await loadCatalog(stores, name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+    return { catalog, changes: await readClusterChanges(stores, catalog, context) };
   });
 }
 
 /** The finding for a member can be more specific than "unhealthy". */
-const UNHEALTHY = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
+const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
 
 function clusterFaults(report: ClusterReport | Error): Fault[] {
   if (report instanceof Error) return [{ codes: ['no-quorum'], otherwise: 'the members cannot be queried' }];
   const { quorum, alarms } = report;
   const unhealthy = unhealthyMembers(report);
-  const armed = (type: string): boolean => alarms.some((alarm) => alarm.type === type);
+  const hasAlarm = (type: string): boolean => alarms.some((alarm) => alarm.type === type);
   return [
     ...(quorum === null ? [{ codes: [], otherwise: QUORUM_UNKNOWN }] : []),
     ...(quorum === false ? [{ codes: ['no-quorum'], otherwise: 'no quorum' } as const] : []),
-    ...(armed('CORRUPT') ? [{ codes: ['corrupt-alarm'], otherwise: 'the CORRUPT alarm is active' } as const] : []),
-    ...(armed('NOSPACE') ? [{ codes: ['no-space'], otherwise: 'the NOSPACE alarm is active' } as const] : []),
-    ...(unhealthy.length === 0 ? [] : [{ codes: UNHEALTHY, otherwise: `unhealthy members: ${unhealthy.join(', ')}` }]),
+    ...(hasAlarm('CORRUPT') ? [{ codes: ['corrupt-alarm'], otherwise: 'the CORRUPT alarm is active' } as const] : []),
+    ...(hasAlarm('NOSPACE') ? [{ codes: ['no-space'], otherwise: 'the NOSPACE alarm is active' } as const] : []),
+    ...(unhealthy.length === 0 ? [] : [{ codes: UNHEALTHY_CODES, otherwise: `unhealthy members: ${unhealthy.join(', ')}` }]),
   ];
 }
 
-function unreadable(error: Error): string {
+function unreadableText(error: Error): string {
   return error instanceof WardenError && error.code === 'usage'
     ? `${error.message}, so the backups are unknown (--cluster-only ignores them)`
     : 'the stores cannot be read';

@@ -4,37 +4,37 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups.ts';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
-import { seedFolder } from '../../../test/support/seeded-folder.ts';
+import { seedDirectory } from '../../../test/support/seeded-folder.ts';
 import { loadConfig } from '../../config/load.ts';
 import { knownClustersFile } from '../../daemon/known-clusters.ts';
-import { drillMemoryFile } from '../../daemon/state-files.ts';
+import { drillStateFile } from '../../daemon/state-files.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { render } from '../output/text.ts';
-import type { Answer, Invocation } from '../verb.ts';
-import { verb as dismiss } from '../verbs/dismiss.ts';
-import { verb as ask } from '../verbs/status.ts';
-import { statusOfWatched } from './watched.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
+import { definition as dismiss } from '../verbs/dismiss.ts';
+import { definition as ask } from '../verbs/status.ts';
+import { watchedStatus } from './watched.ts';
 
 describe('watched clusters', () => {
-  let folder = '';
+  let directory = '';
   let config: object;
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'watched-'));
-    mkdirSync(join(folder, 'store'));
-    config = { watch: true, stores: { disk: { type: 'local', path: join(folder, 'store') } }, stateDir: join(folder, 'state') };
-    writeFileSync(join(folder, 'config.yaml'), JSON.stringify(config));
+    directory = mkdtempSync(join(tmpdir(), 'watched-'));
+    mkdirSync(join(directory, 'store'));
+    config = { watch: true, stores: { disk: { type: 'local', path: join(directory, 'store') } }, stateDir: join(directory, 'state') };
+    writeFileSync(join(directory, 'config.yaml'), JSON.stringify(config));
   });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  const backUp = (cluster: string): void => seedFolder(join(folder, 'store'), (stores) => void seedBackup(stores, { cluster }));
-  function invocation(flags: Readonly<Record<string, string>>, ...words: string[]): Invocation {
-    const loaded = loadConfig({ env: {}, flags: { config: join(folder, 'config.yaml'), ...flags } });
+  const backUp = (cluster: string): void => seedDirectory(join(directory, 'store'), (stores) => void seedBackup(stores, { cluster }));
+  function invocation(flags: Readonly<Record<string, string>>, ...args: string[]): Invocation {
+    const loaded = loadConfig({ env: {}, flags: { config: join(directory, 'config.yaml'), ...flags } });
     const { signal } = new AbortController();
     const context = { config: loaded.config, logger: silentLogger, signal, progress: () => {}, now: () => new Date() };
-    return { arguments: words, options: {}, loaded, context, output: recordedOutput(), json: false, ask: undefined };
+    return { arguments: args, options: {}, loaded, context, output: recordedOutput(), json: false, prompt: undefined };
   }
-  const told = ({ exitCode, text }: Answer) => ({ exitCode, text: render(text, Infinity).trimEnd() });
-  const status = async () => told(await statusOfWatched(invocation({})));
+  const rendered = ({ exitCode, text }: CommandResult) => ({ exitCode, text: render(text, Infinity).trimEnd() });
+  const status = async () => rendered(await watchedStatus(invocation({})));
 
   test('a dismissed cluster is not a problem, but an empty store is', async () => {
     expect(await status()).toEqual({
@@ -47,13 +47,13 @@ describe('watched clusters', () => {
   });
 
   test('a cluster that lost all its backups is a problem, with the same advice as from the daemon', async () => {
-    await knownClustersFile(join(folder, 'state')).write(['shop']);
+    await knownClustersFile(join(directory, 'state')).write(['shop']);
     const { exitCode, text } = await status();
     expect(exitCode).toBe(1);
     expect(text).toMatch(/^shop .* {2}there is no complete backup$/m);
-    const dismissal = `etcd-warden dismiss shop --config ${join(folder, 'config.yaml')}`;
+    const dismissal = `etcd-warden dismiss shop --config ${join(directory, 'config.yaml')}`;
     expect(text).toContain(dismissal);
-    const { json } = await statusOfWatched(invocation({}));
+    const { json } = await watchedStatus(invocation({}));
     expect(json).toMatchObject({
       watched: [{ findings: [{ remedy: expect.stringContaining('CronJob') as string, steps: [{}, { commands: [dismissal] }] }] }],
     });
@@ -62,18 +62,18 @@ describe('watched clusters', () => {
   test('a drill that is overdue for the daemon is also overdue here', async () => {
     backUp('payments');
     const drill = { schedule: '0 6 * * 0', maxAge: '14d' };
-    writeFileSync(join(folder, 'config.yaml'), JSON.stringify({ ...config, watched: { drill, backup: { maxAge: '3650d' } } }));
+    writeFileSync(join(directory, 'config.yaml'), JSON.stringify({ ...config, watched: { drill, backup: { maxAge: '3650d' } } }));
     // Without a daemon on this host, there is no record of since when drills are expected.
     expect(await status()).toMatchObject({ exitCode: 0 });
     const entry = { store: 'disk', firstMs: Date.now() - 15 * 86_400_000, last: undefined, sound: undefined, failed: undefined };
-    await drillMemoryFile(join(folder, 'state'), 'payments').write(new Map([['disk', entry]]));
+    await drillStateFile(join(directory, 'state'), 'payments').write(new Map([['disk', entry]]));
     const { exitCode, text } = await status();
     expect(exitCode).toBe(1);
     expect(text).toContain('no drill has succeeded yet, the limit is 14d');
   });
 
   test('if several clusters have problems, a command is suggested instead of the steps', async () => {
-    await knownClustersFile(join(folder, 'state')).write(['shop', 'wiki']);
+    await knownClustersFile(join(directory, 'state')).write(['shop', 'wiki']);
     const { text } = await status();
     expect(text).toMatch(/\nto see the next steps for one cluster: `etcd-warden status --cluster shop`$/);
   });
@@ -81,16 +81,16 @@ describe('watched clusters', () => {
   test('with configured clusters, --watched lists the other clusters', async () => {
     const main = { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 } };
     const configured = { ...config, clusters: { main } };
-    writeFileSync(join(folder, 'config.yaml'), JSON.stringify(configured));
+    writeFileSync(join(directory, 'config.yaml'), JSON.stringify(configured));
     const watched = (flags = {}) => ask.run({ ...invocation(flags), options: { watched: true } });
     backUp('main');
-    expect(told(await watched())).toEqual({ exitCode: 0, text: 'no other cluster has backups in the stores' });
+    expect(rendered(await watched())).toEqual({ exitCode: 0, text: 'no other cluster has backups in the stores' });
     backUp('payments');
     const { json, text } = await watched();
     expect(json).toMatchObject({ watched: [{ cluster: 'payments' }] });
     expect(render(text, Infinity)).toContain('\npayments ');
     await expect(watched({ cluster: 'main' })).rejects.toThrow('main is a configured cluster, not a watched cluster');
-    writeFileSync(join(folder, 'config.yaml'), JSON.stringify({ ...configured, watch: false }));
+    writeFileSync(join(directory, 'config.yaml'), JSON.stringify({ ...configured, watch: false }));
     await expect(watched()).rejects.toThrow('the configuration does not watch other clusters');
   });
 
@@ -99,15 +99,15 @@ describe('watched clusters', () => {
     await expect(dismiss.run(invocation({}, 'paiments'))).rejects.toMatchObject({ hint: 'did you mean payments?' });
     backUp('checkout');
     const hint = 'there are backups of checkout, payments';
-    await expect(statusOfWatched(invocation({ cluster: 'shop' }))).rejects.toMatchObject({ hint });
+    await expect(watchedStatus(invocation({ cluster: 'shop' }))).rejects.toMatchObject({ hint });
     await expect(dismiss.run(invocation({}, 'Payments'))).rejects.toThrow('lower-case letters');
     const main = { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 } };
-    writeFileSync(join(folder, 'config.yaml'), JSON.stringify({ ...config, clusters: { main } }));
-    await expect(statusOfWatched(invocation({ cluster: 'mian' }))).rejects.toMatchObject({ hint: 'did you mean main?' });
+    writeFileSync(join(directory, 'config.yaml'), JSON.stringify({ ...config, clusters: { main } }));
+    await expect(watchedStatus(invocation({ cluster: 'mian' }))).rejects.toMatchObject({ hint: 'did you mean main?' });
   });
 
   test('if a name is not found in an empty store, the hint points to the store location', async () => {
     const hint = 'store disk has no backups: perhaps its disk is not mounted, or its path is mistyped';
-    await expect(statusOfWatched(invocation({ cluster: 'shop' }))).rejects.toMatchObject({ hint });
+    await expect(watchedStatus(invocation({ cluster: 'shop' }))).rejects.toMatchObject({ hint });
   });
 });

@@ -1,16 +1,16 @@
 /** Reports the clusters that are known only through `watch`, evaluated with the same rules as in the daemon. */
-import { surveyAll } from '../../backup/other-clusters.ts';
-import type { SurveyResult } from '../../backup/survey.ts';
+import { scanAllOtherClusters } from '../../backup/other-clusters.ts';
+import type { BackupInventory } from '../../backup/survey.ts';
 import { gapsOf, type OtherCluster } from '../../backup/found-clusters.ts';
 import { closest, didYouMean } from '../../config/suggest.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { Config } from '../../config/types.ts';
-import { merged } from '../../daemon/drills.ts';
+import { mergeDrillHistories } from '../../daemon/drills.ts';
 import { knownClustersFile } from '../../daemon/known-clusters.ts';
-import { drillMemoryFile } from '../../daemon/state-files.ts';
+import { drillStateFile } from '../../daemon/state-files.ts';
 import type { DrillFacts } from '../../doctor/backups/facts.ts';
-import { judgeBackups } from '../../doctor/backups/judge.ts';
-import { forOwner } from '../../doctor/backups/owner.ts';
+import { evaluateBackups } from '../../doctor/backups/judge.ts';
+import { forWatchedCluster } from '../../doctor/backups/owner.ts';
 import { findingJson } from '../../doctor/json.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -21,23 +21,23 @@ import { type Column, table } from '../output/table.ts';
 import { nextText } from '../output/steps.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { otherClustersHint } from '../selection.ts';
-import type { Answer, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../verb.ts';
 
 interface Row {
   readonly name: string;
-  readonly survey: SurveyResult;
+  readonly inventory: BackupInventory;
   readonly findings: readonly Finding[];
   readonly ageMs: number | undefined;
 }
 
-export async function statusOfWatched({ loaded, context }: Invocation): Promise<Answer> {
+export async function watchedStatus({ loaded, context }: Invocation): Promise<CommandResult> {
   requireWatched(loaded);
   const nowMs = context.now().getTime();
   const only = loaded.selected.cluster;
   // The daemon records the known clusters, so that a cluster that has lost all its backups is still reported.
-  const { memory } = await knownClustersFile(context.config.stateDir).read();
-  const known = Object.fromEntries(memory.map((name) => [name, '']));
-  const result = await surveyAll({ configured: Object.keys(loaded.config.clusters), known }, context);
+  const { state } = await knownClustersFile(context.config.stateDir).read();
+  const known = Object.fromEntries(state.map((name) => [name, '']));
+  const result = await scanAllOtherClusters({ configured: Object.keys(loaded.config.clusters), known }, context);
   const { clusters, failed } = result;
   const [names, gaps] = [clusters.map(({ name }) => name).sort(), gapsOf(result, loaded.config.stores)];
   const found = clusters.filter(({ name }) => only === undefined || name === only);
@@ -46,7 +46,7 @@ export async function statusOfWatched({ loaded, context }: Invocation): Promise<
       hint: didYouMean(closest(only, [...Object.keys(loaded.config.clusters), ...names])) ?? otherClustersHint(only, names) ?? gaps[0],
     });
   const expected = found.filter(({ dismissed }) => dismissed !== true);
-  const rows = (await Promise.all(expected.map((each) => rowsOf(each, nowMs, loaded.config))))
+  const rows = (await Promise.all(expected.map((each) => loadRows(each, nowMs, loaded.config))))
     .flat()
     .sort((a, b) => rank(a) - rank(b) || (b.ageMs ?? Infinity) - (a.ageMs ?? Infinity) || a.name.localeCompare(b.name));
   const dismissed = found.flatMap(({ name, dismissed: isDismissed }) => (isDismissed === true ? [name] : []));
@@ -54,7 +54,7 @@ export async function statusOfWatched({ loaded, context }: Invocation): Promise<
   return {
     exitCode: gaps.length > 0 || isUnready ? 1 : 0,
     json: {
-      watched: rows.map(({ name, survey: { newestComplete, maxAgeMs, backups, stores }, findings }) =>
+      watched: rows.map(({ name, inventory: { newestComplete, maxAgeMs, backups, stores }, findings }) =>
         nullable({
           cluster: name,
           newestComplete: newestComplete && { id: newestComplete.id, time: new Date(newestComplete.timeMs).toISOString() },
@@ -96,21 +96,26 @@ function adviceText([first, ...others]: readonly Row[]): Text {
   return steps.length > 0 ? nextText(steps) : ['', remedy];
 }
 
-async function rowsOf({ name, survey }: OtherCluster, nowMs: number, config: Config): Promise<Row[]> {
-  if (survey === undefined) return [];
-  const drilled = await drillsOf(name, survey, config, nowMs);
-  const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = survey;
-  const facts = { cluster: name, newest, newestComplete, unaccepted, survey, disagreement: proof.disagreement, maxAgeMs };
-  const findings = judgeBackups({ ...facts, drills: drilled }, nowMs).map((each) => forOwner(each, name, config.file));
-  return [{ name, survey, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
+async function loadRows({ name, survey: inventory }: OtherCluster, nowMs: number, config: Config): Promise<Row[]> {
+  if (inventory === undefined) return [];
+  const drilled = await readDrillFacts(name, inventory, config, nowMs);
+  const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;
+  const facts = { cluster: name, newest, newestComplete, unaccepted, inventory, disagreement: proof.disagreement, maxAgeMs };
+  const findings = evaluateBackups({ ...facts, drills: drilled }, nowMs).map((each) => forWatchedCluster(each, name, config.file));
+  return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
 }
 
 /** Only the daemon on this host records since when drills were possible, and the drills whose backup has been deleted. */
-async function drillsOf(cluster: string, { drills }: SurveyResult, { watched, stateDir }: Config, nowMs: number): Promise<DrillFacts> {
-  const { memory } = await drillMemoryFile(stateDir, cluster).read();
+async function readDrillFacts(
+  cluster: string,
+  { drills }: BackupInventory,
+  { watched, stateDir }: Config,
+  nowMs: number,
+): Promise<DrillFacts> {
+  const { state } = await drillStateFile(stateDir, cluster).read();
   const stores = drills.map((entry) => {
     const stored = { ...entry, firstMs: undefined };
-    return merged(memory.get(entry.store) ?? stored, stored, nowMs);
+    return mergeDrillHistories(state.get(entry.store) ?? stored, stored, nowMs);
   });
   return { enabled: watched?.drill.schedule.cron !== undefined, maxAgeMs: watched?.drill.maxAgeMs ?? Infinity, stores };
 }
@@ -128,8 +133,8 @@ function problemText({ code, measured }: Finding): string {
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'CLUSTER', value: 'name' },
   { title: 'NEWEST', type: 'duration', value: 'ageMs' },
-  { title: 'TOO OLD AFTER', type: 'duration', value: ({ survey }) => survey.maxAgeMs },
-  { title: 'BACKUPS', type: 'number', value: ({ survey: { backups } }) => backups.complete + backups.partial + backups.damaged },
-  { title: 'SIZE', type: 'bytes', spare: 1, value: ({ survey: { stores } }) => Math.max(0, ...stores.map(({ bytes = 0 }) => bytes)) },
+  { title: 'TOO OLD AFTER', type: 'duration', value: ({ inventory }) => inventory.maxAgeMs },
+  { title: 'BACKUPS', type: 'number', value: ({ inventory: { backups } }) => backups.complete + backups.partial + backups.damaged },
+  { title: 'SIZE', type: 'bytes', spare: 1, value: ({ inventory: { stores } }) => Math.max(0, ...stores.map(({ bytes = 0 }) => bytes)) },
   { title: 'PROBLEM', wrap: true, value: ({ findings: [worst] }) => worst && problemText(worst) },
 ];

@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { accessOf, insteadOfLearners } from '../../etcd/access.ts';
+import { accessOf, voterFallbackAccess } from '../../etcd/access.ts';
 import { openCoordination } from '../../etcd/coordination.ts';
 import { describeHolder, type Holder } from '../../etcd/leased-key.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -19,27 +19,27 @@ export interface WorkReport {
 }
 
 /** The timeout for reading two keys from one or two members. */
-const ANSWER_MS = 3_000;
+const READ_TIMEOUT_MS = 3_000;
 
 /** Rejects only if the signal aborts. */
-export async function workOn(
+export async function readHolders(
   cluster: ClusterConfig,
   { clusterId, members }: Pick<ClusterView, 'clusterId' | 'members'>,
   { signal, logger }: Pick<JobContext, 'signal' | 'logger'>,
 ): Promise<WorkReport> {
   const configured = accessOf(cluster);
-  const access = insteadOfLearners(
+  const access = voterFallbackAccess(
     configured,
     members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable })),
   );
   const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
-  const limit = AbortSignal.timeout(ANSWER_MS);
-  const inTime = AbortSignal.any([signal, limit]);
+  const timeout = AbortSignal.timeout(READ_TIMEOUT_MS);
+  const readSignal = AbortSignal.any([signal, timeout]);
   try {
-    return { ...(await coordination.holders(inTime)), error: undefined };
+    return { ...(await coordination.holders(readSignal)), error: undefined };
   } catch (error) {
     signal.throwIfAborted();
-    const reason = limit.aborted ? `etcd did not respond within ${ANSWER_MS / 1000} s` : asError(error).message;
+    const reason = timeout.aborted ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
     return { elected: undefined, lock: undefined, error: reason };
   } finally {
     await coordination.close();
@@ -47,7 +47,7 @@ export async function workOn(
 }
 
 /** A newly elected daemon lists the stores before it takes a backup. */
-const STARTING_MS = 2 * 60_000;
+const STARTUP_GRACE_MS = 2 * 60_000;
 
 /**
  * For a cluster without backups, returns since when a process has been taking the first backup, or a daemon has been
@@ -60,7 +60,7 @@ export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): 
   };
   if (lock !== undefined && isBackupLockPurpose(lock.purpose)) return sinceOf(lock);
   const electedMs = sinceOf(elected);
-  return electedMs !== undefined && nowMs - electedMs < STARTING_MS ? electedMs : undefined;
+  return electedMs !== undefined && nowMs - electedMs < STARTUP_GRACE_MS ? electedMs : undefined;
 }
 
 /** Returns the JSON fields that docs/json.md describes. */

@@ -4,15 +4,15 @@ import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
-import { FACT_EXIT_CODES, factAnswer, signedFactContext } from '../facts.ts';
+import { FACT_EXIT_CODES, factResult, signedFactContext } from '../facts.ts';
 import { ETCD_FLAGS } from '../flags.ts';
 import { textOption } from '../options.ts';
 import { withCatalog } from '../selection.ts';
-import type { Invocation, Verb } from '../verb.ts';
+import type { Invocation, CommandDefinition } from '../verb.ts';
 
-const LONGEST_MS = 15_000;
+const PROBE_TIMEOUT_MS = 15_000;
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.',
   exitCodes: FACT_EXIT_CODES,
@@ -31,15 +31,15 @@ export const verb: Verb = {
         });
       const { lineage, clusterId, firstId, accepted } = newest;
       const json = { cluster, lineage, clusterId, accepted: true };
-      const doubted = seams.filter((seam) => !seam.accepted).map(({ id }) => id);
+      const uncertain = seams.filter((seam) => !seam.accepted).map(({ id }) => id);
       const name = `cluster ${clusterId} (generation ${lineage}, since ${firstId})`;
       const { writeAcceptance } = await import('../../catalog/facts.ts');
-      const isDone = accepted && doubted.length === 0;
-      const isAsked = isDone || invocation.loaded.origins[`clusters.${settings?.name}.endpoints`]?.kind !== 'default';
-      const running = isAsked && settings !== undefined ? await runningCluster(invocation, settings, catalog) : undefined;
+      const isDone = accepted && uncertain.length === 0;
+      const shouldProbe = isDone || invocation.loaded.origins[`clusters.${settings?.name}.endpoints`]?.kind !== 'default';
+      const running = shouldProbe && settings !== undefined ? await probeRunningCluster(invocation, settings, catalog) : undefined;
       // An unaccepted generation can also belong to a different cluster whose backups were copied here.
-      const isElsewhere = running !== undefined && !(running instanceof Error) && running.clusterId !== clusterId;
-      if (isDone || isElsewhere) {
+      const isDifferentCluster = running !== undefined && !(running instanceof Error) && running.clusterId !== clusterId;
+      if (isDone || isDifferentCluster) {
         if (running instanceof Error)
           return {
             json: { ...json, stores: [] },
@@ -57,7 +57,7 @@ export const verb: Verb = {
           clusterId: running.clusterId,
           reason: textOption(invocation, 'reason') ?? running.reason,
         } as const;
-        return factAnswer(
+        return factResult(
           { ...json, accepted, next: running },
           `the running cluster ${running.clusterId} is accepted (${running.reason}): its next backup starts a new generation`,
           await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
@@ -66,10 +66,10 @@ export const verb: Verb = {
       const backup = backups.findLast(({ manifest }) => manifest.lineage === lineage)!.id;
       const reason = textOption(invocation, 'reason');
       const fact = { kind: 'accept', lineage, clusterId, backup, ...(reason === undefined ? {} : { reason }) } as const;
-      return factAnswer(
+      return factResult(
         json,
         accepted
-          ? `${doubted.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`
+          ? `${uncertain.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`
           : `${name} is accepted; the newest verified backup of each earlier generation is kept until you release it`,
         await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
       );
@@ -77,12 +77,16 @@ export const verb: Verb = {
 };
 
 /** @returns the new history that the cluster's next backup will start, if it is not accepted; an error if no member responds */
-async function runningCluster({ context }: Invocation, settings: ClusterConfig, catalog: Catalog): Promise<NewHistory | undefined | Error> {
-  const { newHistoryOf } = await import('../../backup/running-cluster.ts');
+async function probeRunningCluster(
+  { context }: Invocation,
+  settings: ClusterConfig,
+  catalog: Catalog,
+): Promise<NewHistory | undefined | Error> {
+  const { detectNewHistory } = await import('../../backup/running-cluster.ts');
   const { accessOf } = await import('../../etcd/access.ts');
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(LONGEST_MS)]);
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
   try {
-    return await newHistoryOf(catalog, accessOf(settings), { signal, logger: context.logger, now: context.now() });
+    return await detectNewHistory(catalog, accessOf(settings), { signal, logger: context.logger, now: context.now() });
   } catch (error) {
     context.signal.throwIfAborted();
     return asError(error);

@@ -4,7 +4,7 @@ import type { PruneResult } from '../../backup/prune.ts';
 import type { BackupAndPruning } from '../../backup/without-daemon.ts';
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { asError, errorDetails } from '../../errors.ts';
-import { needsInWords } from '../../kubernetes/encryption/words.ts';
+import { describeNeeds } from '../../kubernetes/encryption/words.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { ETCD_FLAGS, RETENTION_FLAGS } from '../flags.ts';
 import { textOption } from '../options.ts';
@@ -12,10 +12,10 @@ import { hintLine } from '../output/hint.ts';
 import { indented, type Text } from '../output/text.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
-import type { Answer, Invocation, Verb } from '../verb.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../verb.ts';
 import { pruneText } from './prune.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.',
   exitCodes: {
@@ -67,33 +67,33 @@ export const verb: Verb = {
       );
     };
     const messageFile = textOption(invocation, 'terminationMessage');
-    const explain = async (failure: Error | readonly string[]): Promise<void> => {
+    const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
       if (messageFile === undefined) return;
       const { writeTerminationMessage } = await import('../termination-message.ts');
       await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
     };
-    const unmade = cluster.backup.stores.filter((name) => {
+    const newStores = cluster.backup.stores.filter((name) => {
       const store = loaded.config.stores[name];
       return store?.type === 'local' && !existsSync(store.path);
     });
     const { result, prune, maxAgeMs } = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
       const { aborted, reason } = context.signal;
-      await explain(asError(aborted ? reason : error));
+      await reportFailure(asError(aborted ? reason : error));
       if (!aborted) await writeMetrics(asError(error));
       throw error;
     });
     await writeMetrics(result, maxAgeMs);
     if (exitCodeOf(result, prune) !== 0) {
       const { shortcomingsOf } = await import('../termination-message.ts');
-      await explain(shortcomingsOf(result, prune));
+      await reportFailure(shortcomingsOf(result, prune));
     }
     const { heartbeatUrl } = cluster.backup;
     if (heartbeatUrl !== undefined && result.outcome === 'complete' && result.suspect === undefined) {
-      const { heartbeat } = await import('../../notify/heartbeat.ts');
-      const error = await heartbeat(heartbeatUrl, context.signal);
+      const { sendHeartbeat } = await import('../../notify/heartbeat.ts');
+      const error = await sendHeartbeat(heartbeatUrl, context.signal);
       if (error !== undefined) printNote(output, `the heartbeat failed: ${error.message}`);
     }
-    return takenAnswer(result, prune, unmade, invocation);
+    return backupCommandResult(result, prune, newStores, invocation);
   },
 };
 
@@ -109,7 +109,7 @@ async function takeBackup(cluster: string, invocation: Invocation): Promise<Back
       acceptCluster: options['acceptCluster'] === true,
       onNewGeneration: 'refuse',
       index: 'apart',
-      byHand: true,
+      manual: true,
     },
     { prune: options['prune'] === true },
     context,
@@ -118,8 +118,8 @@ async function takeBackup(cluster: string, invocation: Invocation): Promise<Back
   // If another process took the backup, that process also indexes it.
   if (result.outcome === 'skipped' || result.suspect !== undefined || result.takenBy !== undefined) return taken;
   // The index is built in a child process, as in the daemon: backup and index together would need too much memory.
-  const { indexedApart } = await import('../../backup/key-index.ts');
-  if (indexedApart(result, clusterOf(config, cluster), config)) {
+  const { needsSeparateIndexJob } = await import('../../backup/key-index.ts');
+  if (needsSeparateIndexJob(result, clusterOf(config, cluster), config)) {
     const [{ runInChild }, { packConfig }] = await Promise.all([import('../../daemon/child.ts'), import('../../config/pack.ts')]);
     const job = { verb: 'index', request: { cluster } } as const;
     await runInChild({ job, configuration: packConfig(config), logger, progress, signal }).catch((error: unknown) => {
@@ -136,25 +136,25 @@ export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, pr
   return result.outcome === 'partial' || unpruned === true ? 3 : 0;
 }
 
-/** @param unmade stores whose directory did not exist, which may indicate a mistyped path */
-function takenAnswer(
+/** @param newStores stores whose directory did not exist, which may indicate a mistyped path */
+function backupCommandResult(
   result: BackupResult,
   prune: PruneResult | Error | undefined,
-  unmade: readonly string[],
+  newStores: readonly string[],
   { options }: Invocation,
-): Answer {
+): CommandResult {
   return {
     exitCode: exitCodeOf(result, prune),
     json: { ...result, prune: prune instanceof Error ? { error: errorDetails(prune) } : prune },
     text: [
-      backupText(result, unmade),
+      backupText(result, newStores),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
       options['prune'] === true && prune === undefined && '  no backup was removed, because the new one is not on every store',
     ],
   };
 }
 
-function backupText(result: BackupResult, unmade: readonly string[]): Text {
+function backupText(result: BackupResult, newStores: readonly string[]): Text {
   const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
     result;
   // Missing keys are reported as warnings.
@@ -166,11 +166,11 @@ function backupText(result: BackupResult, unmade: readonly string[]): Text {
         `revision ${revision} from ${member} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
         proofText(result),
         result.stores.map(({ store, outcome: stored, error }) => [
-          `${store}: ${stored === 'stored' ? `stored and confirmed${unmade.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
+          `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
         result.files !== undefined && `${result.files.count} files and directories from this host stored with the backup`,
-        keys.length > 0 && `API server keys: ${needsInWords({ ...kubernetes, keys }).join('; ')}`,
+        keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
         // The proof line already explains why there is no proof.
         result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
         takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,

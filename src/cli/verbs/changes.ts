@@ -1,7 +1,7 @@
 import { ETCD_FLAGS, FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Lists the change log, newest last, for all keys or for those that start with PREFIX. etcd does not record who changed a key.\nInstead of a prefix, you can name Kubernetes objects as in kubectl, with -n or -A.\nThe daemon records the change log if `changes.keep` is set. Point-in-time recovery (`restore --at`) uses the same log.\nWith --summary, the command shows where writes come from: by prefix, and for Kubernetes by kind, namespace and probable writer. Without a change log, the summary is based on the live keys.',
   exitCodes: { 10: 'there is no change log' },

@@ -2,11 +2,11 @@ import { parseHistory } from '../../config/units.ts';
 import { usageError } from '../../errors.ts';
 import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../flags.ts';
 import { textOption } from '../options.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
 export const MAINTENANCE_EXIT_CODES = { 11: 'another process is working on the cluster', 14: 'refused by a safety rule' };
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Removes old revisions of all keys, and waits until every member has finished. Some history is always kept, because watches and paginated lists need it. The database files do not shrink: use `defrag` for that.\nThe command shows its plan and asks for confirmation before it changes anything.',
   exitCodes: MAINTENANCE_EXIT_CODES,
@@ -24,7 +24,7 @@ export const verb: Verb = {
     const keep = parseHistory(text);
     if (text !== undefined && keep === undefined)
       throw usageError(`--keep must be a number of revisions such as 10000, or a duration such as 10m, not ${JSON.stringify(text)}`);
-    const { maintainByHand } = await import('../maintenance/by-hand.ts');
-    return maintainByHand(invocation, { kind: 'compact', yes: true, ...(keep === undefined ? {} : { keep }) });
+    const { runManualMaintenance } = await import('../maintenance/by-hand.ts');
+    return runManualMaintenance(invocation, { kind: 'compact', yes: true, ...(keep === undefined ? {} : { keep }) });
   },
 };

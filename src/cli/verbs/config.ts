@@ -1,10 +1,10 @@
 import { usageError } from '../../errors.ts';
-import type { TriedStore } from '../../store/try-stores.ts';
+import type { StoreTestResult } from '../../store/try-stores.ts';
 import { hintLine } from '../output/hint.ts';
 import { type Text, verbatim } from '../output/text.ts';
-import type { Answer, Invocation, Verb } from '../verb.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'check: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.',
   exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
@@ -31,7 +31,7 @@ export const verb: Verb = {
   },
 };
 
-async function check({ loaded, context, options }: Invocation): Promise<Answer> {
+async function check({ loaded, context, options }: Invocation): Promise<CommandResult> {
   const { nextRuns, nextRunsText } = await import('../output/next-runs.ts');
   const { file, ...config } = loaded.config;
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
@@ -40,12 +40,12 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
     const runs = nextRuns(cluster, context.now());
     return runs === undefined ? [] : [{ cluster: cluster.name, ...runs }];
   });
-  let tried: readonly TriedStore[] | undefined;
+  let tried: readonly StoreTestResult[] | undefined;
   if (options['connect'] === true) {
-    const [{ withStores }, { tryStores }] = await Promise.all([import('../../store/stores.ts'), import('../../store/try-stores.ts')]);
+    const [{ withStores }, { testStores }] = await Promise.all([import('../../store/stores.ts'), import('../../store/try-stores.ts')]);
     tried = await withStores(loaded.config, stores, context.logger, (open) =>
       // Watching backups needs only read access.
-      tryStores(open, context, clusters.length === 0 ? ['list'] : undefined),
+      testStores(open, context, clusters.length === 0 ? ['list'] : undefined),
     );
   }
   return {
@@ -54,13 +54,13 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
     text: [
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${runs.cluster}: ${nextRunsText(runs)}`),
-      tried?.map(triedText),
+      tried?.map(storeTestText),
       tried && 'etcd was not contacted; use `etcd-warden status` to check it',
     ],
   };
 }
 
-function triedText({ store, location, done, error, remarks }: TriedStore): Text {
+function storeTestText({ store, location, done, error, remarks }: StoreTestResult): Text {
   return [
     error === undefined
       ? `${store} (${location}): OK; ${done.includes('write') ? 'a small object was written, read, listed and deleted' : 'listing succeeded'}`

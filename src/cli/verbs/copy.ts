@@ -8,10 +8,10 @@ import { commonExitCode } from '../output/failure.ts';
 import { hintLine } from '../output/hint.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { clusterIn, clusterSettings, withCopyStores } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import { resolveCluster, clusterSettings, withCopyStores } from '../selection.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that the retention rules would keep there.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
@@ -31,21 +31,22 @@ export const verb: Verb = {
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
-      const [{ loadCatalog }, { isPresent, missingOn, owedTo, tryCopy }] = await Promise.all([
+      const [{ loadCatalog }, { isPresent, missingOn, pendingCopiesFor, tryCopy }] = await Promise.all([
         import('../../catalog/load.ts'),
         import('../../backup/copy.ts'),
       ]);
-      const cluster = await clusterIn(invocation, sources);
+      const cluster = await resolveCluster(invocation, sources);
       const policy = clusterSettings(loaded, cluster)?.retention;
       const catalog = await loadCatalog([...new Set([...sources, ...destinations])], cluster, context, { except: args });
       const lines: CopyLine[] = [];
       for (const to of destinations) {
         const unreachable = catalog.unreachable.find(({ store }) => store === to.name);
         if (unreachable !== undefined) throw unreachable.error;
-        const missing = named || policy === undefined ? missingOn(catalog, to.name) : owedTo(catalog, to.name, policy, context.now());
+        const missing =
+          named || policy === undefined ? missingOn(catalog, to.name) : pendingCopiesFor(catalog, to.name, policy, context.now());
         for (const backup of id === undefined ? missing : [findBackup(onSources(catalog, sources, id), id)]) {
-          const stranger = named ? strangerOn(catalog, backup, to.name) : undefined;
-          if (stranger !== undefined) printNote(output, stranger, 'warning');
+          const warning = named ? foreignClusterWarning(catalog, backup, to.name) : undefined;
+          if (warning !== undefined) printNote(output, warning, 'warning');
           const present = isPresent(backup, to.name);
           const line: CopyLine = { id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 };
           lines.push(present ? line : await tryCopy(backup, sources, to, context));
@@ -70,7 +71,7 @@ function onSources(catalog: Catalog, sources: readonly Store[], id: string): Cat
 }
 
 /** Different clusters often have the same name, such as `default`. */
-function strangerOn({ backups, generations }: Catalog, { id, manifest }: Backup, store: string): string | undefined {
+function foreignClusterWarning({ backups, generations }: Catalog, { id, manifest }: Backup, store: string): string | undefined {
   const there = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
   const lineages = new Set(there.map((backup) => backup.manifest.lineage));
   if (lineages.size === 0 || lineages.has(manifest.lineage) || manifest.lineage === IMPORTED_LINEAGE) return undefined;

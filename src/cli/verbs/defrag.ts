@@ -1,10 +1,10 @@
 import { usageError } from '../../errors.ts';
 import { DRY_RUN, MAINTENANCE_FLAGS } from '../flags.ts';
 import { listOption } from '../options.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Returns free space in the database files to the file system. Defragmentation pauses a member: it serves no requests in that time. The command therefore defragments one member at a time, the leader last, and continues only when the previous member is healthy again. It shows its plan and asks for confirmation first.\nWithout --all or --member, it defragments only members that exceed a configured threshold.\nIf the NOSPACE alarm is active ("database space exceeded"), `defrag --all` performs the full NOSPACE recovery: it compacts, defragments and disarms the alarm, so that etcd accepts writes again. If a daemon is running, add --no-coordinate. docs/maintenance.md explains the steps and the rules.',
   exitCodes: { ...MAINTENANCE_EXIT_CODES, 130: 'interrupted; a member may still be paused' },
@@ -35,8 +35,8 @@ export const verb: Verb = {
       .filter(Boolean);
     const [all, degraded] = [options['all'] === true, options['degraded'] === true];
     if (all && members.length > 0) throw usageError('specify either --all or --member, not both');
-    const { maintainByHand } = await import('../maintenance/by-hand.ts');
-    return maintainByHand(invocation, {
+    const { runManualMaintenance } = await import('../maintenance/by-hand.ts');
+    return runManualMaintenance(invocation, {
       kind: 'defrag',
       members: members.length === 0 ? 'all' : members,
       // --degraded selects every member that is up, because a single full member keeps NOSPACE active.

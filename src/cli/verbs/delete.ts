@@ -3,9 +3,9 @@ import { retentionView } from '../../catalog/retention-view.ts';
 import { WardenError } from '../../errors.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
 import { storesNamed, withCatalog } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
   exitCodes: { 3: 'a store does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
@@ -27,11 +27,11 @@ export const verb: Verb = {
         throw new WardenError('nothing-found', `${backup.id} is not on ${stores.map(({ name }) => name).join(', ')}`, {
           hint: '`etcd-warden list` shows where it is',
         });
-      const [{ changesOfCluster, unlistedChanges }, { neededBackups }] = await Promise.all([
+      const [{ readClusterChanges, unlistedChanges }, { neededBackups }] = await Promise.all([
         import('../../changes/of-cluster.ts'),
         import('../../changes/prune.ts'),
       ]);
-      const changes = await changesOfCluster(all, catalog, invocation.context);
+      const changes = await readClusterChanges(all, catalog, invocation.context);
       const [unlisted] = unlistedChanges(changes);
       if (unlisted !== undefined)
         throw new WardenError('refused', `cannot list the change log on ${unlisted.store}: ${unlisted.error.message}`, {
@@ -68,8 +68,8 @@ export const verb: Verb = {
         results.push({ store: store.name, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }) });
       }
       if (backup.copies.every(({ store, manifest }) => manifest === 'missing' || gone.has(store))) {
-        const { pruneFilesApart } = await import('../../backup/files/prune.ts');
-        await pruneFilesApart(all, catalog, new Set([backup.id]), invocation.context);
+        const { pruneFilesOnlyStores } = await import('../../backup/files/prune.ts');
+        await pruneFilesOnlyStores(all, catalog, new Set([backup.id]), invocation.context);
       }
       return {
         exitCode: results.some(({ outcome }) => outcome === 'kept' || outcome === 'spared') ? 3 : 0,

@@ -1,7 +1,7 @@
 import { AT, ETCD_FLAGS, FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Shows which keys were added (+), removed (-) or changed (~) between two backups. Either side can also be a snapshot file, or `live` for the running cluster.\nWith a namespace, or a Kubernetes kind instead of a prefix, the command also shows the changed fields of each object.',
   exitCodes: { 1: 'with --exit-code: there are differences' },

@@ -1,8 +1,8 @@
 import { DRY_RUN, MAINTENANCE_FLAGS, YES } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Disarms the NOSPACE alarm, so that etcd accepts writes again. Every member must be below maintenance.quotaShare of its quota, or etcd would soon raise the alarm again. The command then writes and deletes a key to confirm that writes work. It never disarms CORRUPT.\nThe command shows its plan and asks for confirmation before it changes anything. If there is too little free space, use `defrag --all`.',
   exitCodes: MAINTENANCE_EXIT_CODES,
@@ -16,7 +16,7 @@ export const verb: Verb = {
   maintenanceFlags: true,
   changes: true,
   async run(invocation) {
-    const { maintainByHand } = await import('../maintenance/by-hand.ts');
-    return maintainByHand(invocation, { kind: 'disarm', yes: true });
+    const { runManualMaintenance } = await import('../maintenance/by-hand.ts');
+    return runManualMaintenance(invocation, { kind: 'disarm', yes: true });
   },
 };

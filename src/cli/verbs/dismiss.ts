@@ -3,12 +3,12 @@ import { usageError, WardenError } from '../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import { NAME } from '../../format/keys.ts';
 import { withStores } from '../../store/stores.ts';
-import { FACT_EXIT_CODES, factAnswer, signedFactContext } from '../facts.ts';
+import { FACT_EXIT_CODES, factResult, signedFactContext } from '../facts.ts';
 import { textOption } from '../options.ts';
 import { otherClustersHint, requiredStores } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Marks a cluster as decommissioned, so that daemons with `watch` no longer expect new backups of it. The dismissal is recorded in the stores, or on this host if the stores are read-only.\nExisting backups are kept. If the cluster writes to the stores again, the daemons resume watching it.',
   exitCodes: FACT_EXIT_CODES,
@@ -43,7 +43,7 @@ export const verb: Verb = {
           hint: otherClustersHint(cluster, (await listClusters(stores, context)).clusters),
         });
       // Writing to any other store would make it appear to contain a cluster without backups.
-      const its = stores.filter(
+      const clusterStores = stores.filter(
         ({ name }) => newest === undefined || catalog.backups.some(({ copies }) => copies.some(({ store }) => store === name)),
       );
       const { lineage, clusterId } = newest?.manifest ?? { lineage: IMPORTED_LINEAGE, clusterId: '0' };
@@ -54,14 +54,14 @@ export const verb: Verb = {
         ...(newest === undefined ? {} : { backup: newest.id }),
         ...(reason === undefined ? {} : { reason }),
       } as const;
-      const outcomes = await writeAcceptance(its, cluster, fact, signedFactContext(invocation, cluster));
-      const here = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
+      const outcomes = await writeAcceptance(clusterStores, cluster, fact, signedFactContext(invocation, cluster));
+      const readOnlyStores = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
       const text = `${cluster} is dismissed until it writes to the stores again`;
-      return factAnswer(
+      return factResult(
         json,
-        here.length === 0
+        readOnlyStores.length === 0
           ? text
-          : `${text}; the dismissal is recorded only on this host, because access to ${here.join(', ')} is read-only`,
+          : `${text}; the dismissal is recorded only on this host, because access to ${readOnlyStores.join(', ')} is read-only`,
         outcomes,
       );
     });
@@ -71,5 +71,5 @@ export const verb: Verb = {
 /** A watched cluster may have no backups left. */
 async function wasWatched(stateDir: string, cluster: string): Promise<boolean> {
   const { knownClustersFile } = await import('../../daemon/known-clusters.ts');
-  return (await knownClustersFile(stateDir).read()).memory.includes(cluster);
+  return (await knownClustersFile(stateDir).read()).state.includes(cluster);
 }

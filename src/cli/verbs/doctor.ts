@@ -1,7 +1,7 @@
 import { ETCD_FLAGS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the measurements, why the problem matters and how to fix it, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.',
   exitCodes: {

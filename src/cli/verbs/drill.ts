@@ -1,12 +1,12 @@
 import { usageError } from '../../errors.ts';
-import type { DrillLine } from '../../restore/drill/drill.ts';
+import type { DrillResult } from '../../restore/drill/drill.ts';
 import { ACCEPT_UNSIGNED } from '../flags.ts';
 import { textOption } from '../options.ts';
 import { type Column, table } from '../output/table.ts';
-import { exceptedBackup, withBackups } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import { exemptedBackup, withBackups } from '../selection.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Tests a restore: restores the newest verified backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). Everything is removed afterwards, and the result is recorded in the stores. docs/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.',
   exitCodes: {
@@ -42,33 +42,33 @@ export const verb: Verb = {
         settings: { ...settings, drill: { ...drill, etcd, sharedDisk } },
         stores: store === undefined ? undefined : [store],
         id: args[0],
-        except: exceptedBackup(invocation),
+        except: exemptedBackup(invocation),
       };
       const { drillStores } = await import('../../restore/drill/drill.ts');
       const lines = await drillStores(stores, subject, context);
       return {
         exitCode: exitCodeOf(lines),
         json: { cluster, results: lines },
-        text: [table(COLUMNS, lines), needed(lines), advice(lines)],
+        text: [table(COLUMNS, lines), requiredKeysText(lines), advice(lines)],
       };
     }),
 };
 
-function exitCodeOf(lines: readonly DrillLine[]): number {
+function exitCodeOf(lines: readonly DrillResult[]): number {
   if (lines.some(({ outcome }) => outcome === 'failed')) return 13;
-  const undone = lines.filter(({ outcome }) => outcome === 'inconclusive');
-  if (undone.length === 0) return 0;
-  if (undone.length < lines.length) return 3;
-  return undone.every(({ code }) => code === 'key-missing') ? 12 : 1;
+  const inconclusive = lines.filter(({ outcome }) => outcome === 'inconclusive');
+  if (inconclusive.length === 0) return 0;
+  if (inconclusive.length < lines.length) return 3;
+  return inconclusive.every(({ code }) => code === 'key-missing') ? 12 : 1;
 }
 
 /** Lists the required API server keys. A drill starts no API server, so it cannot detect a missing key. */
-function needed(lines: readonly DrillLine[]): readonly string[] {
+function requiredKeysText(lines: readonly DrillResult[]): readonly string[] {
   const needs = [...new Set(lines.flatMap((line) => line.needs ?? []))];
   return needs.length === 0 ? [] : ['', 'API server keys that the data needs:', ...needs.map((need) => `- ${need}`)];
 }
 
-function advice(lines: readonly DrillLine[]): readonly string[] {
+function advice(lines: readonly DrillResult[]): readonly string[] {
   if (lines.some(({ outcome }) => outcome === 'failed'))
     return ['', 'Do not rely on the failed backup. Test an older one with `etcd-warden drill ID`, and take a new backup.'];
   if (lines.some(({ level, outcome }) => outcome === 'ok' && level === 'offline'))
@@ -76,7 +76,7 @@ function advice(lines: readonly DrillLine[]): readonly string[] {
   return [];
 }
 
-const COLUMNS: readonly Column<DrillLine>[] = [
+const COLUMNS: readonly Column<DrillResult>[] = [
   { title: 'STORE', value: 'store' },
   { title: 'ID', value: 'id' },
   { title: 'RESULT', value: ({ outcome }) => (outcome === 'inconclusive' ? 'not done' : outcome) },

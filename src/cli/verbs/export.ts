@@ -1,22 +1,22 @@
-import { identityFor } from '../../archive/identity.ts';
-import type { Exported, ExportSink } from '../../backup/export.ts';
+import { loadIdentities } from '../../archive/identity.ts';
+import type { ExportResult, ExportSink } from '../../backup/export.ts';
 import { sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { formatBytes } from '../../config/units.ts';
 import { usageError } from '../../errors.ts';
 import { command } from '../../quote.ts';
-import { ACCEPT_UNSIGNED, APPLYING_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP } from '../flags.ts';
+import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP } from '../flags.ts';
 import { revisionOption, textOption } from '../options.ts';
 import { nullable } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../selection.ts';
-import type { Answer, Invocation, Verb } from '../verb.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../verb.ts';
 
 const STDOUT = '-';
 /** Other tools restore what this command exports, so the backup must have a trusted signature. */
 const SIGNED = { signed: true };
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup.files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
@@ -38,7 +38,7 @@ export const verb: Verb = {
     AT,
     ['--revision <revision>', 'export the data as of this revision'],
     FROM_WAL_DIR,
-    APPLYING_ETCD,
+    WAL_REPLAY_ETCD,
     ONTO_BACKUP,
   ],
   shows: ['identity-file', 'signing-trusted'],
@@ -46,8 +46,8 @@ export const verb: Verb = {
   async run(invocation) {
     const { json, output, context, loaded } = invocation;
     const [reference = '', path = ''] = invocation.arguments;
-    const folder = textOption(invocation, 'files');
-    if (folder !== undefined) return saveFiles(invocation, reference, folder);
+    const directory = textOption(invocation, 'files');
+    if (directory !== undefined) return saveFiles(invocation, reference, directory);
     if (invocation.options['keepSetuid'] === true) throw usageError('--keep-setuid works only with --files');
     if (path === '')
       throw usageError(
@@ -68,10 +68,10 @@ export const verb: Verb = {
     const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
     if (isFileReference(reference)) {
       if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
-      const { dataDirNamed, exportDataDir } = await import('../restore/export.ts');
-      if (await dataDirNamed(reference))
+      const { isDataDir, exportDataDir } = await import('../restore/export.ts');
+      if (await isDataDir(reference))
         return exportDataDir(invocation, reference, (bytes, work) => save(invocation, path, { bytes, suspect: undefined }, work));
-      const identities = await identityFor(settingsForFile(loaded));
+      const identities = await loadIdentities(settingsForFile(loaded));
       return save(invocation, path, { bytes: 0, suspect: undefined }, (sink) => exportFile(reference, sink, identities, context));
     }
     return withCatalog(
@@ -86,12 +86,12 @@ export const verb: Verb = {
         }
         const backup = findBackup(catalog, reference);
         const { id, suspect, manifest } = backup;
-        const identities = await identityFor(settings);
+        const identities = await loadIdentities(settings);
         if (suspect !== undefined) printNote(output, `${id} is suspect: ${suspect}`);
-        const { storedManifest } = await import('../../backup/copy.ts');
+        const { readStoredManifest } = await import('../../backup/copy.ts');
         const holder = stores.find(({ name }) => name === sourcesOf(backup)[0]);
         const isSigned = manifest.signature !== undefined && holder !== undefined;
-        const signed = isSigned ? await storedManifest(manifest, holder, context.signal) : undefined;
+        const signed = isSigned ? await readStoredManifest(manifest, holder, context.signal) : undefined;
         return save(invocation, path, { bytes: manifest.plain.bytes, suspect, signed }, (sink) =>
           exportBackup(backup, stores, sink, identities, context),
         );
@@ -112,31 +112,31 @@ async function save(
   { output, options }: Invocation,
   path: string,
   { bytes: expectedBytes, suspect, signed }: Saved,
-  work: (sink: ExportSink) => Promise<Exported>,
-): Promise<Answer> {
+  work: (sink: ExportSink) => Promise<ExportResult>,
+): Promise<CommandResult> {
   if (path === STDOUT) {
-    let begun = false;
+    let started = false;
     const write = (block: Buffer): Promise<void> => {
-      begun = true;
+      started = true;
       return output.write(block);
     };
     try {
       // After a failure, another copy can be tried only if nothing was written yet.
-      await work({ write, restart: () => Promise.resolve(!begun) });
+      await work({ write, restart: () => Promise.resolve(!started) });
       return {};
     } catch (error) {
-      if (begun) output.err('do not use the output: the snapshot is incomplete or damaged');
+      if (started) output.err('do not use the output: the snapshot is incomplete or damaged');
       throw error;
     }
   }
   const { createExportFile } = await import('../../backup/export-file.ts');
   const force = options['force'] === true;
-  const beside = signed === undefined ? undefined : `${path}.manifest.json`;
+  const manifestPath = signed === undefined ? undefined : `${path}.manifest.json`;
   const file = await createExportFile(path, { force, expectedBytes });
   try {
     const exported = await work(file);
-    if (signed !== undefined && beside !== undefined) {
-      const manifest = await createExportFile(beside, { force, expectedBytes: signed.length });
+    if (signed !== undefined && manifestPath !== undefined) {
+      const manifest = await createExportFile(manifestPath, { force, expectedBytes: signed.length });
       try {
         await manifest.write(signed);
         await manifest.commit();
@@ -147,11 +147,11 @@ async function save(
     await file.commit();
     const { source, store, bytes, sha256 } = exported;
     return {
-      json: nullable({ ...exported, store, file: path, suspect, manifest: beside }),
+      json: nullable({ ...exported, store, file: path, suspect, manifest: manifestPath }),
       text: [
         `saved ${source}${store === undefined ? '' : ` from ${store}`} to ${path}: ${formatBytes(bytes)}, verified`,
         `SHA-256 ${sha256}`,
-        beside !== undefined && `the signature is in ${beside}`,
+        manifestPath !== undefined && `the signature is in ${manifestPath}`,
       ],
     };
   } finally {
@@ -159,7 +159,7 @@ async function save(
   }
 }
 
-async function saveFiles(invocation: Invocation, reference: string, folder: string): Promise<Answer> {
+async function saveFiles(invocation: Invocation, reference: string, directory: string): Promise<CommandResult> {
   const { json, output, context, options } = invocation;
   if (invocation.arguments.length > 1 || options['at'] !== undefined || options['revision'] !== undefined)
     throw usageError('--files takes only a backup ID', 'export the snapshot with a separate command');
@@ -168,7 +168,7 @@ async function saveFiles(invocation: Invocation, reference: string, folder: stri
     import('../../backup/files/export.ts'),
   ]);
   if (isFileReference(reference)) throw usageError('--files needs a backup ID: a snapshot file contains no other files');
-  if (folder === STDOUT && (json || output.terminal))
+  if (directory === STDOUT && (json || output.terminal))
     throw usageError(
       '`--files -` prints a binary archive',
       `${command('etcd-warden', 'export', reference, '--files', '-')} | tar --list --verbose`,
@@ -177,24 +177,24 @@ async function saveFiles(invocation: Invocation, reference: string, folder: stri
     invocation,
     async ({ stores, settings, catalog }) => {
       const backup = findBackup(catalog, reference);
-      const archive = await openFiles(backup, stores, await identityFor(settings), context);
-      if (folder === STDOUT) {
+      const archive = await openFiles(backup, stores, await loadIdentities(settings), context);
+      if (directory === STDOUT) {
         for await (const block of archive.stream()) await output.write(block);
         return {};
       }
-      const done = await unpackArchive(archive, folder, {
+      const done = await unpackArchive(archive, directory, {
         force: options['force'] === true,
         keepSetuid: options['keepSetuid'] === true,
         signal: context.signal,
       });
       const { files, bytes, notOwned, withoutSetuid } = done;
       return {
-        json: { source: backup.id, store: archive.store, folder, ...done },
+        json: { source: backup.id, store: archive.store, folder: directory, ...done },
         text: [
-          `saved ${files} files of ${backup.id} from ${archive.store} to ${folder}: ${formatBytes(bytes)}, verified`,
+          `saved ${files} files of ${backup.id} from ${archive.store} to ${directory}: ${formatBytes(bytes)}, verified`,
           notOwned > 0 && `the owner of ${notOwned} files and directories could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
-            `saved without their setuid and setgid bits: ${firstOf(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
+            `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
           'compare the files with those on the host before you copy them into place: some are specific to one host',
         ],
       };
@@ -203,9 +203,9 @@ async function saveFiles(invocation: Invocation, reference: string, folder: stri
   );
 }
 
-const MOST_NAMED = 10;
+const MAX_LISTED_NAMES = 10;
 
-function firstOf(names: readonly string[]): string {
-  const more = names.length - MOST_NAMED;
-  return `${names.slice(0, MOST_NAMED).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+function abbreviatedList(names: readonly string[]): string {
+  const more = names.length - MAX_LISTED_NAMES;
+  return `${names.slice(0, MAX_LISTED_NAMES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

@@ -1,7 +1,7 @@
 import { AT, ETCD_FLAGS, FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Shows the value of a key in a backup, at any revision that the backup contains. For the running cluster, use `live` instead of an ID. ID can also be a file, such as ./snapshot.db.\nName Kubernetes objects as in kubectl: deployment/web, or deployment web. A key with exactly this name takes precedence. --yaml can print several objects: all of one kind, or all in a namespace. Secrets are masked.\nWith --put or --put-prefix, the command restores keys from the backup to the running cluster. It shows the changes and asks for confirmation first. It skips keys that are modified concurrently, and deletes nothing. docs/inspect.md has the details.',
   exitCodes: {

@@ -1,7 +1,7 @@
 import { FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Lists all changes to a key that a backup still contains, oldest first. etcd does not record timestamps, so WHEN is the interval between two backups.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: { 3: 'with --all: some backups could not be read', 10: 'there is no such key' },

@@ -1,10 +1,10 @@
 import { findBackup } from '../../catalog/find.ts';
-import { FACT_EXIT_CODES, factAnswer, factContext } from '../facts.ts';
+import { FACT_EXIT_CODES, factResult, factContext } from '../facts.ts';
 import { textOption } from '../options.ts';
 import { withCatalog } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Protects a backup from pruning and deletion until you run `release`, regardless of the retention rules. The hold is recorded in the stores, so it applies to every daemon.',
   exitCodes: FACT_EXIT_CODES,
@@ -18,6 +18,6 @@ export const verb: Verb = {
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const reason = textOption(invocation, 'reason') ?? '';
       const outcomes = await holdBackup(stores, backup, reason, factContext(invocation, backup.cluster));
-      return factAnswer({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
+      return factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
     }),
 };

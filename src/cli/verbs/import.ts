@@ -1,4 +1,4 @@
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import type { ImportLine } from '../../backup/import.ts';
 import { errorDetails, type ErrorDetails, usageError } from '../../errors.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
@@ -8,9 +8,9 @@ import { type Column, table } from '../output/table.ts';
 import { count, type Text } from '../output/text.ts';
 import { quote } from '../../quote.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
   exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
@@ -27,18 +27,18 @@ export const verb: Verb = {
   changes: true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
-    const [{ timeGiven }, { importSnapshot }] = await Promise.all([
+    const [{ parseTimeOption }, { importSnapshot }] = await Promise.all([
       import('../../backup/import-time.ts'),
       import('../../backup/import.ts'),
     ]);
     const text = textOption(invocation, 'time');
-    const time = text === undefined ? undefined : timeGiven(text, context.now());
+    const time = text === undefined ? undefined : parseTimeOption(text, context.now());
     if (time !== undefined && files.length > 1) throw usageError('--time works only with a single file', 'import the files one by one');
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
     const { name, encryption, backup } = cluster;
     const label = textOption(invocation, 'label');
-    const request = { cluster: name, time, files, label, recipients: encryption.recipients, identities: await identityFor(cluster) };
+    const request = { cluster: name, time, files, label, recipients: encryption.recipients, identities: await loadIdentities(cluster) };
     return withStores(loaded.config, backup.stores, context.logger, async (stores) => {
       const lines: Line[] = [];
       for (const file of files) {

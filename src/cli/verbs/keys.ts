@@ -1,7 +1,7 @@
 import { AT, FROM_STORE, NAMESPACES } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Lists keys with their revision, version, size and lease. With --summary, it shows which prefixes use the most space. HISTORY is the space that the next compaction can free.\nInstead of a prefix, you can name a Kubernetes kind as in kubectl.\nID can also be a file, such as ./snapshot.db.',
   examples: [

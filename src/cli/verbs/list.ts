@@ -3,20 +3,20 @@ import { isImported } from '../../catalog/types.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import { command } from '../../quote.ts';
 import type { Store } from '../../store/types.ts';
-import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogRemarks, sameOrEach } from '../output/backups.ts';
+import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, sameOrEach } from '../output/backups.ts';
 import { pick } from '../output/json.ts';
 import { table } from '../output/table.ts';
 import { labelled } from '../output/text.ts';
-import { changesRemarks, windowText } from '../output/window.ts';
+import { changeLogNotes, windowText } from '../output/window.ts';
 import { withCatalog } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
 /**
  * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
  * configuration file belongs to the cluster `default`, so it seems to disappear once a file names the cluster.
  */
-export async function nothingOf(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
-  const places = stores.map(({ location }) => location);
+export async function describeMissingBackups(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
+  const locations = stores.map(({ location }) => location);
   const { clusters: all } = await listClusters(stores, { signal });
   const clusters = all.filter((name) => name !== cluster);
   const [other] = clusters;
@@ -24,12 +24,12 @@ export async function nothingOf(cluster: string, stores: readonly Store[], signa
     other === undefined
       ? []
       : [
-          `hint: there are backups of ${clusters.join(', ')}: \`${command('etcd-warden', 'list', '--from', places[0]!, '--cluster', other)}\`. If it is the same cluster, give it this name in the configuration`,
+          `hint: there are backups of ${clusters.join(', ')}: \`${command('etcd-warden', 'list', '--from', locations[0]!, '--cluster', other)}\`. If it is the same cluster, give it this name in the configuration`,
         ];
-  return [`no backups of ${cluster} in ${places.join(', ')}`, ...hints];
+  return [`no backups of ${cluster} in ${locations.join(', ')}`, ...hints];
 }
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups.md explains the columns.',
   examples: [
@@ -41,12 +41,12 @@ export const verb: Verb = {
     withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog }) => {
-        const [{ verdictsOn }, { changesOfCluster }, { recoveryWindow, windowJson }] = await Promise.all([
+        const [{ verdictsOn }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
           import('../../backup/prune.ts'),
           import('../../changes/of-cluster.ts'),
           import('../../changes/window.ts'),
         ]);
-        const changes = await changesOfCluster(stores, catalog, invocation.context);
+        const changes = await readClusterChanges(stores, catalog, invocation.context);
         const window = changes && recoveryWindow(catalog, changes.segments);
         const now = invocation.context.now();
         const verdicts = stores.flatMap(({ name: store }) =>
@@ -74,9 +74,9 @@ export const verb: Verb = {
             ...(window && { window: windowJson(window) }),
           },
           text: [
-            rows.length === 0 ? await nothingOf(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
+            rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
             windowText(window),
-            labelled('note', [...catalogRemarks(catalog), ...changesRemarks(changes)]),
+            labelled('note', [...catalogNotes(catalog), ...changeLogNotes(changes)]),
           ],
         };
       },

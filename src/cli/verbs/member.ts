@@ -1,12 +1,12 @@
 import { usageError } from '../../errors.ts';
 import { DRY_RUN, ETCD_FLAGS, YES } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 import { flagOf } from '../options.ts';
 
 const ACTIONS = ['list', 'add', 'remove', 'promote', 'replace'];
 
 /** Flags that apply only to some actions. Without this table, a misplaced flag would be silently ignored. */
-const ACTIONS_OF_FLAGS: Readonly<Record<string, readonly string[]>> = {
+const ACTIONS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
   exitCode: ['list'],
   peerUrls: ['add', 'replace'],
   voter: ['add'],
@@ -23,7 +23,7 @@ const ACTIONS_OF_FLAGS: Readonly<Record<string, readonly string[]>> = {
   degraded: ['replace'],
 };
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'list: shows all members, even without quorum.\nadd: adds a learner, prints its etcd settings, waits until it has caught up, promotes it, and compares the data of all members.\npromote: promotes a learner to a voter.\nremove: transfers leadership if necessary, asks for confirmation, and removes the member.\nreplace: rebuilds a broken member with data from the other members. It shows the diagnosis and the plan, and asks for confirmation first. The old data is moved aside, never deleted. With --data-dir and either --unit or --static-pod, it also stops and starts etcd on this host.\nNAME can also be an ID or an address. Safety rules protect the quorum: docs/members.md explains them. After an interruption, rerun the same command.',
   exitCodes: {
@@ -79,7 +79,7 @@ export const verb: Verb = {
   async run(invocation) {
     const { arguments: args, options } = invocation;
     const [action = '', name] = args;
-    for (const [flag, actions] of Object.entries(ACTIONS_OF_FLAGS)) {
+    for (const [flag, actions] of Object.entries(ACTIONS_BY_FLAG)) {
       const given = flag === 'noWait' ? options['wait'] === false : options[flag] !== undefined;
       if (given && !actions.includes(action))
         throw usageError(

@@ -1,8 +1,8 @@
 import { errorDetails, usageError } from '../../errors.ts';
 import type { Notice } from '../../notify/types.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
   exitCodes: { 1: 'a receiver did not accept the notification' },

@@ -6,9 +6,9 @@ import { RETENTION_FLAGS } from '../flags.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, type Text } from '../output/text.ts';
 import { withBackups } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots.',
   exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so nothing was removed' },

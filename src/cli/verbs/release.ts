@@ -1,9 +1,9 @@
 import { findBackup } from '../../catalog/find.ts';
-import { FACT_EXIT_CODES, factAnswer, signedFactContext } from '../facts.ts';
+import { FACT_EXIT_CODES, factResult, signedFactContext } from '../facts.ts';
 import { withCatalog } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, that generation is no longer protected either.',
   exitCodes: FACT_EXIT_CODES,
@@ -21,6 +21,6 @@ export const verb: Verb = {
         signedFactContext(invocation, catalog.cluster),
       );
       const generation = releasedGeneration === undefined ? '' : `, and so is its generation ${releasedGeneration}`;
-      return factAnswer({ id, held: false, releasedGeneration: releasedGeneration ?? null }, `${id} is released${generation}`, outcomes);
+      return factResult({ id, held: false, releasedGeneration: releasedGeneration ?? null }, `${id} is released${generation}`, outcomes);
     }),
 };

@@ -1,8 +1,8 @@
 import { usageError } from '../../errors.ts';
-import { ACCEPT_UNSIGNED, APPLYING_ETCD, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, ETCD_FLAGS, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP } from '../flags.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Creates the data directories of a new cluster from a backup. For disaster recovery, start with --plan: it prints every command for every host, and changes nothing. docs/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`changes.keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
   exitCodes: {
@@ -52,7 +52,7 @@ export const verb: Verb = {
       "restore from a member's data directory, on this host or copied from another. The directory is only read, and its etcd must be stopped",
     ],
     FROM_WAL_DIR,
-    APPLYING_ETCD,
+    WAL_REPLAY_ETCD,
     ONTO_BACKUP,
     [
       '--survivor <output>',
@@ -120,11 +120,11 @@ export const verb: Verb = {
     const { options } = invocation;
     if (options['check'] !== undefined) return (await import('../restore/check.ts')).check(invocation);
     const compares = options['plan'] === true || options['preview'] === true;
-    const ofPods = ['manifest', 'image', 'credentials'].find((name) => options[name] !== undefined);
-    if (ofPods !== undefined && (options['plan'] !== true || options['manifest'] === undefined))
-      throw usageError(`--${ofPods} also needs ${options['plan'] === true ? '--manifest' : '--plan'}`);
-    const names = ['limit', 'full'].find((name) => options[name] !== undefined);
-    if (names !== undefined && options['preview'] !== true) throw usageError(`--${names} also needs --preview`);
+    const podFlag = ['manifest', 'image', 'credentials'].find((name) => options[name] !== undefined);
+    if (podFlag !== undefined && (options['plan'] !== true || options['manifest'] === undefined))
+      throw usageError(`--${podFlag} also needs ${options['plan'] === true ? '--manifest' : '--plan'}`);
+    const previewFlag = ['limit', 'full'].find((name) => options[name] !== undefined);
+    if (previewFlag !== undefined && options['preview'] !== true) throw usageError(`--${previewFlag} also needs --preview`);
     const misplaced = ['record', ...(compares ? [] : ['timeout'])].find((name) => options[name] !== undefined);
     if (misplaced !== undefined)
       throw usageError(`--${misplaced} also needs --check`, 'etcd-warden restore --check ENDPOINTS --record FILE');

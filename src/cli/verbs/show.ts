@@ -1,11 +1,11 @@
 import { findBackup } from '../../catalog/find.ts';
-import { needsInWords } from '../../kubernetes/encryption/words.ts';
+import { describeNeeds } from '../../kubernetes/encryption/words.ts';
 import { backupJson } from '../output/backups.ts';
 import { indented, type Text } from '../output/text.ts';
 import { withCatalog } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description: 'Shows everything that is known about a backup: its manifest, copies, checks and holds.',
   examples: [['etcd-warden show latest --from s3://bucket/prefix', 'the newest backup']],
   uses: ['stores'],
@@ -13,7 +13,7 @@ export const verb: Verb = {
     withCatalog(invocation, async ({ catalog }) => {
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const { kubernetes } = backup.manifest;
-      const needs = kubernetes === undefined ? {} : { needs: needsInWords(kubernetes) };
+      const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
       const json = { ...backupJson(backup), ...needs, manifest: backup.manifest };
       return { json, text: describe(json) };
     }),

@@ -7,9 +7,9 @@ import { confirm } from '../output/ask.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, labelled, render } from '../output/text.ts';
 import { withBackups } from '../selection.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Signs backups that signing.key has not signed: older backups, or those signed by a key that you are rotating out. The snapshots are not read. By signing, you vouch for these backups, so review the list before you confirm.\nWithout an ID, the command signs all such backups, and previously accepted generations. docs/signing.md explains the keys.',
   exitCodes: { ...FACT_EXIT_CODES, 14: 'not confirmed, or the manifests of the backup differ between stores' },
@@ -25,11 +25,11 @@ export const verb: Verb = {
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
-      const [{ signerOf, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
+      const [{ loadSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
         import('../../catalog/signing.ts'),
         import('../../catalog/sign.ts'),
       ]);
-      const signer = signerOf(settings);
+      const signer = loadSigner(settings);
       if (signer === undefined)
         throw usageError(
           'no signing key is configured',
@@ -52,8 +52,8 @@ export const verb: Verb = {
       const ids = usable.map(({ backup }) => backup.id);
       const result = { cluster, publicKey: signer.publicKey, left: differing };
       if (unsigned.isEmpty) {
-        const { nothingOf } = await import('./list.ts');
-        return { json: { ...result, signed: [] }, text: await nothingOf(cluster, stores, context.signal) };
+        const { describeMissingBackups } = await import('./list.ts');
+        return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context.signal) };
       }
       if (usable.length === 0) {
         if (id !== undefined && differing.length > 0)

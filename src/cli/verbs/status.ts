@@ -1,7 +1,7 @@
 import { ETCD_FLAGS } from '../flags.ts';
-import type { Verb } from '../verb.ts';
+import type { CommandDefinition } from '../verb.ts';
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.',
   exitCodes: {

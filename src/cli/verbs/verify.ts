@@ -1,6 +1,6 @@
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { findBackup, idOfManifest } from '../../catalog/find.ts';
-import { type Backup, type Catalog, isImported, type Oddity } from '../../catalog/types.ts';
+import { type Backup, type Catalog, isImported, type Anomaly } from '../../catalog/types.ts';
 import { ERRORS, errorDetails, WardenError, type ErrorDetails, usageError } from '../../errors.ts';
 import { command } from '../../quote.ts';
 import type { Store } from '../../store/types.ts';
@@ -10,12 +10,12 @@ import { choiceOption, flagOf } from '../options.ts';
 import { type Column, table } from '../output/table.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { settingsForFile, storesNamed, withBackups } from '../selection.ts';
-import type { Answer, Invocation, Verb } from '../verb.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../verb.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
 type Level = (typeof LEVELS)[number];
 
-export const verb: Verb = {
+export const definition: CommandDefinition = {
   description:
     'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: {
@@ -50,18 +50,18 @@ export const verb: Verb = {
   },
 };
 
-async function verifyBackups(invocation: Invocation, reference: string | undefined, level: Level | undefined): Promise<Answer> {
+async function verifyBackups(invocation: Invocation, reference: string | undefined, level: Level | undefined): Promise<CommandResult> {
   const { options, context } = invocation;
   const [{ loadCatalog }, { verifyCopy }] = await Promise.all([import('../../catalog/load.ts'), import('../../verify/verify.ts')]);
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
-    const identities = await identityFor(settings);
+    const identities = await loadIdentities(settings);
     const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments });
     const lines: Line[] = [];
-    const unread: Oddity[] = [];
+    const unread: Anomaly[] = [];
     for (const store of stores) {
-      const backups = chosen(catalog, store, reference, options['all'] === true);
-      unread.push(...unreadOn(store, catalog, backups, reference, options['all'] === true));
+      const backups = selectBackups(catalog, store, reference, options['all'] === true);
+      unread.push(...unusableManifestsOn(store, catalog, backups, reference, options['all'] === true));
       for (const backup of backups) {
         const line = await verifyCopy(backup, store, level ?? 'proved', identities, context);
         const index = options['repairIndex'] === true ? { index: await repairIndex(backup, line, store, identities, context) } : {};
@@ -101,7 +101,7 @@ async function verifyBackups(invocation: Invocation, reference: string | undefin
 }
 
 /** Selects per store, because the newest backup can differ between stores. */
-function chosen(catalog: Catalog, store: Store, reference: string | undefined, all: boolean): readonly Backup[] {
+function selectBackups(catalog: Catalog, store: Store, reference: string | undefined, all: boolean): readonly Backup[] {
   const here = catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store.name && copy.manifest === 'present'));
   if (all) return here;
   // A damaged backup counts too. Otherwise a second run would verify an older backup and report success.
@@ -114,13 +114,13 @@ function chosen(catalog: Catalog, store: Store, reference: string | undefined, a
 }
 
 /** Finds unusable manifests among the requested backups, so that a damaged or modified backup does not go unnoticed. */
-function unreadOn(
+function unusableManifestsOn(
   { name }: Store,
   { backups, oddities }: Catalog,
   checked: readonly Backup[],
   reference: string | undefined,
   all: boolean,
-): Oddity[] {
+): Anomaly[] {
   const isWanted = (id: string): boolean => {
     if (all) return true;
     if (reference === undefined || reference === 'latest') return checked.every((backup) => backup.id < id);
@@ -168,11 +168,11 @@ function exitCodeOf(lines: readonly Line[], level: Level | undefined): number {
   return lines.some((line) => line.outcome === 'inconclusive' || (level === 'proved' && line.level !== 'proved')) ? 1 : 0;
 }
 
-async function verifyPlainFile(path: string, { loaded, options, context }: Invocation, level: Level | undefined): Promise<Answer> {
+async function verifyPlainFile(path: string, { loaded, options, context }: Invocation, level: Level | undefined): Promise<CommandResult> {
   const misplaced = ['store', 'repairIndex'].find((name) => options[name] !== undefined);
   if (misplaced !== undefined) throw usageError(`--${flagOf(misplaced)} does not work with a file`, command('etcd-warden', 'verify', path));
   const { verifyFile } = await import('../../verify/verify-file.ts');
-  const found = await verifyFile(path, await identityFor(settingsForFile(loaded)), context);
+  const found = await verifyFile(path, await loadIdentities(settingsForFile(loaded)), context);
   const unproved = level === 'proved' && found.outcome === 'ok';
   const reason = [found.reason, 'a file has no recorded member hash to compare with'].filter(Boolean).join('; ');
   const result: VerifiedFile = unproved ? { ...found, reason, code: 'unproved' } : found;

@@ -1,5 +1,5 @@
 /** Advice for members that have different data. */
-import { judgeData } from '../../etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../etcd/wrong-data.ts';
 import type { Step } from '../../step.ts';
 import { replaceAfterLearners } from './members.ts';
 import type { Adviser, AdviceFacts } from './types.ts';
@@ -7,12 +7,12 @@ import type { Adviser, AdviceFacts } from './types.ts';
 export const dataSteps: Adviser = ({ code, measured }, facts) => {
   const { view, warden } = facts;
   if (view === undefined) return [];
-  const { kind, wrong, evidence } = judgeData({ view, hashes: facts.hashes, recorded: facts.recorded });
+  const { kind, wrong, evidence } = evaluateMemberData({ view, hashes: facts.hashes, recorded: facts.recorded });
   const why = evidence[0] ?? measured;
   if (kind === 'named') return wrong.flatMap((member) => replaceAfterLearners(member, why, facts));
-  const accused = view.alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
-  const isGone = accused.length > 0 && accused.every((id) => id !== 0n && !view.members.some((member) => member.id === id));
-  if (accused.length > 0 && (kind === 'equal' || isGone)) return [disarmStep(facts)];
+  const alarmedIds = view.alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
+  const isGone = alarmedIds.length > 0 && alarmedIds.every((id) => id !== 0n && !view.members.some((member) => member.id === id));
+  if (alarmedIds.length > 0 && (kind === 'equal' || isGone)) return [disarmStep(facts)];
   if (kind === 'equal') return code === 'members-disagree' ? [compareStep(facts)] : [];
   const title = 'find the member with the wrong data';
   if (facts.hashes === undefined)

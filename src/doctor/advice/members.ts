@@ -2,28 +2,28 @@
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
-import { judgeData } from '../../etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../etcd/wrong-data.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { majority, votersOf } from '../../etcd/voters.ts';
-import { fromOutside, planCommand } from '../../platform/statefulset/hosts.ts';
+import { viaKubectlExec, planCommand } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
 import { isUnknown, strayOf } from '../members/presence.ts';
 import { replaceSteps } from './replace.ts';
 import { logCommand, startCommands, startStep } from './start.ts';
-import { placeOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/access.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
-  if (view === undefined) return [startAll(summary, facts), ...restoreStep(facts)];
+  if (view === undefined) return [startAllStep(summary, facts), ...restoreStep(facts)];
   // Only the members that respond are known then, so the size of a majority is unknown.
-  if (view.listed === undefined && view.silent.length > 0) return [silentStep(view), ...restoreStep(facts)];
+  if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreStep(facts)];
   const voters = votersOf(view).toSorted(byName);
   const missing = voters.filter((member) => member.started && !member.reachable && !isUnknown(member, view));
-  const answering = voters.filter(({ reachable }) => reachable).length;
-  if (answering >= majority(voters.length)) return [disagreementStep(facts)];
+  const responding = voters.filter(({ reachable }) => reachable).length;
+  if (responding >= majority(voters.length)) return [disagreementStep(facts)];
   const steps = missing.map((member) => (strayOf(member, view) === undefined ? startStep(member, facts) : strayStep(member)));
   return [...steps, ...restoreStep(facts)];
 };
@@ -33,8 +33,8 @@ function byName(a: Member, b: Member): number {
 }
 
 /** No member responds, so the member list is unknown. */
-function startAll(why: string, { endpoints, machine }: AdviceFacts): Step {
-  const commands = startCommands(machine);
+function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
+  const commands = startCommands(host);
   const [only = ''] = endpoints;
   return {
     title: 'start etcd on every member',
@@ -51,7 +51,7 @@ function startAll(why: string, { endpoints, machine }: AdviceFacts): Step {
   };
 }
 
-function silentStep({ silent }: ClusterView): Step {
+function unreachableEndpointsStep({ silent }: ClusterView): Step {
   return {
     title: `start etcd at ${silent.map(({ endpoint }) => endpoint).join(', ')}`,
     why: 'nothing responds there, and no member returns the member list',
@@ -61,13 +61,13 @@ function silentStep({ silent }: ClusterView): Step {
   };
 }
 
-function restoreStep({ hasStore, newest, warden, machine }: AdviceFacts): Step[] {
+function restoreStep({ hasStore, newest, warden, host }: AdviceFacts): Step[] {
   const title = 'only if a majority of the members is permanently lost: restore the cluster';
   const why = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
   if (!hasStore) return [{ title, why, commands: [], decision: true, notes: ['docs/restore.md has the steps'] }];
-  const pods = machine?.platform === 'statefulset' ? machine.unit : undefined;
+  const pods = host?.platform === 'statefulset' ? host.unit : undefined;
   const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
-  const isBeside = pods !== undefined && fromOutside(pods, planner) !== planner;
+  const hasSidecar = pods !== undefined && viaKubectlExec(pods, planner) !== planner;
   return [
     {
       title,
@@ -76,7 +76,7 @@ function restoreStep({ hasStore, newest, warden, machine }: AdviceFacts): Step[]
       answer: 'the restore plan; the command changes nothing',
       notes: [
         ...(newest === undefined ? [] : [`the newest data that was found: ${newest.why}`]),
-        ...(pods === undefined || isBeside
+        ...(pods === undefined || hasSidecar
           ? []
           : ['if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan']),
       ],
@@ -101,7 +101,7 @@ function strayStep(member: Member): Step {
   return {
     title: `start etcd on ${label} with its old data directory`,
     why: `a different cluster responds at the address of ${label}, so its etcd was started with different data`,
-    where: placeOf(member),
+    where: locationOf(member),
     commands: [],
     decision: true,
   };
@@ -117,27 +117,28 @@ export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
     .toSorted(byName)
     .flatMap((member) => {
       if (!member.started) return unstartedSteps(member, view, facts);
-      const back = member.reachable ? excludedStep(member, facts) : startStep(member, facts);
+      const recovery = member.reachable ? excludedStep(member, facts) : startStep(member, facts);
       const [replacement, ...others] = replaceSteps(member, '', facts);
       // Suggest replacing the member only if that is possible now.
-      if (replacement === undefined || (replacement.decision === true && others.length === 0)) return [back, ...promotions(member, facts)];
+      if (replacement === undefined || (replacement.decision === true && others.length === 0))
+        return [recovery, ...promotions(member, facts)];
       const last = [replacement, ...others].map((step, index) => ({
         ...step,
         title: index === 0 ? `only if the data or the host of ${labelOf(member)} is lost: ${step.title}` : `only after that: ${step.title}`,
         why: undefined,
         decision: true,
       }));
-      return [back, ...last];
+      return [recovery, ...last];
     });
 };
 
-function excludedStep(member: Member, { machine, warden }: AdviceFacts): Step {
+function excludedStep(member: Member, { host, warden }: AdviceFacts): Step {
   const label = labelOf(member);
-  const log = logCommand(machine);
+  const log = logCommand(host);
   return {
     title: `find out why ${label} is not part of the quorum: check its log and its network connection to the other members`,
     why: `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'the request timed out'}`,
-    where: placeOf(member),
+    where: locationOf(member),
     commands: log === undefined ? [] : [`${log} | ${warden('doctor', '--log', '-')}`],
     decision: true,
   };
@@ -149,7 +150,7 @@ function unstartedSteps(member: Member, view: ClusterView, facts: AdviceFacts): 
   const start: Step = {
     title: `start etcd with the peer URL ${urls}, --initial-cluster-state=existing and an empty data directory`,
     why: `member ${id} was added, but has never been started`,
-    where: placeOf(member),
+    where: locationOf(member),
     commands: [],
     decision: true,
   };
@@ -184,7 +185,7 @@ function stepsOfLearners({ id: own }: Member, facts: AdviceFacts): (readonly Ste
 }
 
 /** Advises on a member that was started as a new cluster, or on a different etcd at its address. */
-export const strangerSteps: Adviser = ({ subject, measured }, facts) => {
+export const foreignMemberSteps: Adviser = ({ subject, measured }, facts) => {
   const member = facts.view?.members.find((one) => labelOf(one) === subject);
   if (member !== undefined) return replaceAfterLearners(member, measured, facts);
   return [
@@ -202,27 +203,27 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
   const member = view?.members.find((one) => labelOf(one) === subject);
   if (view === undefined || member === undefined) return [];
   const label = labelOf(member);
-  const works = (kind: 'promote' | 'remove'): boolean => refusedBy(gatesFor(view, { kind, member })).length === 0;
+  const isAllowed = (kind: 'promote' | 'remove'): boolean => refusedBy(gatesFor(view, { kind, member })).length === 0;
   // The command finishes by comparing all members, and would report the known difference again.
-  const { kind: known } = judgeData({ view, hashes: facts.hashes, recorded: facts.recorded });
-  const alone = known === 'named' ? ['--no-wait'] : [];
+  const { kind: known } = evaluateMemberData({ view, hashes: facts.hashes, recorded: facts.recorded });
+  const noWaitFlags = known === 'named' ? ['--no-wait'] : [];
   const remove: Step = {
-    title: `remove ${label}${works('promote') ? ', if it should not become a voter' : ''}`,
+    title: `remove ${label}${isAllowed('promote') ? ', if it should not become a voter' : ''}`,
     commands: [warden('member', 'remove', label, '--yes', ...withoutLock(facts))],
     answer: '"was removed"',
     decision: true,
   };
   return [
-    ...(works('promote')
+    ...(isAllowed('promote')
       ? [
           {
             title: `promote ${label} to voter`,
             why: 'it has caught up, but does not count toward quorum',
-            commands: [warden('member', 'promote', label, ...alone, ...withoutLock(facts))],
+            commands: [warden('member', 'promote', label, ...noWaitFlags, ...withoutLock(facts))],
             answer: `"${label} is a voter"`,
           },
         ]
       : []),
-    ...(works('remove') ? [remove] : []),
+    ...(isAllowed('remove') ? [remove] : []),
   ];
 };

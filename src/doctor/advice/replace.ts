@@ -1,13 +1,13 @@
 /** Advice for replacing a broken member. */
 import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
-import { judgeData } from '../../etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../etcd/wrong-data.ts';
 import { refusedBy, type MemberGate } from '../../member/rules.ts';
 import { replaceGates } from '../../member/replace/gates.ts';
 import { rancherReplacement } from '../../member/replace/rancher.ts';
-import { TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import type { Step } from '../../step.ts';
-import { placeOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/access.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
 
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';
@@ -15,23 +15,23 @@ const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';
 /** @param why the reason for the replacement */
 export function replaceSteps(member: Member, why: string, facts: AdviceFacts): readonly Step[] {
   const label = labelOf(member);
-  const { machine, warden } = facts;
-  const where = placeOf(member);
-  const rancher = machine && TABLE[machine.platform].rancher;
+  const { host, warden } = facts;
+  const where = locationOf(member);
+  const rancher = host && PLATFORM_TABLE[host.platform].rancher;
   if (rancher !== undefined) return rancherReplacement(rancher, label);
-  if (machine?.openshift === true) {
+  if (host?.openshift === true) {
     const procedure = 'follow the OpenShift procedure for replacing an unhealthy etcd member';
     return [{ title: `replace ${label} with the procedure of its platform`, why, commands: [], notes: [procedure], decision: true }];
   }
-  const tried = [false, true].map((degraded) => refusalsFor(member, facts, degraded));
-  const refusal = tried.every(({ length }) => length > 0) ? tried[0]![0] : undefined;
+  const refusals = [false, true].map((degraded) => refusalsFor(member, facts, degraded));
+  const refusal = refusals.every(({ length }) => length > 0) ? refusals[0]![0] : undefined;
   if (refusal !== undefined)
     return [{ title: `replace ${label} as soon as ${conditionOf(refusal)}`, why, where, commands: [], decision: true }];
-  const words = [
+  const args = [
     'member',
     'replace',
     label,
-    ...(tried[0]!.length > 0 ? ['--degraded'] : []),
+    ...(refusals[0]!.length > 0 ? ['--degraded'] : []),
     // The command compares the hashes again when it runs.
     '--yes',
     ...withoutLock(facts),
@@ -39,7 +39,7 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
   const title = `replace ${label}: its data is moved aside, and it resyncs from the other members`;
   const answer = `"${label} was replaced"`;
   const local = localFlags(facts);
-  if (local !== undefined) return [{ title, why, where, commands: [warden(...words, ...local)], answer }];
+  if (local !== undefined) return [{ title, why, where, commands: [warden(...args, ...local)], answer }];
   return [
     {
       title: `stop etcd on ${label} and rename its data directory; do not delete anything`,
@@ -50,7 +50,7 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
     },
     {
       title,
-      commands: [warden(...words, '--data-moved')],
+      commands: [warden(...args, '--data-moved')],
       answer,
       notes: [`the command prints the settings for starting etcd on ${label}, and waits for it to start`],
     },
@@ -58,25 +58,25 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
 }
 
 /** With these flags, the command stops and starts etcd itself. They are usually the same on all hosts. */
-function localFlags({ machine }: AdviceFacts): readonly string[] | undefined {
-  if (machine?.dataDir === undefined) return undefined;
-  const data = ['--data-dir', machine.dataDir, ...(machine.walDir === undefined ? [] : ['--wal-dir', machine.walDir])];
-  if (machine.platform === 'systemd') return [...data, '--unit', `${machine.unit ?? 'etcd'}.service`];
-  return machine.platform === 'kubeadm' ? [...data, '--static-pod', MANIFEST] : undefined;
+function localFlags({ host }: AdviceFacts): readonly string[] | undefined {
+  if (host?.dataDir === undefined) return undefined;
+  const data = ['--data-dir', host.dataDir, ...(host.walDir === undefined ? [] : ['--wal-dir', host.walDir])];
+  if (host.platform === 'systemd') return [...data, '--unit', `${host.unit ?? 'etcd'}.service`];
+  return host.platform === 'kubeadm' ? [...data, '--static-pod', MANIFEST] : undefined;
 }
 
 /** Returns the gates that would refuse `member replace`. */
 function refusalsFor(member: Member, { view, hashes, recorded }: AdviceFacts, degraded: boolean): readonly MemberGate[] {
   if (view === undefined) return [];
   // A new member could copy wrong data.
-  const { kind, wrong } = judgeData({ view, hashes, recorded });
+  const { kind, wrong } = evaluateMemberData({ view, hashes, recorded });
   const differing = kind === 'named' ? wrong.map(({ id }) => id) : undefined;
   return refusedBy(
     replaceGates(
       {
         name: labelOf(member),
         view,
-        note: undefined,
+        record: undefined,
         peerUrls: undefined,
         data: undefined,
         process: { peerPort: 'unknown', managed: undefined },

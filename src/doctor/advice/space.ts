@@ -1,9 +1,9 @@
 /** Advice for NOSPACE recovery. Each command is checked with the maintenance planner first. */
-import { type Decision, wayOutOfNoSpace } from '../../maintenance/planner/way-out.ts';
+import { type OperatorDecision, recoveryAdviceOf } from '../../maintenance/planner/way-out.ts';
 import { learnerSteps } from './members.ts';
 import type { Adviser } from './types.ts';
 
-const DECISIONS: Readonly<Record<Decision, string>> = {
+const DECISIONS: Readonly<Record<OperatorDecision, string>> = {
   space: 'delete keys that are not needed, or raise the quota',
   learner: 'promote or remove the learner: etcd does not defragment learners',
   members: 'bring the other members back: until then, no command can clear NOSPACE',
@@ -18,30 +18,30 @@ export const spaceSteps: Adviser = (finding, facts) => {
   const { measured, steps = [] } = finding;
   const { maintenance, warden } = facts;
   if (maintenance === undefined) return steps;
-  const way = wayOutOfNoSpace(maintenance.state, maintenance.policy);
-  if (way.kind === 'command') {
-    const stops = way.degraded ? '. A member is down, so the whole cluster may pause briefly' : '';
+  const recovery = recoveryAdviceOf(maintenance.state, maintenance.policy);
+  if (recovery.kind === 'command') {
+    const pauseWarning = recovery.degraded ? '. A member is down, so the whole cluster may pause briefly' : '';
     return [
       {
         title: 'compact, defragment all members one at a time, and disarm NOSPACE',
-        why: `etcd accepts no writes until this is done${stops}`,
-        commands: [warden(...way.words)],
+        why: `etcd accepts no writes until this is done${pauseWarning}`,
+        commands: [warden(...recovery.args)],
         answer: '"done"',
       },
     ];
   }
-  if (way.kind === 'not-armed') return [];
-  const { message = measured, hint, member } = way.refusals[0] ?? {};
-  if (way.decision === 'learner') {
+  if (recovery.kind === 'not-armed') return [];
+  const { message = measured, hint, member } = recovery.refusals[0] ?? {};
+  if (recovery.decision === 'learner') {
     const [first, ...others] = learnerSteps({ ...finding, subject: member }, facts);
     if (first !== undefined) return [{ ...first, why: `${message}, and etcd does not defragment learners` }, ...others];
   }
   const decision = {
-    title: DECISIONS[way.decision],
+    title: DECISIONS[recovery.decision],
     why: message,
     commands: [],
     notes: hint === undefined ? [] : [hint],
     decision: true,
   };
-  return way.decision === 'space' ? [decision, ...steps] : [decision];
+  return recovery.decision === 'space' ? [decision, ...steps] : [decision];
 };

@@ -2,23 +2,23 @@
 import type { Member } from '../../etcd/types.ts';
 import { isStopped, labelOf } from '../../etcd/view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import { TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import type { Step } from '../../step.ts';
-import { placeOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/access.ts';
 import { type AdviceFacts } from './types.ts';
 
 /** With these errors, the etcd process may be running but hung. */
-const SILENT = new Set(['timeout', 'request-timed-out', 'unreachable']);
+const UNRESPONSIVE_CODES = new Set(['timeout', 'request-timed-out', 'unreachable']);
 
-export function startStep(member: Member, { machine, warden }: Pick<AdviceFacts, 'machine' | 'warden'>): Step {
+export function startStep(member: Member, { host: platform, warden }: Pick<AdviceFacts, 'host' | 'warden'>): Step {
   const label = labelOf(member);
-  const hangs = SILENT.has(member.error?.code ?? '') && !isStopped(member.error);
-  const commands = hangs ? restartCommands(machine) : startCommands(machine);
-  const log = logCommand(machine);
+  const hangs = UNRESPONSIVE_CODES.has(member.error?.code ?? '') && !isStopped(member.error);
+  const commands = hangs ? restartCommands(platform) : startCommands(platform);
+  const log = logCommand(platform);
   return {
     title: hangs ? `restart etcd on ${label} if its host is up and no defragmentation is blocking it` : `start etcd on ${label}`,
     why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
-    where: placeOf(member),
+    where: locationOf(member),
     commands,
     notes: [
       log === undefined
@@ -30,14 +30,14 @@ export function startStep(member: Member, { machine, warden }: Pick<AdviceFacts,
   };
 }
 
-export function startCommands(machine: DetectedPlatform | undefined): readonly string[] {
-  return machine === undefined ? [] : TABLE[machine.platform].revive(machine.unit ?? 'etcd');
+export function startCommands(platform: DetectedPlatform | undefined): readonly string[] {
+  return platform === undefined ? [] : PLATFORM_TABLE[platform.platform].revive(platform.unit ?? 'etcd');
 }
 
-function restartCommands(machine: DetectedPlatform | undefined): readonly string[] {
-  return machine === undefined ? [] : TABLE[machine.platform].restart(machine.unit ?? 'etcd');
+function restartCommands(platform: DetectedPlatform | undefined): readonly string[] {
+  return platform === undefined ? [] : PLATFORM_TABLE[platform.platform].restart(platform.unit ?? 'etcd');
 }
 
-export function logCommand(machine: DetectedPlatform | undefined): string | undefined {
-  return machine && TABLE[machine.platform].log(machine.unit ?? 'etcd');
+export function logCommand(platform: DetectedPlatform | undefined): string | undefined {
+  return platform && PLATFORM_TABLE[platform.platform].log(platform.unit ?? 'etcd');
 }

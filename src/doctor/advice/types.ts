@@ -3,13 +3,13 @@ import type { ClusterView } from '../../etcd/types.ts';
 import type { ClusterState, Policy } from '../../maintenance/planner/types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import type { RecordedDifference } from '../../etcd/recorded-difference.ts';
-import type { JudgedSources } from '../../restore/sources/types.ts';
+import type { RankedSources } from '../../restore/sources/types.ts';
 import type { Step } from '../../step.ts';
-import type { Writers } from '../rolling/access.ts';
+import type { CommandBuilders } from '../rolling/access.ts';
 import type { Finding } from '../types.ts';
 
 /** The result of one cluster probe, and the means to write commands that connect to the cluster. */
-export interface AdviceFacts extends Writers {
+export interface AdviceFacts extends CommandBuilders {
   /** Undefined if no member responds. */
   readonly view: ClusterView | undefined;
   /** Why no member can be queried, although the cluster may be healthy. */
@@ -21,9 +21,9 @@ export interface AdviceFacts extends Writers {
   /** The difference found by the newest backup that was compared with the members. */
   readonly recorded?: RecordedDifference | undefined;
   /** The sources from which the data could be recovered after quorum is lost. */
-  readonly newest?: JudgedSources | undefined;
+  readonly newest?: RankedSources | undefined;
   /** How etcd is run on the members' hosts, as far as it can be detected on this host. */
-  readonly machine: DetectedPlatform | undefined;
+  readonly host: DetectedPlatform | undefined;
   readonly endpoints: readonly string[];
   /** Without a store, there is no backup to restore. */
   readonly hasStore: boolean;

@@ -14,15 +14,18 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { removesOldVersions, type BucketFacts } from './old-versions.ts';
 
 /** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
-type Answer<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
+type QueryResult<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
 
 /** @throws only when the signal aborts */
-export async function askBucket(config: S3StoreConfig, { logger, signal }: { logger: Logger; signal: AbortSignal }): Promise<BucketFacts> {
+export async function queryBucket(
+  config: S3StoreConfig,
+  { logger, signal }: { logger: Logger; signal: AbortSignal },
+): Promise<BucketFacts> {
   const gaps: string[] = [];
   let bucket: Bucket | undefined;
   try {
     bucket = openBucket(config, { logger });
-    return await factsOf(bucket, gaps, signal);
+    return await fetchBucketFacts(bucket, gaps, signal);
   } catch (error) {
     signal.throwIfAborted();
     return {
@@ -35,35 +38,39 @@ export async function askBucket(config: S3StoreConfig, { logger, signal }: { log
   }
 }
 
-async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Promise<BucketFacts> {
+async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSignal): Promise<BucketFacts> {
   const { Bucket, prefix, location } = bucket;
 
-  function known<T extends object>(answer: Answer<T>, subject: string, right: string): T | 'none' | 'unsupported' | undefined {
-    if (answer === 'denied') gaps.push(`${location}: etcd-warden is not permitted to read ${subject}; allow ${right}`);
-    else if (typeof answer === 'string') return answer;
-    else if ('failed' in answer) gaps.push(`${location}: ${subject} could not be read: ${answer.failed}`);
-    else return answer;
+  function valueOrGap<T extends object>(
+    result: QueryResult<T>,
+    subject: string,
+    permission: string,
+  ): T | 'none' | 'unsupported' | undefined {
+    if (result === 'denied') gaps.push(`${location}: etcd-warden is not permitted to read ${subject}; allow ${permission}`);
+    else if (typeof result === 'string') return result;
+    else if ('failed' in result) gaps.push(`${location}: ${subject} could not be read: ${result.failed}`);
+    else return result;
     return undefined;
   }
 
-  const versioning = known(
-    await ask(bucket, (send) => send(new GetBucketVersioningCommand({ Bucket })), signal),
+  const versioning = valueOrGap(
+    await query(bucket, (send) => send(new GetBucketVersioningCommand({ Bucket })), signal),
     'the versioning status of the bucket',
     's3:GetBucketVersioning',
   );
   // Object Lock needs versioning, and versioning cannot be suspended afterwards.
   if (versioning !== undefined && (typeof versioning === 'string' || versioning.Status !== 'Enabled'))
     return { versions: 'not-kept', lock: 'off', gaps };
-  const lock = known(
-    await ask(bucket, (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal),
+  const lock = valueOrGap(
+    await query(bucket, (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal),
     'the Object Lock configuration of the bucket',
     's3:GetBucketObjectLockConfiguration',
   );
   const locked = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
   const facts = { lock: lock === undefined ? 'unknown' : locked ? 'on' : 'off', gaps } as const;
   if (versioning === undefined) return { ...facts, versions: 'unknown' };
-  const lifecycle = known(
-    await ask(bucket, (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal),
+  const lifecycle = valueOrGap(
+    await query(bucket, (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal),
     'the lifecycle rules of the bucket',
     's3:GetLifecycleConfiguration',
   );
@@ -79,7 +86,7 @@ async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Pro
 }
 
 /** Makes a single attempt, because the stores were just listed or will be queried again soon. */
-async function ask<T extends object>(bucket: Bucket, attempt: Attempt<T>, signal: AbortSignal): Promise<Answer<T>> {
+async function query<T extends object>(bucket: Bucket, attempt: Attempt<T>, signal: AbortSignal): Promise<QueryResult<T>> {
   try {
     const expects = ['denied', 'missing', 'unsupported', 'permanent', 'transient'] as const;
     return await bucket.call('request for the bucket settings', attempt, { signal, expects });

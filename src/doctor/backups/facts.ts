@@ -1,7 +1,7 @@
-import type { SurveyedBackup, SurveyResult } from '../../backup/survey.ts';
-import type { DrillSurvey } from '../../verify/drill-survey.ts';
+import type { InventoryBackup, BackupInventory } from '../../backup/survey.ts';
+import type { DrillSummary } from '../../verify/drill-survey.ts';
 
-type KnownBackup = Pick<SurveyedBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes'>;
+type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes'>;
 
 /**
  * The input for evaluating the backups. The daemon has it in memory (ClusterStatus), and a command gets it from an
@@ -13,7 +13,7 @@ export interface BackupFacts {
   readonly maxAgeMs: number;
   readonly newest: KnownBackup | undefined;
   readonly newestComplete: KnownBackup | undefined;
-  readonly unaccepted: SurveyResult['unaccepted'];
+  readonly unaccepted: BackupInventory['unaccepted'];
   /** Why the backups do not belong to the running cluster. The daemon keeps histories apart instead; see `unaccepted`. */
   readonly foreign?: string | undefined;
   /**
@@ -22,28 +22,28 @@ export interface BackupFacts {
    */
   readonly counted?: 'complete' | 'verified';
   /** The latest inventory of the stores. Undefined if the daemon has not listed them yet. */
-  readonly survey: SurveyedStores | undefined;
-  readonly disagreement: SurveyResult['proof']['disagreement'];
+  readonly inventory: StoresInventory | undefined;
+  readonly disagreement: BackupInventory['proof']['disagreement'];
   readonly drills: DrillFacts;
   /** Only the daemon counts failures. */
   readonly consecutiveFailures?: number;
   readonly lastError?: Failure | undefined;
 }
 
-export interface SurveyedStores {
-  readonly stores: readonly Pick<SurveyResult['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'error'>[];
-  readonly verification: Pick<SurveyResult['verification'], 'failed'>;
-  readonly proof: Pick<SurveyResult['proof'], 'newestProvedMs' | 'wanting'>;
-  readonly unsigned?: SurveyResult['unsigned'];
-  readonly doubted?: SurveyResult['doubted'];
-  readonly readable?: SurveyResult['readable'];
+export interface StoresInventory {
+  readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'error'>[];
+  readonly verification: Pick<BackupInventory['verification'], 'failed'>;
+  readonly proof: Pick<BackupInventory['proof'], 'newestProvedMs' | 'wanting'>;
+  readonly unsigned?: BackupInventory['unsigned'];
+  readonly doubted?: BackupInventory['doubted'];
+  readonly readable?: BackupInventory['readable'];
 }
 
 export interface DrillFacts {
   /** Whether drills are scheduled. Without a schedule, no drill is overdue. */
   readonly enabled: boolean;
   readonly maxAgeMs: number;
-  readonly stores: readonly DrillSurvey[];
+  readonly stores: readonly DrillSummary[];
 }
 
 export interface Failure {

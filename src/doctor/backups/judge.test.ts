@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { BackupFacts } from './facts.ts';
-import { judgeBackups } from './judge.ts';
+import { evaluateBackups } from './judge.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const HOUR = 3_600_000;
@@ -17,7 +17,7 @@ function facts(part: Partial<BackupFacts> = {}): BackupFacts {
     newestComplete: newest,
     unaccepted: undefined,
     disagreement: undefined,
-    survey: survey(),
+    inventory: inventory(),
     drills: {
       enabled: true,
       maxAgeMs: 15 * DAY,
@@ -27,7 +27,7 @@ function facts(part: Partial<BackupFacts> = {}): BackupFacts {
   };
 }
 
-function survey(part: Partial<NonNullable<BackupFacts['survey']>> = {}): BackupFacts['survey'] {
+function inventory(part: Partial<NonNullable<BackupFacts['inventory']>> = {}): BackupFacts['inventory'] {
   return {
     stores: ['disk', 's3'].map((store) => ({ store, newestVerifiedMs: NOW - HOUR, missing: 0 })),
     verification: { failed: [] },
@@ -36,52 +36,52 @@ function survey(part: Partial<NonNullable<BackupFacts['survey']>> = {}): BackupF
   };
 }
 
-const judged = (part: Partial<BackupFacts> = {}) => judgeBackups(facts(part), NOW);
+const evaluate = (part: Partial<BackupFacts> = {}) => evaluateBackups(facts(part), NOW);
 
 test('a recent backup in all stores yields no finding', () => {
-  expect(judged()).toEqual([]);
+  expect(evaluate()).toEqual([]);
 });
 
 test('backups whose timestamps contradict the content of other backups are named, the newest last', () => {
-  expect(judged({ survey: survey({ doubted: ['b1', 'b2', 'b3', 'b4'] }) })).toEqual([
+  expect(evaluate({ inventory: inventory({ doubted: ['b1', 'b2', 'b3', 'b4'] }) })).toEqual([
     { code: 'time-doubtful', measured: 'the timestamps of these backups contradict the content of other backups: b2, b3, b4 and 1 more' },
   ]);
 });
 
 describe('stores', () => {
-  const s3 = (part: object) => survey({ stores: [{ store: 's3', newestVerifiedMs: NOW - HOUR, missing: 0, ...part }] });
+  const s3 = (part: object) => inventory({ stores: [{ store: 's3', newestVerifiedMs: NOW - HOUR, missing: 0, ...part }] });
 
   test('a store that cannot be listed is a warning, but a slow store is not', () => {
     const error = { code: 'store-denied', message: 'not allowed', hint: 'renew the key' };
-    expect(judged({ survey: s3({ error }) })).toEqual([
+    expect(evaluate({ inventory: s3({ error }) })).toEqual([
       { code: 'store-unreachable', subject: 's3', measured: 'store s3 cannot be listed: not allowed; renew the key' },
     ]);
-    expect(judged({ survey: s3({ error: { ...error, code: 'store-slow' } }) })).toEqual([]);
+    expect(evaluate({ inventory: s3({ error: { ...error, code: 'store-slow' } }) })).toEqual([]);
   });
 
   test('a store that gets no new backups is a warning, but a pending copy is not', () => {
-    expect(judged({ survey: s3({ missing: 1, newestVerifiedMs: NOW - 2 * HOUR }) })).toEqual([]);
-    expect(judged({ survey: s3({ missing: 30, newestVerifiedMs: NOW - 30 * HOUR }) })).toEqual([
+    expect(evaluate({ inventory: s3({ missing: 1, newestVerifiedMs: NOW - 2 * HOUR }) })).toEqual([]);
+    expect(evaluate({ inventory: s3({ missing: 30, newestVerifiedMs: NOW - 30 * HOUR }) })).toEqual([
       { code: 'copies-missing', subject: 's3', measured: 'store s3 lacks 30 backups; its newest backup is 1d6h old' },
     ]);
-    expect(judged({ survey: s3({ missing: 1, newestVerifiedMs: NOW - 30 * HOUR }) })).toMatchObject([
+    expect(evaluate({ inventory: s3({ missing: 1, newestVerifiedMs: NOW - 30 * HOUR }) })).toMatchObject([
       { measured: 'store s3 lacks 1 backup; its newest backup is 1d6h old' },
     ]);
-    expect(judged({ survey: s3({ missing: 30, newestVerifiedMs: undefined }) })).toMatchObject([
+    expect(evaluate({ inventory: s3({ missing: 30, newestVerifiedMs: undefined }) })).toMatchObject([
       { measured: 'store s3 lacks 30 backups; it has no verified backup' },
     ]);
   });
 });
 
 test('backups without a trusted signature are a warning', () => {
-  expect(judged({ survey: survey({ unsigned: ['a1', 'b1'] }) })).toEqual([
+  expect(evaluate({ inventory: inventory({ unsigned: ['a1', 'b1'] }) })).toEqual([
     { code: 'backup-unsigned', measured: '2 backups, the newest b1, have no signature from a key in signing.trusted' },
   ]);
 });
 
 describe('proofs', () => {
   const proof = (newestProvedMs: number | undefined, ...codes: string[]) =>
-    judged({ survey: survey({ proof: { newestProvedMs, wanting: codes.map((code) => ({ id: 'b1', code })) } }), cluster: 'prod' });
+    evaluate({ inventory: inventory({ proof: { newestProvedMs, wanting: codes.map((code) => ({ id: 'b1', code })) } }), cluster: 'prod' });
 
   test('two days without a proof are a warning, with the reason', () => {
     expect(proof(NOW - 3 * DAY, 'stall-too-long')).toEqual([
@@ -102,14 +102,14 @@ describe('proofs', () => {
 });
 
 test('the finding states that only verified backups were counted', () => {
-  expect(judged({ newestComplete: backup(9 * HOUR), counted: 'verified' })).toMatchObject([
+  expect(evaluate({ newestComplete: backup(9 * HOUR), counted: 'verified' })).toMatchObject([
     { code: 'too-old', measured: 'the newest verified backup is 9h old, the limit is 3h' },
   ]);
 });
 
 test('a failed attempt is a warning, with the number of attempts and a hint', () => {
   const lastError = { code: 'unreachable', message: 'm1 does not respond', hint: 'start it' };
-  expect(judged({ lastError, consecutiveFailures: 3 })).toEqual([
+  expect(evaluate({ lastError, consecutiveFailures: 3 })).toEqual([
     { code: 'backup-failed', measured: 'the last 3 backup attempts failed: m1 does not respond; start it' },
   ]);
 });

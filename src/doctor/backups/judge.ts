@@ -3,28 +3,28 @@ import { formatDurationShort } from '../../config/units.ts';
 import { command as shellCommand } from '../../quote.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
-import { judgeDrills } from './drills.ts';
-import { failureText, type BackupFacts, type SurveyedStores } from './facts.ts';
-import { judgeKeys } from './keys.ts';
+import { evaluateDrills } from './drills.ts';
+import { failureText, type BackupFacts, type StoresInventory } from './facts.ts';
+import { evaluateEncryptionKeys } from './keys.ts';
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
 /** The maximum number of IDs in a finding. `list` shows all of them. */
-const SHOWN = 3;
+const MAX_SHOWN_IDS = 3;
 /** Matches the threshold of the EtcdWardenBackupUnproved alert. */
-const UNPROVED_MS = 2 * 86_400_000;
+const MAX_UNPROVED_MS = 2 * 86_400_000;
 
-export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
-  const { newest, survey, disagreement, unaccepted, foreign } = facts;
-  const findings = [...judgeAge(facts, nowMs), ...judgeStores(facts, nowMs)];
-  for (const { id, store, reason } of survey?.verification.failed ?? [])
+export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
+  const { newest, inventory, disagreement, unaccepted, foreign } = facts;
+  const findings = [...evaluateAge(facts, nowMs), ...evaluateStores(facts, nowMs)];
+  for (const { id, store, reason } of inventory?.verification.failed ?? [])
     findings.push({
       code: 'verification-failed',
       subject: store,
       measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
       steps: [{ title: 'Locate the first damaged part', commands: [command('verify', id, facts)] }],
     });
-  findings.push(...judgeDrills(facts.drills, nowMs));
+  findings.push(...evaluateDrills(facts.drills, nowMs));
   if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
   if (newest?.suspect !== undefined)
     findings.push({
@@ -33,11 +33,11 @@ export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
       measured: `the newest backup ${newest.id} is suspect: ${newest.suspect}`,
       steps: [{ title: 'Keep this backup', commands: [command('hold', newest.id, facts)] }],
     });
-  if (newest !== undefined) findings.push(...judgeKeys(newest, survey?.readable, facts.cluster));
-  const doubted = survey?.doubted ?? [];
+  if (newest !== undefined) findings.push(...evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
+  const doubted = inventory?.doubted ?? [];
   if (doubted.length > 0) {
-    const named = doubted.slice(-SHOWN).join(', ');
-    const others = doubted.length > SHOWN ? ` and ${doubted.length - SHOWN} more` : '';
+    const named = doubted.slice(-MAX_SHOWN_IDS).join(', ');
+    const others = doubted.length > MAX_SHOWN_IDS ? ` and ${doubted.length - MAX_SHOWN_IDS} more` : '';
     findings.push({
       code: 'time-doubtful',
       measured: `the timestamps of these backups contradict the content of other backups: ${named}${others}`,
@@ -58,7 +58,7 @@ export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
         'Otherwise correct the endpoints or the store.',
       ),
     });
-  return [...findings, ...judgeProof(facts, nowMs), ...judgeSignatures(survey), ...judgeAttempts(facts)];
+  return [...findings, ...evaluateProof(facts, nowMs), ...evaluateSignatures(inventory), ...evaluateAttempts(facts)];
 }
 
 function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['disagreement']>): Finding {
@@ -71,17 +71,17 @@ function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['di
   };
 }
 
-function judgeAge(facts: BackupFacts, nowMs: number): Finding[] {
-  const { newest, newestComplete, survey, maxAgeMs, counted = 'complete' } = facts;
+function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
+  const { newest, newestComplete, inventory, maxAgeMs, counted = 'complete' } = facts;
   if (newestComplete === undefined) {
-    const store = survey?.stores.find(({ error }) => error !== undefined);
+    const store = inventory?.stores.find(({ error }) => error !== undefined);
     const why = store?.error === undefined ? '' : `; store ${store.store} cannot be listed: ${store.error.message}`;
-    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(survey)}${why}${lastFailure(facts)}` }];
+    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${why}${lastFailure(facts)}` }];
   }
   const { id, timeMs } = newestComplete;
   const ageMs = nowMs - timeMs;
   if (ageMs > maxAgeMs) {
-    const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(survey) : '';
+    const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(inventory) : '';
     const age = `the newest ${counted} backup is ${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
     return [{ code: 'too-old', measured: `${age}${partial}${lastFailure(facts)}` }];
   }
@@ -90,8 +90,8 @@ function judgeAge(facts: BackupFacts, nowMs: number): Finding[] {
   return [{ code: 'future-backup', subject: id, measured }];
 }
 
-function partialText(survey: SurveyedStores | undefined): string {
-  const lacking = survey?.stores.filter(({ missing }) => missing > 0).map(({ store }) => store) ?? [];
+function partialText(inventory: StoresInventory | undefined): string {
+  const lacking = inventory?.stores.filter(({ missing }) => missing > 0).map(({ store }) => store) ?? [];
   return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} lacks copies)`;
 }
 
@@ -99,8 +99,8 @@ function lastFailure({ lastError }: BackupFacts): string {
   return lastError === undefined ? '' : `; the last attempt failed: ${lastError.message} (${lastError.code})`;
 }
 
-function judgeStores({ survey, newest, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
-  return (survey?.stores ?? []).flatMap(({ store, error, missing, newestVerifiedMs }): Finding[] => {
+function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
+  return (inventory?.stores ?? []).flatMap(({ store, error, missing, newestVerifiedMs }): Finding[] => {
     if (error !== undefined) {
       // This is usually a disk that is not mounted. Retries do not help, so report it before the backups get too old.
       if (error.code === 'store-missing')
@@ -127,13 +127,13 @@ function judgeStores({ survey, newest, maxAgeMs }: BackupFacts, nowMs: number): 
 }
 
 /** Reports only while members could still confirm a backup. With proofs disabled, or one backup a week, nothing is missing. */
-function judgeProof(facts: BackupFacts, nowMs: number): Finding[] {
-  const { survey, drills } = facts;
-  const { newestProvedMs, wanting = [] } = survey?.proof ?? {};
+function evaluateProof(facts: BackupFacts, nowMs: number): Finding[] {
+  const { inventory, drills } = facts;
+  const { newestProvedMs, wanting: unproved = [] } = inventory?.proof ?? {};
   const firstMs = Math.min(...drills.stores.map((store) => store.firstMs ?? Infinity));
   const sinceMs = newestProvedMs ?? firstMs;
-  const [newest] = wanting;
-  if (newest === undefined || nowMs - sinceMs <= UNPROVED_MS) return [];
+  const [newest] = unproved;
+  if (newest === undefined || nowMs - sinceMs <= MAX_UNPROVED_MS) return [];
   const last =
     newestProvedMs === undefined
       ? 'no member has ever confirmed a backup'
@@ -148,8 +148,8 @@ function judgeProof(facts: BackupFacts, nowMs: number): Finding[] {
   ];
 }
 
-function judgeSignatures(survey: SurveyedStores | undefined): Finding[] {
-  const unsigned = survey?.unsigned ?? [];
+function evaluateSignatures(inventory: StoresInventory | undefined): Finding[] {
+  const unsigned = inventory?.unsigned ?? [];
   const newest = unsigned.at(-1);
   if (newest === undefined) return [];
   const which = unsigned.length === 1 ? `${newest} has` : `${unsigned.length} backups, the newest ${newest}, have`;
@@ -157,12 +157,15 @@ function judgeSignatures(survey: SurveyedStores | undefined): Finding[] {
 }
 
 /** The result does not depend on the current time. */
-export function judgeAttempts({ lastError, consecutiveFailures = 1 }: Pick<BackupFacts, 'lastError' | 'consecutiveFailures'>): Finding[] {
+export function evaluateAttempts({
+  lastError,
+  consecutiveFailures = 1,
+}: Pick<BackupFacts, 'lastError' | 'consecutiveFailures'>): Finding[] {
   if (lastError === undefined) return [];
   const attempts = consecutiveFailures > 1 ? `the last ${consecutiveFailures} backup attempts` : 'the last backup attempt';
   return [{ code: 'backup-failed', measured: `${attempts} failed: ${failureText(lastError)}` }];
 }
 
-function command(verb: string, id: string, { cluster }: BackupFacts): string {
-  return shellCommand('etcd-warden', verb, id, ...(cluster === undefined ? [] : ['--cluster', cluster]));
+function command(name: string, id: string, { cluster }: BackupFacts): string {
+  return shellCommand('etcd-warden', name, id, ...(cluster === undefined ? [] : ['--cluster', cluster]));
 }

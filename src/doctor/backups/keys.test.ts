@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { KubernetesNeeds, NeededKey } from '../../format/types.ts';
-import { judgeKeys } from './keys.ts';
+import { evaluateEncryptionKeys } from './keys.ts';
 
 const configuration = { host: 'cp-1', path: '/etc/kubernetes/enc.yaml', stored: 'yes' } as const;
 const missing: NeededKey = {
@@ -13,19 +13,19 @@ const missing: NeededKey = {
   fault: 'missing',
 };
 
-function judged(kubernetes: KubernetesNeeds, readable?: string) {
-  return judgeKeys({ id: 'b2', kubernetes }, readable, 'prod');
+function evaluate(kubernetes: KubernetesNeeds, readable?: string) {
+  return evaluateEncryptionKeys({ id: 'b2', kubernetes }, readable, 'prod');
 }
 
 describe('API server encryption keys', () => {
   test('that decrypt all data yield no finding', () => {
     const { unreadable: _, fault: _fault, ...key } = missing;
-    expect(judged({ configuration, keys: [key], files: [{ path: '/ca.crt', what: 'ca', outcome: 'same' }] })).toEqual([]);
-    expect(judgeKeys({ id: 'b2' }, undefined, undefined)).toEqual([]);
+    expect(evaluate({ configuration, keys: [key], files: [{ path: '/ca.crt', what: 'ca', outcome: 'same' }] })).toEqual([]);
+    expect(evaluateEncryptionKeys({ id: 'b2' }, undefined, undefined)).toEqual([]);
   });
 
   test('that are missing are named, with the last backup that stored them', () => {
-    const [finding, ...others] = judged(
+    const [finding, ...others] = evaluate(
       { configuration, keys: [missing, { ...missing, resource: 'configmaps', values: 1, tried: 1, unreadable: 1 }] },
       'b1',
     );
@@ -44,7 +44,7 @@ describe('API server encryption keys', () => {
 
   test('that could not be tested are a warning', () => {
     const { tried: _, unreadable: _unreadable, fault: _fault, ...key } = missing;
-    expect(judged({ untried: '/enc.yaml cannot be read: permission denied', keys: [key] })).toMatchObject([
+    expect(evaluate({ untried: '/enc.yaml cannot be read: permission denied', keys: [key] })).toMatchObject([
       {
         code: 'encryption-keys-untried',
         measured: 'the encryption keys were not tested on backup b2: /enc.yaml cannot be read: permission denied',
@@ -56,7 +56,7 @@ describe('API server encryption keys', () => {
     ['ca', /has a different CA$/],
     ['service-account-key', /a different key signed the tokens/],
   ] as const)('stored files of a different cluster are named: %s', (what, text) => {
-    expect(judged({ files: [{ path: '/pki/x', what, outcome: 'other' }] })).toMatchObject([
+    expect(evaluate({ files: [{ path: '/pki/x', what, outcome: 'other' }] })).toMatchObject([
       { code: 'files-of-other-cluster', subject: '/pki/x', measured: expect.stringMatching(text) as string },
     ]);
   });

@@ -1,29 +1,33 @@
 /** Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken. */
-import type { SurveyedBackup } from '../../backup/survey.ts';
-import { faultsInWords } from '../../kubernetes/encryption/words.ts';
+import type { InventoryBackup } from '../../backup/survey.ts';
+import { describeFaults } from '../../kubernetes/encryption/words.ts';
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
 
-type WithNeeds = Pick<SurveyedBackup, 'id' | 'kubernetes'>;
+type WithNeeds = Pick<InventoryBackup, 'id' | 'kubernetes'>;
 
 /**
  * @param readable the ID of the last backup whose stored files have all the encryption keys that its data needed
  * @param cluster the cluster name for suggested commands
  */
-export function judgeKeys({ id, kubernetes }: WithNeeds, readable: string | undefined, cluster: string | undefined): Finding[] {
+export function evaluateEncryptionKeys(
+  { id, kubernetes }: WithNeeds,
+  readable: string | undefined,
+  cluster: string | undefined,
+): Finding[] {
   if (kubernetes === undefined) return [];
   const { configuration, untried, files = [] } = kubernetes;
-  const own = cluster === undefined ? [] : ['--cluster', cluster];
-  const [first, ...others] = faultsInWords(kubernetes);
-  const again: Step = { title: 'Test the encryption keys again', commands: [command('etcd-warden', 'backup', ...own)] };
+  const clusterFlags = cluster === undefined ? [] : ['--cluster', cluster];
+  const [first, ...others] = describeFaults(kubernetes);
+  const retest: Step = { title: 'Test the encryption keys again', commands: [command('etcd-warden', 'backup', ...clusterFlags)] };
   const older: Step[] =
     readable === undefined || readable === id
       ? []
       : [
           {
             title: `Get the files of ${readable}, whose encryption configuration could decrypt everything`,
-            commands: [command('etcd-warden', 'export', readable, '--files', './machine', ...own)],
+            commands: [command('etcd-warden', 'export', readable, '--files', './machine', ...clusterFlags)],
           },
         ];
   const restore: Step = {
@@ -41,7 +45,7 @@ export function judgeKeys({ id, kubernetes }: WithNeeds, readable: string | unde
             code: 'encryption-key-missing' as const,
             measured: `${first} (backup ${id})`,
             evidence: others,
-            steps: [...older, restore, again],
+            steps: [...older, restore, retest],
           },
         ]),
     ...(untried === undefined

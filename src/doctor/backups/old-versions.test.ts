@@ -1,7 +1,7 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import { describe, expect, test } from 'vitest';
 import { storeConfig } from '../../../test/support/gateway.ts';
-import { judgeVersions, removesOldVersions } from './old-versions.ts';
+import { evaluateVersioning, removesOldVersions } from './old-versions.ts';
 
 const RULE: LifecycleRule = { ID: 'old', Status: 'Enabled', Filter: { Prefix: '' }, NoncurrentVersionExpiration: { NoncurrentDays: 7 } };
 const STORE = { ...storeConfig('', { bucket: 'my-bucket', prefix: 'etcd' }), endpoint: undefined };
@@ -20,10 +20,10 @@ test.each<[string, LifecycleRule, boolean]>([
 });
 
 describe('a bucket that keeps old versions', () => {
-  const judge = (...rules: LifecycleRule[]) => judgeVersions(STORE, { versions: 'kept', lock: 'off', gaps: [], rules })[0]!;
+  const evaluate = (...rules: LifecycleRule[]) => evaluateVersioning(STORE, { versions: 'kept', lock: 'off', gaps: [], rules })[0]!;
 
   test('gets a command that keeps its other rules', () => {
-    const { title, commands } = judge({ ID: 'logs', Status: 'Enabled', Prefix: 'logs/', Expiration: { Days: 3 } }).steps![0]!;
+    const { title, commands } = evaluate({ ID: 'logs', Status: 'Enabled', Prefix: 'logs/', Expiration: { Days: 3 } }).steps![0]!;
     expect(title).toBe('Add a lifecycle rule; the command keeps the existing rules');
     const [, document] = /^aws s3api put-bucket-lifecycle-configuration --bucket my-bucket --lifecycle-configuration '(.*)'$/.exec(
       commands[0]!,
@@ -37,14 +37,15 @@ describe('a bucket that keeps old versions', () => {
   });
 
   test('with many rules gets only the new rule', () => {
-    const { title, commands } = judge(...Array.from({ length: 11 }, (_, index) => ({ ...RULE, ID: `r${index}`, Filter: { Prefix: 'x' } })))
-      .steps![0]!;
+    const { title, commands } = evaluate(
+      ...Array.from({ length: 11 }, (_, index) => ({ ...RULE, ID: `r${index}`, Filter: { Prefix: 'x' } })),
+    ).steps![0]!;
     expect(title).toBe('Add this rule to the 11 existing rules of the bucket');
     expect(commands[0]).toMatch(/^\{"ID":"etcd-warden-old-versions"/);
   });
 
   test('on a server without lifecycle rules can only suspend versioning, but not with Object Lock', () => {
-    const remedy = (lock: 'on' | 'off') => judgeVersions(STORE, { versions: 'kept', lock, gaps: [] })[0]!;
+    const remedy = (lock: 'on' | 'off') => evaluateVersioning(STORE, { versions: 'kept', lock, gaps: [] })[0]!;
     expect(remedy('off').steps![0]!.commands).toEqual([
       'aws s3api put-bucket-versioning --bucket my-bucket --versioning-configuration Status=Suspended',
     ]);

@@ -15,9 +15,9 @@ export interface BucketFacts {
   readonly gaps: readonly string[];
 }
 
-const ID = 'etcd-warden-old-versions';
+const RULE_ID = 'etcd-warden-old-versions';
 /** A command with more rules is too long to read. */
-const MOST_RULES = 10;
+const MAX_RULES = 10;
 
 /** @param prefix `''`, or the store's prefix with a trailing slash */
 export function removesOldVersions({ Status, NoncurrentVersionExpiration, Filter, Prefix }: LifecycleRule, prefix: string): boolean {
@@ -27,7 +27,7 @@ export function removesOldVersions({ Status, NoncurrentVersionExpiration, Filter
   return Status === 'Enabled' && NoncurrentVersionExpiration !== undefined && !tagged && prefix.startsWith(covered);
 }
 
-export function judgeVersions(store: S3StoreConfig, { versions, rules, lock }: BucketFacts): Finding[] {
+export function evaluateVersioning(store: S3StoreConfig, { versions, rules, lock }: BucketFacts): Finding[] {
   if (versions !== 'kept') return [];
   const { name, bucket } = store;
   const found = { code: 'old-versions-stay', subject: name } as const;
@@ -51,15 +51,15 @@ export function judgeVersions(store: S3StoreConfig, { versions, rules, lock }: B
 /** The API call replaces all rules, so the command includes the existing ones. */
 function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
   const rule: LifecycleRule = {
-    ID,
+    ID: RULE_ID,
     Status: 'Enabled',
     Filter: { Prefix: store.prefix === '' ? '' : `${store.prefix}/` },
     NoncurrentVersionExpiration: { NoncurrentDays: 7 },
     Expiration: { ExpiredObjectDeleteMarker: true },
     AbortIncompleteMultipartUpload: { DaysAfterInitiation: 7 },
   };
-  const others = rules.filter((each) => each.ID !== ID).map(withFilter);
-  if (others.length > MOST_RULES)
+  const others = rules.filter((each) => each.ID !== RULE_ID).map(withFilter);
+  if (others.length > MAX_RULES)
     return { title: `Add this rule to the ${others.length} existing rules of the bucket`, commands: [JSON.stringify(rule)] };
   const title = others.length === 0 ? 'Add a lifecycle rule' : 'Add a lifecycle rule; the command keeps the existing rules';
   const document = quote(JSON.stringify({ Rules: [...others, rule] }));

@@ -6,7 +6,7 @@ import type { Finding } from '../types.ts';
  * Replaces the advice of a finding, because this host cannot back up a cluster that it only watches.
  * @param file the configuration file that defines the stores
  */
-export function forOwner(finding: Finding, cluster: string, file: string | undefined): Finding {
+export function forWatchedCluster(finding: Finding, cluster: string, file: string | undefined): Finding {
   if (finding.code !== 'too-old' && finding.code !== 'no-backup') return finding;
   const flags = file === undefined || file === DEFAULT_FILE ? [] : ['--config', file];
   return {

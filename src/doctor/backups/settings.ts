@@ -1,8 +1,8 @@
 /** Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store. */
 import type { S3StoreConfig, StoreConfig } from '../../config/types.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { Finding, Scene } from '../types.ts';
-import { judgeVersions, type BucketFacts } from './old-versions.ts';
+import type { Finding, CheckContext } from '../types.ts';
+import { evaluateVersioning, type BucketFacts } from './old-versions.ts';
 import { findSharedDevices } from './shared-devices.ts';
 
 export interface StoreSettings {
@@ -13,33 +13,34 @@ export interface StoreSettings {
 }
 
 /** @throws only when the signal aborts */
-export async function examineSettings(scene: Scene, stores: readonly StoreConfig[]): Promise<StoreSettings> {
-  const { cluster, context, view } = scene;
-  const inOrder = rememberedIn(scene);
-  const asked = stores.filter((store): store is S3StoreConfig => store.type === 's3' && !inOrder.has(addressOf(store)));
+export async function inspectStoreSettings(checkContext: CheckContext, stores: readonly StoreConfig[]): Promise<StoreSettings> {
+  const { cluster, context, view } = checkContext;
+  const passed = cachedPassedBuckets(checkContext);
+  const toQuery = stores.filter((store): store is S3StoreConfig => store.type === 's3' && !passed.has(addressOf(store)));
   const buckets = new Map<string, BucketFacts>();
   const findings: Finding[] = [];
-  if (asked.length > 0) {
-    const { askBucket } = await import('./buckets.ts');
-    const facts = await Promise.all(asked.map((store) => askBucket(store, context)));
-    for (const [index, store] of asked.entries()) {
+  if (toQuery.length > 0) {
+    const { queryBucket } = await import('./buckets.ts');
+    const facts = await Promise.all(toQuery.map((store) => queryBucket(store, context)));
+    for (const [index, store] of toQuery.entries()) {
       const known = facts[index]!;
       buckets.set(store.name, known);
-      const problems = judgeVersions(store, known);
+      const problems = evaluateVersioning(store, known);
       findings.push(...problems);
       // Only buckets that pass are cached: an operator who adds the missing rule or permission wants to see the result soon.
-      if (problems.length === 0 && known.gaps.length === 0) inOrder.add(addressOf(store));
+      if (problems.length === 0 && known.gaps.length === 0) passed.add(addressOf(store));
     }
   }
-  if (scene.newestBackup !== undefined) scene.memory.learned.backups = { backup: scene.newestBackup, value: [...inOrder] };
+  if (checkContext.newestBackup !== undefined)
+    checkContext.state.learned.backups = { backup: checkContext.newestBackup, value: [...passed] };
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
   findings.push(...(await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] })));
   return { findings, gaps: [...buckets.values()].flatMap(({ gaps }) => gaps), buckets };
 }
 
 /** The cache is valid until the next backup, after which the daemon queries each bucket again. */
-function rememberedIn({ by, memory, newestBackup }: Scene): Set<string> {
-  const { backup, value } = memory.learned.backups ?? {};
+function cachedPassedBuckets({ by, state, newestBackup }: CheckContext): Set<string> {
+  const { backup, value } = state.learned.backups ?? {};
   const isFresh = by === 'schedule' && newestBackup !== undefined && backup === newestBackup && Array.isArray(value);
   return new Set(isFresh ? value.filter((address): address is string => typeof address === 'string') : []);
 }

@@ -1,6 +1,6 @@
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { WantedEtcd } from '../../platform/places-in-use.ts';
-import { dataDirBeside } from '../../platform/shared-device.ts';
+import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import type { Finding } from '../types.ts';
 
 /**
@@ -15,7 +15,7 @@ export async function findSharedDevices(
   const findings: Finding[] = [];
   for (const store of stores) {
     if (store.type !== 'local') continue;
-    const shared = await dataDirBeside(store.path, dataDir, wanted);
+    const shared = await findDataDirOnSameDevice(store.path, dataDir, wanted);
     if (shared === undefined) continue;
     const measured = `store ${store.name} (${store.path}) is on the same disk as ${shared}, the etcd data directory`;
     findings.push({ code: 'shared-device', subject: store.name, measured });

@@ -1,16 +1,16 @@
 /** Writes a small object to each store and deletes it. Only a manual `doctor` run does this. */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
-import { mixedOwners } from '../../store/local/owners.ts';
-import { tryStores } from '../../store/try-stores.ts';
+import { findMixedOwners } from '../../store/local/owners.ts';
+import { testStores } from '../../store/try-stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Finding } from '../types.ts';
 import { failureText } from './facts.ts';
 
 /** A store's retries can take minutes, but an operator is waiting for the result. */
-const DEADLINE_MS = 30_000;
+const WRITE_TEST_TIMEOUT_MS = 30_000;
 
-export interface Trial {
+export interface WriteTestResult {
   readonly finding?: Finding;
   /** A note for the summary line, which is always shown. */
   readonly note?: string;
@@ -22,17 +22,21 @@ export interface Trial {
  * @param nextBytes the expected size of the next backup, for which a local store must have space
  * @throws only when the context's signal aborts
  */
-export async function tryWriting(store: Store, nextBytes: number, context: Pick<JobContext, 'signal' | 'progress'>): Promise<Trial> {
+export async function testWrite(
+  store: Store,
+  nextBytes: number,
+  context: Pick<JobContext, 'signal' | 'progress'>,
+): Promise<WriteTestResult> {
   const { name } = store;
-  const refused = (measured: string): Trial => ({
+  const refused = (measured: string): WriteTestResult => ({
     finding: { code: 'store-refuses', subject: name, measured: `store ${name}: ${measured}` },
   });
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(DEADLINE_MS)]);
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(WRITE_TEST_TIMEOUT_MS)]);
   try {
     await store.check(nextBytes, { signal });
-    const [tried] = await tryStores([store], { signal, progress: context.progress });
+    const [tried] = await testStores([store], { signal, progress: context.progress });
     const { done = [], error } = tried ?? {};
-    const mixed = error === undefined && store.kind === 'local' ? await mixedOwners(store.location) : undefined;
+    const mixed = error === undefined && store.kind === 'local' ? await findMixedOwners(store.location) : undefined;
     if (mixed !== undefined) return refused(mixed);
     if (error === undefined) return {};
     // Some users grant no delete permission, and prune from a different host.
@@ -41,7 +45,7 @@ export async function tryWriting(store: Store, nextBytes: number, context: Pick<
     return refused(failureText(error));
   } catch (thrown) {
     context.signal.throwIfAborted();
-    if (signal.aborted) return refused(`a small object could not be written and read back within ${DEADLINE_MS / 1000} s`);
+    if (signal.aborted) return refused(`a small object could not be written and read back within ${WRITE_TEST_TIMEOUT_MS / 1000} s`);
     return refused(failureText(errorDetails(asError(thrown))));
   }
 }

@@ -5,25 +5,25 @@ import { readCertificates } from '../../config/files.ts';
 const PEM = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g;
 
 /** @throws if the file cannot be read or a certificate in it cannot be parsed */
-export function certificatesIn(file: string): X509Certificate[] {
+export function readCertificateFile(file: string): X509Certificate[] {
   return (readCertificates(file).match(PEM) ?? []).map((pem) => new X509Certificate(pem));
 }
 
 /** A longer chain is unrealistic, and may contain a cycle. */
-const LONGEST_CHAIN = 8;
+const MAX_CHAIN_LENGTH = 8;
 
 /** Returns the chain that a server sent after its own certificate. */
-export function sentWith(certificate: X509Certificate): X509Certificate[] {
+export function presentedChainOf(certificate: X509Certificate): X509Certificate[] {
   const chain: X509Certificate[] = [];
-  for (let next = certificate.issuerCertificate; next !== undefined && chain.length < LONGEST_CHAIN; next = next.issuerCertificate)
+  for (let next = certificate.issuerCertificate; next !== undefined && chain.length < MAX_CHAIN_LENGTH; next = next.issuerCertificate)
     chain.push(next);
   return chain;
 }
 
 /** Returns the CAs that signed the certificate, the direct issuer first, as far as `known` contains them. */
-export function authoritiesOf(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
+export function caChainOf(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const found: X509Certificate[] = [];
-  for (let current = certificate; found.length < LONGEST_CHAIN;) {
+  for (let current = certificate; found.length < MAX_CHAIN_LENGTH;) {
     const issuer = known.find((one) => current.checkIssued(one) && current.verify(one.publicKey));
     if (issuer === undefined || issuer.fingerprint256 === current.fingerprint256) break;
     found.push(issuer);
@@ -33,11 +33,11 @@ export function authoritiesOf(certificate: X509Certificate, known: readonly X509
 }
 
 /** Returns the common name, or else the full distinguished name. */
-export function nameIn(distinguished: string): string {
+export function commonNameOf(distinguished: string): string {
   return /^CN=(.+)$/mu.exec(distinguished)?.[1] ?? distinguished.replaceAll('\n', ', ');
 }
 
 /** With --auto-tls and --peer-auto-tls, each etcd generates a self-signed certificate, which its peers do not verify. */
-export function isAutomatic({ subject, issuer }: Pick<X509Certificate, 'subject' | 'issuer'>): boolean {
+export function isAutoTls({ subject, issuer }: Pick<X509Certificate, 'subject' | 'issuer'>): boolean {
   return subject === 'O=etcd' && issuer === subject;
 }

@@ -13,7 +13,7 @@ export interface HandshakeOptions {
 }
 
 /** Nothing is verified here, so no CAs are loaded. */
-let trustless: ReturnType<typeof createSecureContext> | undefined;
+let contextWithoutCas: ReturnType<typeof createSecureContext> | undefined;
 
 /**
  * The certificate may have expired, and the port may require a client certificate. With TLS 1.3 the server rejects the
@@ -22,18 +22,18 @@ let trustless: ReturnType<typeof createSecureContext> | undefined;
  * server's messages.
  * @returns the certificate, or the reason why there is none
  */
-export async function shownCertificate(
+export async function fetchCertificate(
   { host, port }: Pick<Endpoint, 'host' | 'port'>,
   { signal, timeoutMs, serverName }: HandshakeOptions,
 ): Promise<X509Certificate | string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   let found: X509Certificate | undefined;
-  trustless ??= createSecureContext({ ca: [] });
+  contextWithoutCas ??= createSecureContext({ ca: [] });
   const servername = serverName ?? (isIP(host) === 0 ? host : undefined);
   const socket = connect({
     host,
     port,
-    secureContext: trustless,
+    secureContext: contextWithoutCas,
     rejectUnauthorized: false,
     requestOCSP: true,
     ...(servername === undefined ? {} : { servername }),

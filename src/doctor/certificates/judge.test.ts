@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { expiriesOf, judgeCertificates } from './judge.ts';
-import type { SeenCertificate } from './types.ts';
+import { expiriesOf, evaluateCertificates } from './judge.ts';
+import type { ObservedCertificate } from './types.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 const NOW = Date.UTC(2026, 5, 1);
 
 /** Builds a certificate with the lifetime `life`, of which `left` remains. */
-function seen(life: number, left: number, part: Partial<SeenCertificate> = {}): SeenCertificate {
+function seen(life: number, left: number, part: Partial<ObservedCertificate> = {}): ObservedCertificate {
   const { kind = 'server', member = 'm1' } = part;
   const untilMs = NOW + left;
   return {
@@ -23,8 +23,8 @@ function seen(life: number, left: number, part: Partial<SeenCertificate> = {}): 
   };
 }
 
-const judged = (...certificates: SeenCertificate[]) => judgeCertificates(certificates, { nowMs: NOW });
-const codes = (...certificates: SeenCertificate[]) => judged(...certificates).map(({ code }) => code.replace('certificate-', ''));
+const evaluate = (...certificates: ObservedCertificate[]) => evaluateCertificates(certificates, { nowMs: NOW });
+const codes = (...certificates: ObservedCertificate[]) => evaluate(...certificates).map(({ code }) => code.replace('certificate-', ''));
 
 describe('expiry warning thresholds', () => {
   test.each([
@@ -42,29 +42,29 @@ describe('expiry warning thresholds', () => {
   ])('%s', (_, life, left, expected) => expect(codes(seen(life, left))).toEqual(expected));
 
   test('a ten-year CA is reported half a year ahead, because all members and clients must trust its successor', () => {
-    const authority = (left: number) => seen(3650 * DAY, left, { kind: 'ca', member: undefined, subject: 'etcd-ca' });
-    expect(codes(authority(181 * DAY))).toEqual([]);
-    expect(codes(authority(179 * DAY))).toEqual(['expires-soon']);
-    expect(codes(authority(40 * DAY))).toEqual(['expires-very-soon']);
+    const ca = (left: number) => seen(3650 * DAY, left, { kind: 'ca', member: undefined, subject: 'etcd-ca' });
+    expect(codes(ca(181 * DAY))).toEqual([]);
+    expect(codes(ca(179 * DAY))).toEqual(['expires-soon']);
+    expect(codes(ca(40 * DAY))).toEqual(['expires-very-soon']);
   });
 });
 
 test('a certificate that only etcd-warden rejects does not need to be reissued', () => {
   const unfit = 'it was signed by a, which /b.crt does not contain';
-  const [ours] = judged(seen(365 * DAY, 300 * DAY, { member: undefined, unfit, place: 'https://10.0.0.1:2379' }));
+  const [ours] = evaluate(seen(365 * DAY, 300 * DAY, { member: undefined, unfit, place: 'https://10.0.0.1:2379' }));
   expect(ours).toMatchObject({
     code: 'certificate-unfit',
     measured: `etcd-warden rejects the certificate of https://10.0.0.1:2379 (client port): ${unfit}`,
     remedy: expect.stringContaining('`tls.caFile` (--cacert)') as string,
   });
-  const [theirs] = judged(seen(365 * DAY, 300 * DAY, { unfit }));
+  const [theirs] = evaluate(seen(365 * DAY, 300 * DAY, { unfit }));
   expect(theirs?.measured).toMatch(/^members or clients reject the certificate of m1/);
   expect(theirs).not.toHaveProperty('remedy');
 });
 
 test('certificates with the same problem form one finding, ordered by expiry and listed once each', () => {
   const shared = { fingerprint: 'shared' };
-  const findings = judged(
+  const findings = evaluate(
     seen(365 * DAY, 20 * DAY, shared),
     seen(365 * DAY, 20 * DAY, { ...shared, kind: 'peer' }),
     seen(365 * DAY, 12 * DAY, { member: 'm2' }),
@@ -86,7 +86,7 @@ describe('the remedy fits the platform that the certificates indicate', () => {
   const kubeadm = { issuer: 'etcd-ca', subject: 'cp-1' };
 
   test('kubeadm renews the certificates on each host, without an etcd restart', () => {
-    const [finding] = judged(
+    const [finding] = evaluate(
       seen(365 * DAY, -DAY, kubeadm),
       seen(365 * DAY, -DAY, { ...kubeadm, kind: 'peer' }),
       seen(365 * DAY, -DAY, { ...kubeadm, kind: 'peer', member: 'm2', place: 'https://[fd00::2]:2380' }),
@@ -98,12 +98,12 @@ describe('the remedy fits the platform that the certificates indicate', () => {
   });
 
   test('Kubespray has a CA with the same name, but renews differently', () => {
-    expect(judged(seen(365 * DAY, -DAY, { issuer: 'etcd-ca', subject: 'etcd-member-node1' }))[0]?.steps).toBeUndefined();
+    expect(evaluate(seen(365 * DAY, -DAY, { issuer: 'etcd-ca', subject: 'etcd-member-node1' }))[0]?.steps).toBeUndefined();
   });
 
   test('RKE2 and k3s renew on restart', () => {
     const old = seen(365 * DAY, -DAY, { issuer: 'etcd-server-ca@1749726675', subject: 'etcd-server' });
-    const commands = (files: string[]) => judgeCertificates([old], { nowMs: NOW, files })[0]?.steps?.[0]?.commands;
+    const commands = (files: string[]) => evaluateCertificates([old], { nowMs: NOW, files })[0]?.steps?.[0]?.commands;
     expect(commands(['/var/lib/rancher/k3s/server/tls/etcd/client.crt'])).toEqual(['systemctl restart k3s']);
     expect(commands(['/var/lib/rancher/rke2/server/tls/etcd/client.crt'])).toEqual(['systemctl restart rke2-server']);
     expect(commands(['/etc/etcd-warden/client.crt'])?.[0]).toMatch('systemctl restart rke2-server');
@@ -111,12 +111,12 @@ describe('the remedy fits the platform that the certificates indicate', () => {
 
   test('the etcd-warden client certificate can be renewed with kubeadm too', () => {
     const own = { ...kubeadm, kind: 'client', member: undefined } as const;
-    const [finding] = judged(seen(365 * DAY, DAY, { ...own, place: '/etc/kubernetes/pki/etcd/healthcheck-client.crt' }));
+    const [finding] = evaluate(seen(365 * DAY, DAY, { ...own, place: '/etc/kubernetes/pki/etcd/healthcheck-client.crt' }));
     expect(finding).toMatchObject({
       subject: '/etc/kubernetes/pki/etcd/healthcheck-client.crt',
       steps: [{ commands: ['kubeadm certs renew etcd-healthcheck-client'] }],
     });
-    expect(judged(seen(365 * DAY, DAY, { ...own, place: '/etc/warden.crt' }))[0]?.remedy).toMatch(
+    expect(evaluate(seen(365 * DAY, DAY, { ...own, place: '/etc/warden.crt' }))[0]?.remedy).toMatch(
       /^Replace \/etc\/warden\.crt and its key/,
     );
   });

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
-import { seen, sightOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
 import { parseEndpoint } from '../../etcd/endpoint.ts';
 import { portsOf } from './ports.ts';
 
 const configured = [parseEndpoint('https://10.0.0.1:2379', true)];
 
 function secure(id: bigint, peerUrl: string, clientUrl: string | undefined = `https://10.0.0.${id}:2379`) {
-  return { ...seen(id, { peerUrls: [peerUrl] }), askedAt: clientUrl };
+  return { ...memberView(id, { peerUrls: [peerUrl] }), askedAt: clientUrl };
 }
 
 test('each member is checked on its client port and its peer port', () => {
-  const { ports, skipped } = portsOf(sightOf([secure(1n, 'https://10.0.0.1:2380'), secure(2n, 'http://10.0.0.2:2380')]), configured);
+  const { ports, skipped } = portsOf(clusterViewOf([secure(1n, 'https://10.0.0.1:2380'), secure(2n, 'http://10.0.0.2:2380')]), configured);
   expect(ports.map(({ kind, member, endpoint }) => `${kind} ${member} ${endpoint.url}`)).toEqual([
     'server m1 https://10.0.0.1:2379',
     'peer m1 https://10.0.0.1:2380',
@@ -21,7 +21,7 @@ test('each member is checked on its client port and its peer port', () => {
 
 test('an address that points back to this host is not dialed', () => {
   const members = [secure(1n, 'https://127.0.0.1:2380'), secure(2n, 'https://0.0.0.0:2380')];
-  const { ports, skipped } = portsOf(sightOf(members), configured);
+  const { ports, skipped } = portsOf(clusterViewOf(members), configured);
   expect(ports.filter(({ kind }) => kind === 'peer')).toEqual([]);
   expect(skipped).toEqual([
     expect.stringMatching(/^the peer port of m1: .*loopback/),
@@ -31,7 +31,7 @@ test('an address that points back to this host is not dialed', () => {
 
 test('the scheme of the client ports does not affect the peer ports', () => {
   const plain = [parseEndpoint('http://10.0.0.1:2379', false)];
-  const { ports } = portsOf(sightOf([seen(1n, { peerUrls: ['https://10.0.0.1:2380'] })]), plain);
+  const { ports } = portsOf(clusterViewOf([memberView(1n, { peerUrls: ['https://10.0.0.1:2380'] })]), plain);
   expect(ports.map(({ endpoint }) => endpoint.url)).toEqual(['https://10.0.0.1:2380']);
 });
 

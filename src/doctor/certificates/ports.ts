@@ -1,6 +1,6 @@
 /** Selects the TLS ports of a cluster whose certificates are checked. */
 import type { Endpoint } from '../../etcd/endpoint.ts';
-import { parseEndpoint, whyNotDial } from '../../etcd/endpoint.ts';
+import { parseEndpoint, dialRefusalReason } from '../../etcd/endpoint.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 
@@ -52,7 +52,7 @@ function peerPort({ peerUrls }: Member, configured: readonly Endpoint[]): Endpoi
     if (!/^https:/i.test(url)) continue;
     try {
       const endpoint = parseEndpoint(url, true);
-      const why = whyNotDial(
+      const why = dialRefusalReason(
         endpoint,
         configured.map((one) => ({ ...one, secure: true })),
       );

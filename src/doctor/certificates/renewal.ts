@@ -7,7 +7,7 @@ import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
-import type { SeenCertificate } from './types.ts';
+import type { ObservedCertificate } from './types.ts';
 
 /** `rancher` stands for either RKE2 or k3s. */
 export type Issuer = 'kubeadm' | 'rke2' | 'k3s' | 'rancher' | undefined;
@@ -19,7 +19,7 @@ type Remedy = Pick<Finding, 'remedy' | 'remedyParts' | 'steps'>;
  * does Kubespray, but its certificates have the subject `etcd-...`. RKE2 and k3s name their CAs `etcd-server-ca@TIME`
  * and `etcd-peer-ca@TIME`.
  */
-export function platformOf(seen: readonly Pick<SeenCertificate, 'issuer' | 'subject'>[], files: readonly string[]): Issuer {
+export function platformOf(seen: readonly Pick<ObservedCertificate, 'issuer' | 'subject'>[], files: readonly string[]): Issuer {
   for (const platform of ['rke2', 'k3s'] as const) if (files.some((file) => file.includes(`/rancher/${platform}/`))) return platform;
   if (seen.some(({ issuer }) => /^etcd-(?:server|peer)-ca@\d+$/.test(issuer))) return 'rancher';
   return seen.some(({ issuer, subject }) => issuer === 'etcd-ca' && !subject.startsWith('etcd-')) ? 'kubeadm' : undefined;
@@ -28,17 +28,17 @@ export function platformOf(seen: readonly Pick<SeenCertificate, 'issuer' | 'subj
 /** @param certificates ordered by expiry, the earliest first */
 export function renewalOf(
   owner: 'members' | 'authority' | 'us',
-  certificates: readonly SeenCertificate[],
+  certificates: readonly ObservedCertificate[],
   platform: Issuer,
   nowMs: number,
 ): Remedy {
   const { untilMs = 0 } = certificates[0] ?? {};
   const when = untilMs > nowMs ? ` before ${new Date(untilMs).toISOString().slice(0, 10)}` : '';
-  if (owner === 'authority') return authorityRemedy(platform, when);
-  if (owner === 'us') return ownRemedy(certificates, platform, when);
-  const machines = Map.groupBy(certificates, ({ member, place }) => member ?? place);
-  const steps = (title: string, commandsOf: (ports: readonly SeenCertificate[]) => readonly string[]): Step[] =>
-    [...machines].map(([member, ports]) => ({ title, where: whereOf(member, ports), commands: commandsOf(ports) }));
+  if (owner === 'authority') return caRemedy(platform, when);
+  if (owner === 'us') return clientCertificateRemedy(certificates, platform, when);
+  const hosts = Map.groupBy(certificates, ({ member, place: location }) => member ?? location);
+  const steps = (title: string, commandsOf: (ports: readonly ObservedCertificate[]) => readonly string[]): Step[] =>
+    [...hosts].map(([member, ports]) => ({ title, where: whereOf(member, ports), commands: commandsOf(ports) }));
   if (platform === 'kubeadm')
     return {
       ...remedyWithNote(
@@ -61,7 +61,7 @@ export function renewalOf(
     ...new Set(certificates.map(({ kind }) => (kind === 'peer' ? '--peer-cert-file and --peer-key-file' : '--cert-file and --key-file'))),
   ];
   return remedyWithNote(
-    `Replace the files of ${flags.join(', and of ')} on ${[...machines.keys()].join(', ')}${when}.`,
+    `Replace the files of ${flags.join(', and of ')} on ${[...hosts.keys()].join(', ')}${when}.`,
     'etcd needs no restart, because it reads them for each new connection.',
   );
 }
@@ -78,7 +78,7 @@ function restartOf(platform: keyof typeof SERVERS): string[] {
   return [other === undefined ? first! : `${first}  # with ${K3S.product}: ${other}`];
 }
 
-function authorityRemedy(platform: Issuer, when: string): Remedy {
+function caRemedy(platform: Issuer, when: string): Remedy {
   if (platform !== undefined && platform !== 'kubeadm')
     return remedyWithNote(
       `Prepare new CAs, and load them with \`${SERVERS[platform].map(({ name }) => name).join('` or `')} certificate rotate-ca\`${when}.`,
@@ -99,7 +99,7 @@ const KUBEADM_FILES = {
   '/etcd/peer.crt': 'etcd-peer',
 } as const;
 
-function ownRemedy([certificate]: readonly SeenCertificate[], platform: Issuer, when: string): Remedy {
+function clientCertificateRemedy([certificate]: readonly ObservedCertificate[], platform: Issuer, when: string): Remedy {
   const file = certificate?.place ?? '';
   const reload = 'etcd-warden needs no restart, because it reads the file for each new connection.';
   const [, name] = Object.entries(KUBEADM_FILES).find(([end]) => file.endsWith(`/pki${end}`)) ?? [];
@@ -116,7 +116,7 @@ function ownRemedy([certificate]: readonly SeenCertificate[], platform: Issuer, 
   return remedyWithNote(`Replace ${file} and its key${when}.`, reload);
 }
 
-function whereOf(member: string, [port]: readonly SeenCertificate[]): string {
+function whereOf(member: string, [port]: readonly ObservedCertificate[]): string {
   const host = URL.parse(port?.place ?? '')?.hostname;
   return host === undefined || member === port?.place ? member : `${member} (${host})`;
 }

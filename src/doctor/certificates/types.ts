@@ -1,7 +1,7 @@
 import type { CertificateKind } from '../types.ts';
 
 /** A certificate and the location where it was found. It is plain JSON, which the daemon keeps between doctor runs. */
-export interface SeenCertificate {
+export interface ObservedCertificate {
   readonly kind: CertificateKind;
   /** The member that uses the certificate. Undefined for CAs and for etcd-warden's client certificate. */
   readonly member?: string | undefined;

@@ -3,36 +3,36 @@
  * always knows the backup age, proofs and drills (daemon/findings.ts), so a scheduled run checks only the rest: bucket
  * settings and disks.
  */
-import { foreignHistory } from '../../backup/generation.ts';
-import { surveyOf, type SurveyResult } from '../../backup/survey.ts';
+import { foreignHistoryReason } from '../../backup/generation.ts';
+import { inventoryOf, type BackupInventory } from '../../backup/survey.ts';
 import { type Catalog, isImported } from '../../catalog/types.ts';
 import type { StoreConfig } from '../../config/types.ts';
 import { formatAgo, formatDurationShort } from '../../config/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { unrepaired } from '../../etcd/recorded-difference.ts';
-import { needsInWords } from '../../kubernetes/encryption/words.ts';
+import { describeNeeds } from '../../kubernetes/encryption/words.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
-import { judgeBackups } from '../backups/judge.ts';
+import { evaluateBackups } from '../backups/judge.ts';
 import type { BucketFacts } from '../backups/old-versions.ts';
-import { examineSettings } from '../backups/settings.ts';
-import { tryWriting, type Trial } from '../backups/writable.ts';
+import { inspectStoreSettings } from '../backups/settings.ts';
+import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored.ts';
-import type { Check, CheckReport, Finding, Scene } from '../types.ts';
+import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 
 export const backups: Check = {
   name: 'backups',
-  async run(scene) {
-    const { cluster, context, by } = scene;
+  async run(checkContext) {
+    const { cluster, context, by } = checkContext;
     const stores = cluster.backup.stores.flatMap((name) => context.config.stores[name] ?? []);
     if (stores.length === 0) {
       const gap = 'the backups, because the command has no store; add --from or a configuration file';
       return reportOf('backups', { measured: 'unknown', findings: [], gaps: [gap] });
     }
     if (by === 'hand') {
-      const found = await scene.stored.read().catch(asError);
+      const found = await checkContext.stored.read().catch(asError);
       context.signal.throwIfAborted();
       if (found instanceof Error)
         return reportOf('backups', {
@@ -40,37 +40,41 @@ export const backups: Check = {
           findings: [],
           gaps: [`the backups, because a store cannot be opened: ${found.message}`],
         });
-      if (found !== undefined) return examineBackups(scene, stores, found);
+      if (found !== undefined) return checkBackups(checkContext, stores, found);
     }
-    const { findings, gaps } = await examineSettings(scene, stores);
+    const { findings, gaps } = await inspectStoreSettings(checkContext, stores);
     return reportOf('backups', { measured: `settings of ${stores.map(({ name }) => name).join(', ')}`, findings, gaps });
   },
 };
 
-async function examineBackups(scene: Scene, configured: readonly StoreConfig[], { stores, catalog }: StoredBackups): Promise<CheckReport> {
-  const { cluster, context } = scene;
+async function checkBackups(
+  checkContext: CheckContext,
+  configured: readonly StoreConfig[],
+  { stores, catalog }: StoredBackups,
+): Promise<CheckReport> {
+  const { cluster, context } = checkContext;
   const now = context.now();
   const nowMs = now.getTime();
-  const survey = surveyOf(catalog, cluster.backup.stores, { policy: cluster.retention, now });
-  const facts = { ...factsOf(scene, survey), ...newestKnown(survey, catalog), foreign: foreignTo(scene, catalog) };
-  const listed = new Set(survey.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
-  if (listed.size === 0) return nothingListed(survey);
-  const settings = await examineSettings(
-    scene,
+  const inventory = inventoryOf(catalog, cluster.backup.stores, { policy: cluster.retention, now });
+  const facts = { ...factsOf(checkContext, inventory), ...newestKnown(inventory, catalog), foreign: foreignTo(checkContext, catalog) };
+  const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
+  if (listed.size === 0) return nothingListed(inventory);
+  const settings = await inspectStoreSettings(
+    checkContext,
     configured.filter(({ name }) => listed.has(name)),
   );
-  const trials = await Promise.all(
-    stores.filter(({ name }) => listed.has(name)).map((store) => tryStore(store, settings.buckets.get(store.name), survey, context)),
+  const writeTests = await Promise.all(
+    stores.filter(({ name }) => listed.has(name)).map((store) => testStore(store, settings.buckets.get(store.name), inventory, context)),
   );
   return reportOf('backups', {
-    measured: [ageText(facts, nowMs), ...keysText(facts), ...trials.flatMap(({ note }) => note ?? [])].join('; '),
-    findings: [...judgeBackups(facts, nowMs), ...trials.flatMap(({ finding }) => finding ?? []), ...settings.findings],
-    gaps: [...settings.gaps, ...trials.flatMap(({ gap }) => gap ?? [])],
+    measured: [ageText(facts, nowMs), ...keysText(facts), ...writeTests.flatMap(({ note }) => note ?? [])].join('; '),
+    findings: [...evaluateBackups(facts, nowMs), ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
 }
 
 /** The contents of a store that cannot be listed are unknown, so one verified copy in another store is enough. */
-function newestKnown({ stores }: SurveyResult, { backups: all }: Catalog): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
+function newestKnown({ stores }: BackupInventory, { backups: all }: Catalog): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
   if (stores.every(({ error }) => error === undefined)) return undefined;
   return {
     counted: 'verified',
@@ -78,12 +82,12 @@ function newestKnown({ stores }: SurveyResult, { backups: all }: Catalog): Pick<
   };
 }
 
-function foreignTo({ view, lookedAtMs }: Scene, catalog: Catalog): string | undefined {
-  return view.members.length === 0 ? undefined : foreignHistory(catalog, view, lookedAtMs);
+function foreignTo({ view, probedAtMs }: CheckContext, catalog: Catalog): string | undefined {
+  return view.members.length === 0 ? undefined : foreignHistoryReason(catalog, view, probedAtMs);
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */
-function nothingListed({ stores }: SurveyResult): CheckReport {
+function nothingListed({ stores }: BackupInventory): CheckReport {
   const findings = stores.flatMap(({ store, error }): Finding[] => {
     if (error === undefined) return [];
     const code = error.code === 'store-missing' ? 'store-missing' : 'store-refuses';
@@ -92,14 +96,14 @@ function nothingListed({ stores }: SurveyResult): CheckReport {
   return reportOf('backups', { measured: 'unknown', findings, gaps: ['the backups, because no store can be listed'] });
 }
 
-function factsOf({ cluster, view, context: { config } }: Scene, survey: SurveyResult): BackupFacts {
-  const { newest, newestComplete, unaccepted, proof, drills } = survey;
+function factsOf({ cluster, view, context: { config } }: CheckContext, inventory: BackupInventory): BackupFacts {
+  const { newest, newestComplete, unaccepted, proof, drills } = inventory;
   // Without a configuration file, no daemon follows the default schedule.
   const enabled = config.file !== undefined && cluster.drill.schedule.cron !== undefined;
   return {
     cluster: Object.keys(config.clusters).length > 1 ? cluster.name : undefined,
-    maxAgeMs: survey.maxAgeMs ?? cluster.backup.maxAgeMs,
-    survey,
+    maxAgeMs: inventory.maxAgeMs ?? cluster.backup.maxAgeMs,
+    inventory,
     newest,
     newestComplete,
     unaccepted,
@@ -109,14 +113,14 @@ function factsOf({ cluster, view, context: { config } }: Scene, survey: SurveyRe
 }
 
 /** With Object Lock, a test object could remain for years, so the last backup serves as the write test. */
-async function tryStore(
+async function testStore(
   store: Store,
   bucket: BucketFacts | undefined,
-  { newest, stores }: SurveyResult,
+  { newest, stores }: BackupInventory,
   context: JobContext,
-): Promise<Trial> {
+): Promise<WriteTestResult> {
   const { name } = store;
-  if (bucket === undefined || bucket.lock === 'off') return tryWriting(store, newest?.storedBytes ?? 0, context);
+  if (bucket === undefined || bucket.lock === 'off') return testWrite(store, newest?.storedBytes ?? 0, context);
   const hasNewest = stores.some((one) => one.store === name && one.newestVerifiedMs === newest?.timeMs);
   if (bucket.lock === 'on' && newest !== undefined && hasNewest)
     return { note: `${name} has Object Lock, so the last backup, which it holds, serves as the write test` };
@@ -126,14 +130,14 @@ async function tryStore(
 
 /** Describes the encryption keys that a restore needs. Missing keys are reported as findings. */
 function keysText({ newest }: BackupFacts): readonly string[] {
-  return newest?.kubernetes?.keys?.some(({ fault }) => fault === undefined) === true ? needsInWords(newest.kubernetes) : [];
+  return newest?.kubernetes?.keys?.some(({ fault }) => fault === undefined) === true ? describeNeeds(newest.kubernetes) : [];
 }
 
-function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, survey }: BackupFacts, nowMs: number): string {
+function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, inventory }: BackupFacts, nowMs: number): string {
   if (newestComplete === undefined) return `no ${counted} backup`;
   const ago = (ms: number): string => formatAgo(nowMs - ms);
-  const provedMs = survey?.proof.newestProvedMs;
-  const drilledMs = drills.stores.flatMap(({ sound }) => sound?.atMs ?? []).toSorted((a, b) => b - a)[0];
+  const provedMs = inventory?.proof.newestProvedMs;
+  const drilledMs = drills.stores.flatMap(({ sound: lastSuccess }) => lastSuccess?.atMs ?? []).toSorted((a, b) => b - a)[0];
   return [
     `newest ${counted} backup ${ago(newestComplete.timeMs)} (limit ${formatDurationShort(maxAgeMs)})`,
     provedMs === undefined ? 'none proved' : `proved ${ago(provedMs)}`,

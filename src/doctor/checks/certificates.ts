@@ -5,22 +5,23 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
 import { formatDurationShort } from '../../config/units.ts';
-import { gatherCertificates, type Gathered } from '../certificates/gather.ts';
-import { expiriesOf, judgeCertificates, timeText } from '../certificates/judge.ts';
+import { gatherCertificates, type GatheredCertificates } from '../certificates/gather.ts';
+import { expiriesOf, evaluateCertificates, timeText } from '../certificates/judge.ts';
 import { portsOf } from '../certificates/ports.ts';
-import { recallCertificates, rememberCertificates } from '../certificates/recall.ts';
+import { cachedCertificates, cacheCertificates } from '../certificates/recall.ts';
 import { reportOf } from '../report.ts';
 import type { Check, CheckReport } from '../types.ts';
 
 export const certificates: Check = {
   name: 'certificates',
-  async run(scene) {
-    const { cluster, view, context } = scene;
+  async run(checkContext) {
+    const { cluster, view, context } = checkContext;
     const nowMs = context.now().getTime();
-    const known = recallCertificates(scene, nowMs);
-    if (known !== undefined && judgeCertificates(known, { nowMs }).length === 0) return report(cluster, { seen: known, gaps: [] }, nowMs);
+    const known = cachedCertificates(checkContext, nowMs);
+    if (known !== undefined && evaluateCertificates(known, { nowMs }).length === 0)
+      return report(cluster, { seen: known, gaps: [] }, nowMs);
     const gathered = await gather(cluster, view, context);
-    rememberCertificates(scene, gathered, nowMs);
+    cacheCertificates(checkContext, gathered, nowMs);
     return report(cluster, gathered, nowMs);
   },
 };
@@ -30,20 +31,20 @@ export const certificates: Check = {
  * on the same day.
  * @throws only when the signal aborts
  */
-export async function configuredCertificates(cluster: ClusterConfig, context: JobContext): Promise<CheckReport> {
+export async function checkConfiguredCertificates(cluster: ClusterConfig, context: JobContext): Promise<CheckReport> {
   return report(cluster, await gather(cluster, undefined, context), context.now().getTime());
 }
 
-async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { signal }: JobContext): Promise<Gathered> {
+async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { signal }: JobContext): Promise<GatheredCertificates> {
   const access = accessOf(cluster);
   const { ports, skipped } = portsOf(view, credentialsOf(access).endpoints);
   const { seen, gaps } = await gatherCertificates(ports, access, signal);
   return { seen, gaps: [...skipped, ...gaps] };
 }
 
-function report({ tls }: ClusterConfig, { seen, gaps }: Gathered, nowMs: number): CheckReport {
+function report({ tls }: ClusterConfig, { seen, gaps }: GatheredCertificates, nowMs: number): CheckReport {
   const files = [tls.caFile, tls.certFile].filter((file) => file !== undefined);
-  const findings = judgeCertificates(seen, { nowMs, files });
+  const findings = evaluateCertificates(seen, { nowMs, files });
   const [first] = seen.toSorted((a, b) => a.untilMs - b.untilMs);
   const count = new Set(seen.map(({ fingerprint }) => fingerprint)).size;
   const measured =

@@ -6,32 +6,32 @@ import { formatDurationShort } from '../../config/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
-import { whyNoFigures } from '../figures.ts';
-import { currentTimings } from '../leadership/current-timings.ts';
-import type { Elections } from '../leadership/elections.ts';
-import { judge, type Judgement, type Reading } from '../leadership/judge.ts';
+import { sampleFailuresOf } from '../figures.ts';
+import { readCurrentTimings } from '../leadership/current-timings.ts';
+import type { ElectionCount } from '../leadership/elections.ts';
+import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/judge.ts';
 import { stepsFor } from '../leadership/steps.ts';
 import { reportOf } from '../report.ts';
-import type { Check, Finding, Scene } from '../types.ts';
+import type { Check, Finding, CheckContext } from '../types.ts';
 
 export const leadership: Check = {
   name: 'leadership',
-  async run(scene) {
-    const { view, by, context } = scene;
-    const readings = readingsOf(scene);
+  async run(checkContext) {
+    const { view, by, context } = checkContext;
+    const readings = readingsOf(checkContext);
     const missing = view.members.filter(({ id, started }) => started && !readings.some((one) => one.id === hex(id))).map(labelOf);
     const gaps = gapsOf(view, readings);
     if (readings.length === 0) return reportOf('leadership', { measured: leaderText(view), findings: [], gaps });
-    const current = await currentTimings(view, context.signal);
-    const judgement = judge(readings, { by, missing, current });
+    const current = await readCurrentTimings(view, context.signal);
+    const evaluation = evaluateLeadership(readings, { by, missing, current });
     const findings = await Promise.all(
-      judgement.findings.map(async ({ suspects, cause, timings, ...finding }): Promise<Finding> => {
+      evaluation.findings.map(async ({ suspects, cause, timings, ...finding }): Promise<Finding> => {
         const preVote = finding.code !== 'slow-peers' && cause === 'network' && lacksPreVote(view);
-        const steps = await stepsFor(scene, { suspects, cause, timings, current, preVote });
+        const steps = await stepsFor(checkContext, { suspects, cause, timings, current, preVote });
         return { ...finding, evidence: [...(finding.evidence ?? []), ...(preVote ? [NO_PRE_VOTE] : [])], steps };
       }),
     );
-    return reportOf('leadership', { measured: measuredOf(view, judgement), findings, gaps });
+    return reportOf('leadership', { measured: measuredOf(view, evaluation), findings, gaps });
   },
 };
 
@@ -43,23 +43,23 @@ function lacksPreVote({ members }: ClusterView): boolean {
 const NO_PRE_VOTE =
   'in etcd 3.4, a member that was partitioned forces a leader election when it rejoins, unless all members have --pre-vote=true';
 
-function readingsOf({ view, figures }: Pick<Scene, 'view' | 'figures'>): Reading[] {
+function readingsOf({ view, samples }: Pick<CheckContext, 'view' | 'samples'>): SamplePair[] {
   const sorted = view.members.toSorted((a, b) => (labelOf(a) < labelOf(b) ? -1 : 1));
   return sorted.flatMap((member) => {
     const id = hex(member.id);
-    const [before, after] = figures.get(id) ?? [];
+    const [before, after] = samples.get(id) ?? [];
     return before === undefined || after === undefined ? [] : [{ id, name: labelOf(member), before, after }];
   });
 }
 
-function measuredOf(view: ClusterView, { lately, life, network }: Judgement): string {
-  const changes = [lately, life].filter(({ ms }) => ms > 0).map(changesText);
+function measuredOf(view: ClusterView, { recent, sinceStart, network }: LeadershipEvaluation): string {
+  const changes = [recent, sinceStart].filter(({ ms }) => ms > 0).map(changesText);
   return [leaderText(view), ...(view.members.length > 1 ? [`leader changes: ${changes.join(', ')}`] : []), network]
     .filter((one) => one !== undefined)
     .join('; ');
 }
 
-function changesText({ count, ms }: Elections): string {
+function changesText({ count, ms }: ElectionCount): string {
   return `${count === 0 ? 'none' : count} in ${formatDurationShort(ms)}`;
 }
 
@@ -69,8 +69,8 @@ function leaderText({ leader, members }: ClusterView): string {
 }
 
 /** Unreachable members are reported by the `members` check. */
-function gapsOf(view: ClusterView, readings: readonly Reading[]): string[] {
-  const reasons = whyNoFigures(view);
+function gapsOf(view: ClusterView, readings: readonly SamplePair[]): string[] {
+  const reasons = sampleFailuresOf(view);
   const gaps = view.members.flatMap((member) => {
     const id = hex(member.id);
     if (!member.reachable || readings.some((one) => one.id === id)) return [];

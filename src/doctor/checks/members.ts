@@ -4,37 +4,37 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { votersOf } from '../../etcd/voters.ts';
 import { conditionsOf } from '../members/judge.ts';
-import { answeringText, isUnknown } from '../members/presence.ts';
-import { lasting, readSince, sinceOf } from '../members/patience.ts';
+import { respondingText, isUnknown } from '../members/presence.ts';
+import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/patience.ts';
 import { reportOf } from '../report.ts';
-import { rollOut } from '../rolling.ts';
-import type { Check, Finding, Scene } from '../types.ts';
+import { planRollout } from '../rolling.ts';
+import type { Check, Finding, CheckContext } from '../types.ts';
 
 export const members: Check = {
   name: 'members',
-  async run(scene) {
-    const { view, by, memory, context, figures } = scene;
+  async run(checkContext) {
+    const { view, by, state, context, samples } = checkContext;
     const all = conditionsOf(view, {
-      figures: new Map([...figures].map(([id, [, latest]]) => [id, latest])),
+      samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])),
     });
     const nowMs = context.now().getTime();
-    const since = sinceOf(all, readSince(memory.learned.members?.value), nowMs);
-    if (by === 'schedule') memory.learned.members = { backup: '', value: since };
-    const shown = by === 'schedule' ? lasting(all, since, nowMs) : all.filter(({ needsTime }) => needsTime !== true);
+    const since = firstSeenOf(all, parseFirstSeen(state.learned.members?.value), nowMs);
+    if (by === 'schedule') state.learned.members = { backup: '', value: since };
+    const shown = by === 'schedule' ? pastGracePeriod(all, since, nowMs) : all.filter(({ needsTime }) => needsTime !== true);
     const findings = await Promise.all(
       shown.map(async ({ finding, settings }): Promise<Finding> =>
-        settings === undefined ? finding : { ...finding, steps: await rollOut(scene, [settings]) },
+        settings === undefined ? finding : { ...finding, steps: await planRollout(checkContext, [settings]) },
       ),
     );
     return reportOf('members', { measured: measuredOf(view), findings, gaps: gapsOf(view) });
   },
 };
 
-function measuredOf(view: Scene['view']): string {
+function measuredOf(view: CheckContext['view']): string {
   const learners = view.members.length - votersOf(view).length;
   const versions = new Set(view.members.flatMap(({ status }) => status?.version ?? []));
   return [
-    answeringText(view),
+    respondingText(view),
     ...(learners === 0 ? [] : [`${learners} ${learners === 1 ? 'learner' : 'learners'}`]),
     ...(versions.size === 0 ? [] : [`etcd ${[...versions].toSorted().join(' and ')}`]),
   ].join('; ');

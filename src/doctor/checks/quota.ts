@@ -2,49 +2,49 @@
 import type { Catalog } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
 import { asError } from '../../errors.ts';
-import { outlookOf, type MaintenanceReport } from '../../maintenance/status.ts';
+import { quotaForecastOf, type MaintenanceReport } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
-import { contentsOf } from '../quota/contents.ts';
+import { loadContents } from '../quota/contents.ts';
 import { quotaFacts } from '../quota/facts.ts';
-import { forecastText, fullest, IN_DANGER, isGuessed, judgeQuota, usedText } from '../quota/judge.ts';
+import { forecastText, fullest, IN_DANGER, isGuessed, evaluateQuota, usedText } from '../quota/judge.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
 import { reportOf } from '../report.ts';
-import { rollOut } from '../rolling.ts';
+import { planRollout } from '../rolling.ts';
 import { wardenCommand } from '../rolling/access.ts';
-import type { Check, CheckReport, Finding, Scene } from '../types.ts';
+import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 
 export const quota: Check = { name: 'quota', run };
 
-async function run(scene: Scene): Promise<CheckReport> {
-  const { context, cluster, by } = scene;
-  const catalog = catalogOf(scene);
+async function run(checkContext: CheckContext): Promise<CheckReport> {
+  const { context, cluster, by } = checkContext;
+  const catalog = loadCatalog(checkContext);
   let report: MaintenanceReport;
   try {
-    report = await scene.maintenance();
+    report = await checkContext.maintenance();
   } catch (error) {
     context.signal.throwIfAborted();
     const gap = `the database sizes of the members: ${asError(error).message}`;
     return reportOf('quota', { measured: 'the database sizes are unknown', findings: [], gaps: [gap] });
   }
-  const { state } = report.sight;
-  const outlook = outlookOf(report, await catalog?.catch(() => undefined), state.nowMs);
+  const { state } = report.observation;
+  const outlook = quotaForecastOf(report, await catalog?.catch(() => undefined), state.nowMs);
   const facts = quotaFacts(report, cluster.maintenance, { by, outlook });
   // The daemon reads an index only for a cluster that needs it.
-  const contents = by === 'hand' || judgeQuota(facts).length > 0 ? await contentsOf(scene) : undefined;
+  const contents = by === 'hand' || evaluateQuota(facts).length > 0 ? await loadContents(checkContext) : undefined;
   const known = { ...facts, contents };
-  const isInDanger = judgeQuota(known).some(({ code }) => IN_DANGER.has(code));
-  const whole = { ...known, writer: isInDanger ? await writerText(scene, state) : undefined };
-  const findings = await Promise.all(judgeQuota(whole).map((finding) => withSteps(finding, scene)));
-  return reportOf('quota', { measured: measuredText(whole, by), findings, gaps: gapsOf(whole) });
+  const isInDanger = evaluateQuota(known).some(({ code }) => IN_DANGER.has(code));
+  const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
+  const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
+  return reportOf('quota', { measured: measuredText(allFacts, by), findings, gaps: gapsOf(allFacts) });
 }
 
-async function writerText(scene: Scene, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
-  const { cluster, view, stored, context } = scene;
-  const { findLargestWriter, largestWriterText, summaryWords } = await import('../../writers/largest.ts');
+async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
+  const { cluster, view, stored, context } = checkContext;
+  const { findLargestWriter, largestWriterText, summaryArgs } = await import('../../writers/largest.ts');
   // Without a configuration file, the cluster name can only be taken from the backups.
   const name = context.config.file === undefined ? (await stored.read().catch(() => undefined))?.catalog.cluster : cluster.name;
-  const writer = await findLargestWriter({ cluster, view, name, living: live?.writer }, context);
-  return writer && largestWriterText(writer, nowMs, wardenCommand(scene, ...summaryWords(writer)));
+  const writer = await findLargestWriter({ cluster, view, name, fromLiveKeys: live?.writer }, context);
+  return writer && largestWriterText(writer, nowMs, wardenCommand(checkContext, ...summaryArgs(writer)));
 }
 
 const NO_CATALOG: Omit<Catalog, 'cluster'> = {
@@ -58,7 +58,12 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
 };
 
 /** The daemon has its own samples of sizes and revisions. It lists the stores only during NOSPACE, when a backup matters. */
-export function catalogOf({ by, stored, cluster, view }: Pick<Scene, 'by' | 'stored' | 'cluster' | 'view'>): Promise<Catalog> | undefined {
+export function loadCatalog({
+  by,
+  stored,
+  cluster,
+  view,
+}: Pick<CheckContext, 'by' | 'stored' | 'cluster' | 'view'>): Promise<Catalog> | undefined {
   if (by === 'schedule' && !view.alarms.some(({ type }) => type === 'NOSPACE'))
     return Promise.resolve({ cluster: cluster.name, ...NO_CATALOG });
   if (cluster.backup.stores.length === 0) return undefined;
@@ -68,7 +73,7 @@ export function catalogOf({ by, stored, cluster, view }: Pick<Scene, 'by' | 'sto
   return listing;
 }
 
-function measuredText(facts: QuotaFacts, by: Scene['by']): string {
+function measuredText(facts: QuotaFacts, by: CheckContext['by']): string {
   const member = fullest(facts.state);
   if (member === undefined) return 'no member reports its database size';
   const forecast = forecastText(facts);
@@ -91,8 +96,8 @@ function gapsOf(facts: QuotaFacts): string[] {
   return [`the quota of ${member.name}, which does not report it${why}: set \`maintenance.quota\``];
 }
 
-async function withSteps({ before = [], change, after = [], ...finding }: QuotaFinding, scene: Scene): Promise<Finding> {
-  const stepOf = ({ title, words }: WardenStep): Step => ({ title, commands: [wardenCommand(scene, ...words)] });
-  const rolling = change === undefined ? [] : await rollOut(scene, [change]);
+async function withSteps({ before = [], change, after = [], ...finding }: QuotaFinding, checkContext: CheckContext): Promise<Finding> {
+  const stepOf = ({ title, args }: WardenStep): Step => ({ title, commands: [wardenCommand(checkContext, ...args)] });
+  const rolling = change === undefined ? [] : await planRollout(checkContext, [change]);
   return { ...finding, steps: [...before.map(stepOf), ...rolling, ...after.map(stepOf)] };
 }

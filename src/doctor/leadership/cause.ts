@@ -9,12 +9,12 @@
  * - A leader with 1% of a CPU had slow fsyncs too, but needed more than a second to collect its metrics.
  * - A leader whose messages were delayed by 2 s lost leadership, and counted no late heartbeat.
  */
-import { TROUBLE } from '../../telemetry/limits.ts';
-import { type Elections, isYoung } from './elections.ts';
+import { HEALTH_THRESHOLDS } from '../../telemetry/limits.ts';
+import { type ElectionCount, isYoung } from './elections.ts';
 import { quantile } from './histogram.ts';
 import { isSlow, mean, type Span } from './span.ts';
 
-export interface Subject {
+export interface MemberStats {
   /** The member ID in hex. */
   readonly id: string;
   readonly name: string;
@@ -28,12 +28,12 @@ export type Cause = 'restarts' | 'disk' | 'process' | 'network' | 'unclear';
 export interface Diagnosis {
   readonly cause: Cause;
   /** Several members if they share the cause. Empty if the metrics do not identify a member. */
-  readonly atFault: readonly Subject[];
+  readonly atFault: readonly MemberStats[];
 }
 
 export interface Link {
-  readonly from: Subject;
-  readonly to: Subject;
+  readonly from: MemberStats;
+  readonly to: MemberStats;
   /** The mean round-trip time. It is also high if a few responses are very late because of packet loss. */
   readonly seconds: number;
   /** The round-trip time that the distance alone accounts for. */
@@ -41,17 +41,17 @@ export interface Link {
 }
 
 /** The share of the late heartbeats that makes one member the only suspect. The others may have had a brief hiccup. */
-const MOST = 0.75;
+const DOMINANT_SHARE = 0.75;
 /** The minimum of late heartbeats per election. A member that loses leadership during a pause may count none. */
 const LATE_PER_ELECTION = 0.25;
 /** A healthy member collects its metrics in about 10 ms. */
 const BUSY_MS = 400;
 const BUSIER_THAN_OTHERS = 5;
 /** A single election can have a different cause. */
-const ENOUGH_ELECTIONS = 2;
+const MIN_ELECTIONS = 2;
 
 /** @param exclude all members have recent metrics, so causes that the metrics do not show can be ruled out */
-export function causeOf(members: readonly Subject[], elections: Elections, exclude: boolean): Diagnosis {
+export function causeOf(members: readonly MemberStats[], elections: ElectionCount, exclude: boolean): Diagnosis {
   const restarted = members.filter(({ span }) => span.restarted);
   if (restarted.length > 0) return { cause: 'restarts', atFault: restarted };
   const late = lateMembers(members, elections);
@@ -69,30 +69,30 @@ export function causeOf(members: readonly Subject[], elections: Elections, exclu
     return { cause: alone ? 'process' : 'network', atFault };
   }
   // Leaders were on time and disks were fast, so only the network is left.
-  const cut = members.some(({ span }) => span.disconnects > 0);
-  if (exclude && (cut || elections.count >= ENOUGH_ELECTIONS)) return { cause: 'network', atFault: [] };
+  const hasDisconnects = members.some(({ span }) => span.disconnects > 0);
+  if (exclude && (hasDisconnects || elections.count >= MIN_ELECTIONS)) return { cause: 'network', atFault: [] };
   const young = members.filter(({ span }) => isYoung(span.ageMs));
   return young.length > 0 && young.length < members.length ? { cause: 'restarts', atFault: young } : { cause: 'unclear', atFault: [] };
 }
 
-export function hasSlowDisk({ span }: Subject): boolean {
-  return isSlow(span.fsync, TROUBLE.fsyncSeconds);
+export function hasSlowDisk({ span }: MemberStats): boolean {
+  return isSlow(span.fsync, HEALTH_THRESHOLDS.fsyncSeconds);
 }
 
 /**
  * Whether the member collects its metrics much more slowly than the others, because it is paused or starved of CPU. A
  * slow disk does not delay that.
  */
-export function isStarved({ id, busyMs = 0 }: Subject, members: readonly Subject[]): boolean {
+export function isStarved({ id, busyMs = 0 }: MemberStats, members: readonly MemberStats[]): boolean {
   const others = members.flatMap((one) => (one.id === id || one.busyMs === undefined ? [] : [one.busyMs]));
   return others.length > 0 && busyMs >= Math.max(BUSY_MS, BUSIER_THAN_OTHERS * Math.max(...others));
 }
 
-export function slowLinks(members: readonly Subject[]): Link[] {
-  return linksOf(members).filter(({ seconds }) => seconds > TROUBLE.peerSeconds);
+export function slowLinks(members: readonly MemberStats[]): Link[] {
+  return linksOf(members).filter(({ seconds }) => seconds > HEALTH_THRESHOLDS.peerSeconds);
 }
 
-export function linksOf(members: readonly Subject[]): Link[] {
+export function linksOf(members: readonly MemberStats[]): Link[] {
   return members.flatMap((from) =>
     Object.entries(from.span.roundTrips).flatMap(([id, histogram]) => {
       const to = members.find((one) => one.id === id);
@@ -105,7 +105,7 @@ export function linksOf(members: readonly Subject[]): Link[] {
 }
 
 /** Returns the member that all slow links have in common, or both ends if there is only one link. */
-export function commonOf(slow: readonly Link[]): readonly Subject[] {
+export function commonOf(slow: readonly Link[]): readonly MemberStats[] {
   // Ignore links that are only slightly slow.
   const links = slow.filter(({ seconds }) => seconds >= Math.max(...slow.map((one) => one.seconds)) / 2);
   const ends = new Set(links.flatMap(({ from, to }) => [from, to]));
@@ -113,10 +113,10 @@ export function commonOf(slow: readonly Link[]): readonly Subject[] {
   return common.length > 0 ? common : [...ends];
 }
 
-function lateMembers(members: readonly Subject[], { count }: Elections): readonly Subject[] {
+function lateMembers(members: readonly MemberStats[], { count }: ElectionCount): readonly MemberStats[] {
   const late = members.filter(({ span }) => span.lateHeartbeats > 0);
   const total = late.reduce((sum, { span }) => sum + span.lateHeartbeats, 0);
   if (total < count * LATE_PER_ELECTION * Math.max(1, members.length - 1)) return [];
-  const worst = late.filter(({ span }) => span.lateHeartbeats >= total * MOST);
+  const worst = late.filter(({ span }) => span.lateHeartbeats >= total * DOMINANT_SHARE);
   return worst.length > 0 ? worst : late;
 }

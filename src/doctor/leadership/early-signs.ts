@@ -1,7 +1,7 @@
 /** Detects member problems that will lead to leader elections, or already slow down writes. Pure. */
-import { TROUBLE } from '../../telemetry/limits.ts';
+import { HEALTH_THRESHOLDS } from '../../telemetry/limits.ts';
 import type { Finding } from '../types.ts';
-import { type Cause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type Subject } from './cause.ts';
+import { type Cause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type MemberStats } from './cause.ts';
 import { DEFAULT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
 import { busyText, fsyncText, lateText, linksText, namesOf } from './words.ts';
 
@@ -15,20 +15,20 @@ export interface LeadershipFinding extends Finding {
 
 /** Virtual machines occasionally pause for a moment. */
 const LATE_PER_MINUTE = 6;
-const FEWEST_LATE = 10;
+const MIN_LATE_HEARTBEATS = 10;
 
 /** Returns the findings in order of certainty, the most certain first. */
-export function earlySigns(members: readonly Subject[], current: Timings | undefined): readonly LeadershipFinding[] {
+export function earlySigns(members: readonly MemberStats[], current: Timings | undefined): readonly LeadershipFinding[] {
   return [starved(members), slowDisk(members), lateLeader(members), slowPeers(members, current)].filter((one) => one !== undefined);
 }
 
 /** All members need the same timings, so the slowest link determines them. */
-export function timingsOf(members: readonly Subject[]): Timings {
+export function timingsOf(members: readonly MemberStats[]): Timings {
   return timingsFor(Math.max(0, ...linksOf(members).map(({ usualSeconds }) => usualSeconds)));
 }
 
 /** A slow metrics response alone does not indicate a problem in etcd. */
-function starved(members: readonly Subject[]): LeadershipFinding | undefined {
+function starved(members: readonly MemberStats[]): LeadershipFinding | undefined {
   const found = members.filter((one) => isStarved(one, members) && (hasSlowDisk(one) || one.span.lateHeartbeats > 0));
   const [measured, ...others] = found.flatMap((one) => busyText(one, members) ?? []);
   if (measured === undefined) return undefined;
@@ -43,7 +43,7 @@ function starved(members: readonly Subject[]): LeadershipFinding | undefined {
   return { code: 'starved-member', subject: namesOf(found), measured, evidence, suspects: found.map(({ id }) => id), cause: 'process' };
 }
 
-function slowDisk(members: readonly Subject[]): LeadershipFinding | undefined {
+function slowDisk(members: readonly MemberStats[]): LeadershipFinding | undefined {
   const slow = members.filter((one) => hasSlowDisk(one) && !isStarved(one, members));
   const measured = fsyncText(slow);
   if (slow.length === 0 || measured === undefined) return undefined;
@@ -59,9 +59,9 @@ function slowDisk(members: readonly Subject[]): LeadershipFinding | undefined {
 }
 
 /** Reports heartbeats that are late so often that the next election is only a matter of time. */
-function lateLeader(members: readonly Subject[]): LeadershipFinding | undefined {
+function lateLeader(members: readonly MemberStats[]): LeadershipFinding | undefined {
   const late = members.filter(
-    ({ span }) => span.lateHeartbeats >= Math.max(FEWEST_LATE, (LATE_PER_MINUTE * (members.length - 1) * span.ms) / 60_000),
+    ({ span }) => span.lateHeartbeats >= Math.max(MIN_LATE_HEARTBEATS, (LATE_PER_MINUTE * (members.length - 1) * span.ms) / 60_000),
   );
   if (late.length === 0) return undefined;
   const evidence = [...late.map((one) => busyText(one, members)), fsyncText(late)].filter((one) => one !== undefined);
@@ -69,12 +69,12 @@ function lateLeader(members: readonly Subject[]): LeadershipFinding | undefined 
   return { code: 'late-heartbeats', subject: namesOf(late), measured: lateText(members), evidence, suspects, cause: 'process' };
 }
 
-function slowPeers(members: readonly Subject[], current: Timings | undefined): LeadershipFinding | undefined {
-  const slow = slowLinks(members).filter(({ usualSeconds }) => usualSeconds > TROUBLE.peerSeconds);
+function slowPeers(members: readonly MemberStats[], current: Timings | undefined): LeadershipFinding | undefined {
+  const slow = slowLinks(members).filter(({ usualSeconds }) => usualSeconds > HEALTH_THRESHOLDS.peerSeconds);
   const wanted = timingsOf(members);
   // The members are far apart, but their timings already match the distance.
-  const settled = current !== undefined && current.electionMs >= wanted.electionMs;
-  if (slow.length === 0 || settled) return undefined;
+  const isTuned = current !== undefined && current.electionMs >= wanted.electionMs;
+  if (slow.length === 0 || isTuned) return undefined;
   const atFault = commonOf(slow);
   return {
     code: 'slow-peers',

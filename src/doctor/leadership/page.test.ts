@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clockAhead } from '../figures.ts';
 import { above, type Histogram, minus, quantile } from './histogram.ts';
-import { figuresParser } from './page.ts';
+import { metricsParser } from './page.ts';
 
 /** An excerpt from the metrics of etcd 3.6.16. */
 const PAGE = `etcd_server_id{server_id="a6058577ef85115b"} 1
@@ -23,9 +23,9 @@ process_open_fds 12
 `;
 
 test('a metrics page is parsed into plain JSON', () => {
-  const parser = figuresParser();
+  const parser = metricsParser();
   parser.push(PAGE);
-  const figures = parser.end();
+  const sample = parser.end();
   const fsync = {
     count: 100,
     sum: 9.5,
@@ -34,7 +34,7 @@ test('a metrics page is parsed into plain JSON', () => {
       [0.128, 98],
     ],
   };
-  expect(figures).toEqual({
+  expect(sample).toEqual({
     memberId: 'a6058577ef85115b',
     quotaBytes: 2 * 1024 ** 3,
     leads: 1,
@@ -45,11 +45,11 @@ test('a metrics page is parsed into plain JSON', () => {
     roundTrips: { '74eed332994754e8': { count: 2, sum: 0.5, buckets: [] } },
     disconnects: { '74eed332994754e8': 3 },
   });
-  expect(JSON.parse(JSON.stringify(figures))).toEqual(figures);
+  expect(JSON.parse(JSON.stringify(sample))).toEqual(sample);
 });
 
 test('the metrics page of a different service yields no sample', () => {
-  const parser = figuresParser();
+  const parser = metricsParser();
   parser.push('process_start_time_seconds 1\n');
   expect(parser.end()).toBeUndefined();
 });

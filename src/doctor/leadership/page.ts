@@ -1,5 +1,5 @@
 /** The series in a member's /metrics that show why the leader changes. All of them exist under the same names in etcd 3.4 to 3.7. */
-import { pageParser, type PageParser } from '../../etcd/metrics-page.ts';
+import { createMetricsParser, type MetricsParser } from '../../etcd/metrics-page.ts';
 import { serverIdIn } from '../../maintenance/observe/parse.ts';
 import type { Histogram } from './histogram.ts';
 
@@ -32,27 +32,27 @@ const DISCONNECTS = 'etcd_network_disconnected_peers_total';
 type Counter = (typeof COUNTERS)[keyof typeof COUNTERS];
 type HistogramName = (typeof HISTOGRAMS)[keyof typeof HISTOGRAMS];
 
-export interface PageFigures extends Readonly<Partial<Record<Counter, number>>>, Readonly<Partial<Record<HistogramName, Histogram>>> {
+export interface ParsedMetrics extends Readonly<Partial<Record<Counter, number>>>, Readonly<Partial<Record<HistogramName, Histogram>>> {
   /** Round-trip times by hex peer ID. */
   readonly roundTrips: Readonly<Record<string, Histogram>>;
   /** Disconnect counts by hex peer ID. */
   readonly disconnects: Readonly<Record<string, number>>;
 }
 
-interface Growing {
+interface MutableHistogram {
   count: number;
   sum: number;
   readonly buckets: [number, number][];
 }
 
-export function figuresParser(): PageParser<PageFigures & { readonly memberId: string | undefined }> {
+export function metricsParser(): MetricsParser<ParsedMetrics & { readonly memberId: string | undefined }> {
   const counters = new Map<string, number>();
-  const histograms = new Map<string, Growing>();
-  const roundTrips = new Map<string, Growing>();
+  const histograms = new Map<string, MutableHistogram>();
+  const roundTrips = new Map<string, MutableHistogram>();
   const disconnects = new Map<string, number>();
   let memberId: string | undefined;
 
-  function histogram(into: Map<string, Growing>, key: string, part: string, labels: string, value: number): void {
+  function histogram(into: Map<string, MutableHistogram>, key: string, part: string, labels: string, value: number): void {
     const one = into.get(key) ?? { count: 0, sum: 0, buckets: [] };
     into.set(key, one);
     const upTo = Number(/\ble="([^"]+)"/.exec(labels)?.[1]);
@@ -60,7 +60,7 @@ export function figuresParser(): PageParser<PageFigures & { readonly memberId: s
     else if (Number.isFinite(upTo)) one.buckets.push([upTo, value]);
   }
 
-  return pageParser({
+  return createMetricsParser({
     wanted: /^(?:etcd_(?:server|disk|network)_|process_(?:start|cpu))/,
     series(name, labels, value) {
       if (name === 'etcd_server_id') memberId = serverIdIn(labels);

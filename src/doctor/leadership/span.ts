@@ -1,5 +1,5 @@
 /** What a member did between two metrics samples, or since it started. */
-import type { Figures } from '../figures.ts';
+import type { MetricsSample } from '../figures.ts';
 import { above, type Histogram, minus, quantile } from './histogram.ts';
 
 export interface Span {
@@ -19,38 +19,38 @@ export interface Span {
 
 const NONE: Histogram = { count: 0, sum: 0, buckets: [] };
 /** The start time is derived from the wall clock, which may be adjusted between samples. */
-const CLOCK_MS = 2_000;
+const START_TIME_TOLERANCE_MS = 2_000;
 
-export function spanBetween(before: Figures, after: Figures): Span {
+export function spanBetween(before: MetricsSample, after: MetricsSample): Span {
   const restarted = hasRestarted(before, after);
   return restarted ? { ...spanSinceStart(after), restarted } : span(before, after, after.atMs - before.atMs);
 }
 
-export function spanSinceStart(figures: Figures): Span {
-  return span(undefined, figures, ageMs(figures) ?? 0);
+export function spanSinceStart(sample: MetricsSample): Span {
+  return span(undefined, sample, ageMs(sample) ?? 0);
 }
 
-function ageMs({ startedSeconds, atMs, clockAheadMs = 0 }: Figures): number | undefined {
+function ageMs({ startedSeconds, atMs, clockAheadMs = 0 }: MetricsSample): number | undefined {
   return startedSeconds === undefined ? undefined : Math.max(0, atMs + clockAheadMs - startedSeconds * 1000);
 }
 
-function hasRestarted(before: Figures, after: Figures): boolean {
-  const moved = Math.abs((after.startedSeconds ?? 0) - (before.startedSeconds ?? 0)) * 1000 > CLOCK_MS;
+function hasRestarted(before: MetricsSample, after: MetricsSample): boolean {
+  const moved = Math.abs((after.startedSeconds ?? 0) - (before.startedSeconds ?? 0)) * 1000 > START_TIME_TOLERANCE_MS;
   const fell = (['cpuSeconds', 'leaderChanges', 'lateHeartbeats'] as const).some((name) => (after[name] ?? 0) < (before[name] ?? 0));
   return moved || fell;
 }
 
-function span(before: Figures | undefined, after: Figures, ms: number): Span {
-  const grown = (name: 'leaderChanges' | 'lateHeartbeats' | 'failedWrites'): number => (after[name] ?? 0) - (before?.[name] ?? 0);
+function span(before: MetricsSample | undefined, after: MetricsSample, ms: number): Span {
+  const increase = (name: 'leaderChanges' | 'lateHeartbeats' | 'failedWrites'): number => (after[name] ?? 0) - (before?.[name] ?? 0);
   const disconnects = Object.entries(after.disconnects ?? {}).map(([id, count]) => count - (before?.disconnects?.[id] ?? 0));
   return {
     ms,
     ageMs: ageMs(after),
     restarted: false,
     // A member learns of the leader when it starts, which is not a leader change.
-    leaderChanges: Math.max(0, grown('leaderChanges') - (before === undefined ? 1 : 0)),
-    lateHeartbeats: grown('lateHeartbeats'),
-    failedWrites: grown('failedWrites'),
+    leaderChanges: Math.max(0, increase('leaderChanges') - (before === undefined ? 1 : 0)),
+    lateHeartbeats: increase('lateHeartbeats'),
+    failedWrites: increase('failedWrites'),
     fsync: minus(after.fsync ?? NONE, before?.fsync),
     roundTrips: Object.fromEntries(Object.entries(after.roundTrips ?? {}).map(([id, one]) => [id, minus(one, before?.roundTrips?.[id])])),
     disconnects: disconnects.reduce((sum, one) => sum + Math.max(0, one), 0),

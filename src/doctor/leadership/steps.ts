@@ -5,9 +5,9 @@ import { labelOf } from '../../etcd/view.ts';
 import { successorIn } from '../../etcd/voters.ts';
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
-import { rollOut } from '../rolling.ts';
-import { etcdctlCommand, placeOf } from '../rolling/access.ts';
-import type { Scene } from '../types.ts';
+import { planRollout } from '../rolling.ts';
+import { etcdctlCommand, locationOf } from '../rolling/access.ts';
+import type { CheckContext } from '../types.ts';
 import type { Cause } from './cause.ts';
 import { DEFAULT_TIMINGS, roundsTo, type Timings } from './timings.ts';
 
@@ -22,32 +22,36 @@ export interface Remedy {
 }
 
 /** @throws only when the signal aborts */
-export async function stepsFor(scene: Scene, { suspects, cause, timings, current, preVote }: Remedy): Promise<readonly Step[]> {
+export async function stepsFor(
+  checkContext: CheckContext,
+  { suspects, cause, timings, current, preVote }: Remedy,
+): Promise<readonly Step[]> {
   if (cause === 'network') {
     const [first = [], ...rest] = timings === undefined ? [] : roundsTo(timings, current ?? DEFAULT_TIMINGS);
-    return rollOut(scene, [preVote ? [{ flag: 'pre-vote', value: 'true' }, ...first] : first, ...rest]);
+    return planRollout(checkContext, [preVote ? [{ flag: 'pre-vote', value: 'true' }, ...first] : first, ...rest]);
   }
   if (cause !== 'disk' && cause !== 'process') return [];
-  const concerned = scene.view.members.filter(({ id }) => suspects.includes(hex(id)));
-  const [only] = concerned;
-  const relief = only !== undefined && concerned.length === 1 && only.id === scene.view.leader ? reliefFrom(only, scene) : [];
-  return [...relief, ...concerned.map((member) => (cause === 'disk' ? diskStep(member) : processStep(member)))];
+  const affected = checkContext.view.members.filter(({ id }) => suspects.includes(hex(id)));
+  const [only] = affected;
+  const transfer =
+    only !== undefined && affected.length === 1 && only.id === checkContext.view.leader ? transferLeadershipSteps(only, checkContext) : [];
+  return [...transfer, ...affected.map((member) => (cause === 'disk' ? diskStep(member) : processStep(member)))];
 }
 
 /** A slow follower does not block writes, because the other members form a majority. */
-function reliefFrom(leader: Member, scene: Scene): Step[] {
-  const successor = successorIn(scene.view, leader);
-  if (successor === undefined || scene.view.voters < 3) return [];
+function transferLeadershipSteps(leader: Member, checkContext: CheckContext): Step[] {
+  const successor = successorIn(checkContext.view, leader);
+  if (successor === undefined || checkContext.view.voters < 3) return [];
   return [
     {
       title: `transfer leadership to ${labelOf(successor)} for now: a slow follower delays the others less`,
-      commands: [etcdctlCommand(scene, leader.endpoint, 'move-leader', hex(successor.id))],
+      commands: [etcdctlCommand(checkContext, leader.endpoint, 'move-leader', hex(successor.id))],
     },
   ];
 }
 
 function diskStep(member: Member): Step {
-  return { title: 'check which processes write to the disk', where: placeOf(member), commands: [command('iotop', '-obt', '-n', '10')] };
+  return { title: 'check which processes write to the disk', where: locationOf(member), commands: [command('iotop', '-obt', '-n', '10')] };
 }
 
 /** cgroup v1, as on RHEL 8, has a directory per controller: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. */
@@ -57,7 +61,7 @@ function processStep(member: Member): Step {
   return {
     title:
       'check what uses the CPU: `st` is time stolen by the hypervisor, `si` and `so` show swapping, and nr_throttled shows throttling by a CPU limit',
-    where: placeOf(member),
+    where: locationOf(member),
     commands: ['vmstat 1 10', THROTTLED],
   };
 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
-import { currentTimings } from './current-timings.ts';
+import { readCurrentTimings } from './current-timings.ts';
 import { DEFAULT_TIMINGS, roundsTo, timingsFor } from './timings.ts';
 
 test("the heartbeat interval is about the slowest round trip, and the election timeout ten times that, within etcd's limits", () => {
@@ -29,8 +29,8 @@ describe('the timings of a member on this host', () => {
   });
   afterEach(() => rmSync(proc, { recursive: true }));
 
-  function runs(pid: number, words: readonly string[], environment: readonly string[] = [], files = {}): void {
-    fakeProcess(proc, pid, { words, environment, files });
+  function runs(pid: number, args: readonly string[], environment: readonly string[] = [], files = {}): void {
+    fakeProcess(proc, pid, { argv: args, environment, files });
   }
 
   const CLIENT = 'https://10.0.0.1:2379';
@@ -38,7 +38,7 @@ describe('the timings of a member on this host', () => {
     const member = { id: 1n, name: 'm1', peerUrls: [], clientUrls: [CLIENT], learner: false };
     const rest = { started: true, reachable: true, status: undefined, endpoint: undefined, askedAt: undefined };
     const unknown = { error: undefined, readMs: undefined, lag: undefined };
-    return currentTimings({ members: [{ ...member, ...rest, ...unknown }] }, new AbortController().signal, proc);
+    return readCurrentTimings({ members: [{ ...member, ...rest, ...unknown }] }, new AbortController().signal, proc);
   };
 
   test('come from its flags and environment variables, or are the etcd defaults', async () => {

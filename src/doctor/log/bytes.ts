@@ -15,7 +15,7 @@ export interface LogBytes {
 
 /** Enough to recognize a format, even if a pipe delivers the file in small chunks. */
 const HEAD_BYTES = 1024;
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** @throws WardenError `usage` if the file is not text */
 export async function openLog(input: Readable, signal: AbortSignal): Promise<LogBytes> {
@@ -23,9 +23,9 @@ export async function openLog(input: Readable, signal: AbortSignal): Promise<Log
   let damage: string | undefined;
   // Scripts sometimes compress a file twice by mistake.
   for (let layer = 0; layer < 2; layer += 1) {
-    const packing = packingOf(bytes.head);
-    if (packing === undefined) break;
-    bytes = await peek(unpack(bytes.all, packing, signal, (reason) => (damage = reason)));
+    const compression = compressionOf(bytes.head);
+    if (compression === undefined) break;
+    bytes = await peek(decompress(bytes.all, compression, signal, (reason) => (damage = reason)));
   }
   const format = formatOf(bytes.head);
   if (format !== undefined) throw usageError(`this is not an etcd log, but ${format.name}`, format.hint);
@@ -39,12 +39,12 @@ interface Peeked {
   readonly all: AsyncGenerator<Buffer, void, undefined>;
 }
 
-async function peek(pieces: AsyncIterator<Buffer>): Promise<Peeked> {
+async function peek(chunks: AsyncIterator<Buffer>): Promise<Peeked> {
   const first: Buffer[] = [];
   let length = 0;
   let ended = false;
   while (!ended && length < HEAD_BYTES) {
-    const next = await pieces.next();
+    const next = await chunks.next();
     ended = next.done === true;
     if (next.done === true) break;
     first.push(next.value);
@@ -54,36 +54,36 @@ async function peek(pieces: AsyncIterator<Buffer>): Promise<Peeked> {
   async function* all(): AsyncGenerator<Buffer, void, undefined> {
     if (head.length > 0) yield head;
     if (ended) return;
-    for (let next = await pieces.next(); next.done !== true; next = await pieces.next()) yield next.value;
+    for (let next = await chunks.next(); next.done !== true; next = await chunks.next()) yield next.value;
   }
   return { head, all: all() };
 }
 
-type Packing = 'gzip' | 'zstd';
+type Compression = 'gzip' | 'zstd';
 
-function packingOf(head: Buffer): Packing | undefined {
+function compressionOf(head: Buffer): Compression | undefined {
   if (head[0] === 0x1f && head[1] === 0x8b) return 'gzip';
   return head.length >= 4 && head.readUInt32LE(0) === 0xfd2fb528 ? 'zstd' : undefined;
 }
 
 /** Yields whatever can be read from a damaged or truncated file, because that may be all that is left of the log. */
-async function* unpack(
+async function* decompress(
   bytes: AsyncIterable<Buffer>,
-  packing: Packing,
+  compression: Compression,
   signal: AbortSignal,
   fail: (reason: string) => void,
 ): AsyncGenerator<Buffer, void, undefined> {
-  const unpacker = packing === 'gzip' ? createGunzip({ chunkSize: PIECE_BYTES }) : createZstdDecompress({ chunkSize: PIECE_BYTES });
+  const decompressor = compression === 'gzip' ? createGunzip({ chunkSize: CHUNK_BYTES }) : createZstdDecompress({ chunkSize: CHUNK_BYTES });
   const source = Readable.from(bytes, { objectMode: false });
-  source.on('error', (error) => unpacker.destroy(error));
-  source.pipe(unpacker);
+  source.on('error', (error) => decompressor.destroy(error));
+  source.pipe(decompressor);
   try {
-    for await (const piece of unpacker) yield piece as Buffer;
+    for await (const chunk of decompressor) yield chunk as Buffer;
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined || !/^(?:Z_|ZSTD_)/.test(code)) throw error;
-    fail(code === 'Z_BUF_ERROR' ? `the ${packing} file is truncated` : `the ${packing} file is damaged (${message})`);
+    fail(code === 'Z_BUF_ERROR' ? `the ${compression} file is truncated` : `the ${compression} file is damaged (${message})`);
   } finally {
     source.destroy();
   }
@@ -95,15 +95,15 @@ function encodingOf(head: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   // The tail of a file from Windows has no byte order mark, but each ASCII character still has a zero byte.
   const sample = head.subarray(0, HEAD_BYTES);
   const zeros = (from: number): number => sample.filter((byte, index) => index % 2 === from && byte === 0).length;
-  const most = sample.length * 0.4;
-  return sample.length < 16 ? undefined : zeros(1) > most ? 'utf-16le' : zeros(0) > most ? 'utf-16be' : undefined;
+  const threshold = sample.length * 0.4;
+  return sample.length < 16 ? undefined : zeros(1) > threshold ? 'utf-16le' : zeros(0) > threshold ? 'utf-16be' : undefined;
 }
 
 async function* plain(bytes: AsyncIterable<Buffer>): AsyncGenerator<string, void, undefined> {
-  for await (const piece of bytes) yield piece.toString('latin1');
+  for await (const chunk of bytes) yield chunk.toString('latin1');
 }
 
 async function* recode(bytes: AsyncIterable<Buffer>, encoding: string): AsyncGenerator<string, void, undefined> {
   const decoder = new TextDecoder(encoding);
-  for await (const piece of bytes) yield Buffer.from(decoder.decode(piece, { stream: true })).toString('latin1');
+  for await (const chunk of bytes) yield Buffer.from(decoder.decode(chunk, { stream: true })).toString('latin1');
 }

@@ -75,8 +75,8 @@ export function causeOf({ from, seenBy, signs }: Election): Cause {
 }
 
 /** The maximum number of elections to keep. Older ones are only counted. */
-export const MOST_KEPT = 10_000;
-const LONGEST = 5;
+export const MAX_KEPT_ELECTIONS = 10_000;
+const LONGEST_ELECTIONS_COUNT = 5;
 
 /** Several members observe the same election, which is identified by its term. */
 export class Elections {
@@ -90,11 +90,11 @@ export class Elections {
     const known = this.#kept.get(key);
     this.#kept.set(key, known === undefined ? election : merge(known, election));
     // Trim in batches, because a Map gets slow when its first entries are deleted one by one.
-    if (this.#kept.size >= 2 * MOST_KEPT) this.#trim();
+    if (this.#kept.size >= 2 * MAX_KEPT_ELECTIONS) this.#trim();
   }
 
   #trim(): void {
-    const dropped = [...this.#kept].slice(0, Math.max(0, this.#kept.size - MOST_KEPT));
+    const dropped = [...this.#kept].slice(0, Math.max(0, this.#kept.size - MAX_KEPT_ELECTIONS));
     for (const [key, { from }] of dropped) {
       this.#kept.delete(key);
       count(this.#losses, from);
@@ -120,7 +120,7 @@ export class Elections {
 
 export interface ElectionSummary {
   readonly count: number;
-  /** The newest {@link MOST_KEPT} elections, oldest first. */
+  /** The newest {@link MAX_KEPT_ELECTIONS} elections, oldest first. */
   readonly kept: readonly Election[];
   /** The elections with the longest time without a leader. */
   readonly longest: readonly Election[];
@@ -148,7 +148,7 @@ function longestOf(elections: readonly Election[]): Election[] {
   return elections
     .filter(({ leaderlessMs }) => (leaderlessMs ?? 0) > 0)
     .toSorted((a, b) => b.leaderlessMs! - a.leaderlessMs!)
-    .slice(0, LONGEST);
+    .slice(0, LONGEST_ELECTIONS_COUNT);
 }
 
 function count(counts: Map<string, number>, id: string): void {

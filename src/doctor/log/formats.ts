@@ -7,7 +7,7 @@ export interface Format {
   readonly hint?: string;
 }
 
-const WANTED = 'for example: journalctl -u etcd | etcd-warden doctor --log -';
+const USAGE_HINT = 'for example: journalctl -u etcd | etcd-warden doctor --log -';
 
 /** Formats that are identified by magic bytes at an offset. */
 const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])[] = [
@@ -21,7 +21,7 @@ const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])
 
 /** Identifies files that are not text. */
 export function formatOf(head: Buffer): Format | undefined {
-  if (head.length === 0) return { name: 'an empty file', hint: WANTED };
+  if (head.length === 0) return { name: 'an empty file', hint: USAGE_HINT };
   const known = MAGIC.find(([offset, bytes]) => head.toString('latin1', offset, offset + bytes.length) === bytes);
   if (known !== undefined) return known[2];
   const packed = packedFormat(head);
@@ -53,7 +53,7 @@ const TEXTS: readonly (readonly [pattern: RegExp, format: Format])[] = [
  */
 export function textFormat(sample: string): Format {
   const zeros = sample.split('\0').length - 1;
-  if (zeros > sample.length / 20) return { name: 'binary data', hint: WANTED };
+  if (zeros > sample.length / 20) return { name: 'binary data', hint: USAGE_HINT };
   const known = TEXTS.find(([pattern]) => pattern.test(sample))?.[1] ?? { name: 'text without etcd log lines' };
-  return { hint: WANTED, ...known };
+  return { hint: USAGE_HINT, ...known };
 }

@@ -4,21 +4,21 @@ import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts'
 import type { Fault } from '../../etcd/log/faults.ts';
 
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
-const BEFORE_MS = 15_000;
+const SIGN_WINDOW_BEFORE_MS = 15_000;
 /** A paused member reports the pause only after it has noticed the new leader, and a stopping member closes its connections last. */
-const AFTER_MS = 5_000;
+const SIGN_WINDOW_AFTER_MS = 5_000;
 
 /** `EOF` and refused or reset connections mean that no process holds the other end any more. */
-const ENDED = /EOF|connection refused|connection reset|broken pipe/;
+const CONNECTION_CLOSED = /EOF|connection refused|connection reset|broken pipe/;
 
-export interface SeenFault extends Fault {
+export interface ObservedFault extends Fault {
   /** How often this happened. */
   readonly times: number;
   readonly timeMs: number | undefined;
 }
 
 /** How often this member exchanged requests with members of a different cluster. */
-export interface Strangers {
+export interface ForeignContacts {
   times: number;
   lastMs: number | undefined;
   /** Members of this cluster at whose addresses the other cluster responds. */
@@ -36,7 +36,7 @@ export interface Leaderless {
 }
 
 /** No real cluster has more members. */
-const MOST = 100;
+const MAX_MEMBERS = 100;
 
 export class History {
   id = '';
@@ -47,7 +47,7 @@ export class History {
   dataDir = '';
   walDir = '';
   /** Undefined while the member is healthy. */
-  fault: SeenFault | undefined;
+  fault: ObservedFault | undefined;
   restarts = 0;
   /** How often only this member lost contact with the leader. */
   contactLosses = 0;
@@ -65,13 +65,13 @@ export class History {
   readWaits = 0;
   clock: { readonly peer: string; readonly ms: number; readonly timeMs: number | undefined } | undefined;
   /** Contacts with foreign clusters, by cluster ID. */
-  readonly strangers = new Map<string, Strangers>();
+  readonly foreignContacts = new Map<string, ForeignContacts>();
   /** The members of its own cluster, including itself, as far as the log lists them. */
   readonly listed = new Set<string>();
   /** Why members of its own cluster are unreachable. `ended` means that no process holds the connections any more. */
   readonly unreachable = new Map<string, 'ended' | 'silent'>();
   readonly #elections: Elections;
-  #met = false;
+  #hasPeerContact = false;
   /** Whether the process has started since its last error. */
   #fresh = false;
   #booted = false;
@@ -84,7 +84,7 @@ export class History {
   #endedMs = new Map<string, number>();
   #preVotes = false;
   /** The members that have requested a pre-vote since the last election. */
-  readonly #askers = new Set<string>();
+  readonly #preVoteRequesters = new Set<string>();
   #last: Election | undefined;
 
   constructor(elections: Elections) {
@@ -98,10 +98,10 @@ export class History {
   }
 
   /** Whether the member is in contact with members of its own cluster. Returns `unknown` if the log does not list them. */
-  get company(): 'met' | 'alone' | 'unknown' {
+  get peerContact(): 'met' | 'alone' | 'unknown' {
     const others = [...this.listed].some((id) => id !== this.id);
     // A leader must have received votes from other members.
-    if (this.#met || (others && this.leadership === 'leader')) return 'met';
+    if (this.#hasPeerContact || (others && this.leadership === 'leader')) return 'met';
     return this.listed.size > 0 ? 'alone' : 'unknown';
   }
 
@@ -123,9 +123,9 @@ export class History {
   /** The new process may belong to a different cluster. */
   #start(): void {
     this.#fresh = true;
-    this.#met = false;
+    this.#hasPeerContact = false;
     this.listed.clear();
-    this.strangers.clear();
+    this.foreignContacts.clear();
     this.unreachable.clear();
   }
 
@@ -147,29 +147,29 @@ export class History {
         return this.#restart();
       case 'campaign':
         this.#campaignMs ??= timeMs;
-        return this.#miss(timeMs);
+        return this.#markLeaderless(timeMs);
       case 'no-leader':
-        return this.#miss(timeMs);
+        return this.#markLeaderless(timeMs);
       case 'ordered':
       case 'transfer':
-        return this.#sign({ handedOver: true }, timeMs);
+        return this.#recordSign({ handedOver: true }, timeMs);
       case 'vote':
         this.#preVotes ||= event.pre;
-        if (event.pre && this.#askers.size < MOST) this.#askers.add(event.by);
-        if (event.refused) this.#sign({ disturbedBy: event.by }, timeMs);
+        if (event.pre && this.#preVoteRequesters.size < MAX_MEMBERS) this.#preVoteRequesters.add(event.by);
+        if (event.refused) this.#recordSign({ disturbedBy: event.by }, timeMs);
         return;
       case 'stopping':
         // A stopped follower changes nothing.
-        return this.#leader === this.id ? this.#sign({ stopped: true }, timeMs) : undefined;
+        return this.#leader === this.id ? this.#recordSign({ stopped: true }, timeMs) : undefined;
       case 'stepped-down':
-        return this.#sign({ noQuorum: true }, timeMs);
+        return this.#recordSign({ noQuorum: true }, timeMs);
       case 'late-heartbeat':
         this.blamedDisk += 1;
-        return this.#sign({ lateMs: event.ms }, timeMs);
+        return this.#recordSign({ lateMs: event.ms }, timeMs);
       case 'slow-sync':
         this.slowSyncs += 1;
         this.longestSyncMs = Math.max(this.longestSyncMs, event.ms);
-        return this.#sign({ syncMs: event.ms }, timeMs);
+        return this.#recordSign({ syncMs: event.ms }, timeMs);
       case 'slow-request':
         this.slowRequests += 1;
         this.longestRequestMs = Math.max(this.longestRequestMs, event.ms);
@@ -183,13 +183,14 @@ export class History {
       case 'peer-lost':
         return this.#losePeer(event.peer, event.reason, timeMs);
       case 'peer-back':
-        this.#met = true;
+        this.#hasPeerContact = true;
         this.unreachable.delete(event.peer);
         // The peer has the correct data again, or its address was fixed.
-        for (const [theirs, { peers }] of this.strangers) if (peers.delete(event.peer) && peers.size === 0) this.strangers.delete(theirs);
+        for (const [theirs, { peers }] of this.foreignContacts)
+          if (peers.delete(event.peer) && peers.size === 0) this.foreignContacts.delete(theirs);
         return;
       case 'other-cluster':
-        return this.#stranger(event, timeMs);
+        return this.#recordForeignContact(event, timeMs);
       case 'serving':
         this.fault = undefined;
         return;
@@ -216,41 +217,46 @@ export class History {
     };
   }
 
-  #miss(timeMs: number | undefined): void {
+  #markLeaderless(timeMs: number | undefined): void {
     if (timeMs === undefined) return;
     const { from, sinceMs, untilMs } = this.leaderless ?? { from: this.#lost?.from ?? this.#leader, sinceMs: timeMs, untilMs: timeMs };
     // Without raft's lines, the log does not show the end of a leaderless period.
-    const same = this.#lost !== undefined || isWithin(untilMs, timeMs, BEFORE_MS);
+    const same = this.#lost !== undefined || isWithin(untilMs, timeMs, SIGN_WINDOW_BEFORE_MS);
     this.leaderless = { from, sinceMs: same ? sinceMs : timeMs, untilMs: timeMs };
   }
 
-  #sign(sign: Signs, timeMs: number | undefined): void {
+  #recordSign(sign: Signs, timeMs: number | undefined): void {
     const last = this.#last;
     // The old leader may log its own delays after the election.
-    if (last !== undefined && last.from === this.id && isWithin(last.timeMs, timeMs, AFTER_MS) && sign.disturbedBy === undefined) {
+    if (
+      last !== undefined &&
+      last.from === this.id &&
+      isWithin(last.timeMs, timeMs, SIGN_WINDOW_AFTER_MS) &&
+      sign.disturbedBy === undefined
+    ) {
       if (sign.stopped !== true && sign.handedOver !== true) Object.assign(last.signs, longest(last.signs, sign));
     }
-    if (this.#signsMs !== undefined && !isWithin(this.#signsMs, timeMs, BEFORE_MS))
+    if (this.#signsMs !== undefined && !isWithin(this.#signsMs, timeMs, SIGN_WINDOW_BEFORE_MS))
       this.#signs = this.#signs.restarted === true ? { restarted: true } : {};
     this.#signs = longest(this.#signs, sign);
     this.#signsMs = timeMs;
   }
 
   #losePeer(peer: string, reason: string, timeMs: number | undefined): void {
-    const ended = ENDED.test(reason);
+    const ended = CONNECTION_CLOSED.test(reason);
     // etcd reports a closed connection in several lines, some without a reason.
-    if ((reason !== '' || !this.unreachable.has(peer)) && this.unreachable.size < MOST)
+    if ((reason !== '' || !this.unreachable.has(peer)) && this.unreachable.size < MAX_MEMBERS)
       this.unreachable.set(peer, ended ? 'ended' : 'silent');
     if (!ended) return;
-    if (timeMs !== undefined && !this.#endedMs.has(peer) && this.#endedMs.size < MOST) this.#endedMs.set(peer, timeMs);
+    if (timeMs !== undefined && !this.#endedMs.has(peer) && this.#endedMs.size < MAX_MEMBERS) this.#endedMs.set(peer, timeMs);
     const last = this.#last;
-    if (last?.from === peer && isWithin(last.timeMs, timeMs, AFTER_MS)) last.signs.ended = true;
+    if (last?.from === peer && isWithin(last.timeMs, timeMs, SIGN_WINDOW_AFTER_MS)) last.signs.ended = true;
   }
 
   #lose(from: string, timeMs: number | undefined): void {
     this.#lost = { from, timeMs };
     this.#leader = from;
-    this.#miss(timeMs);
+    this.#markLeaderless(timeMs);
   }
 
   #follow({ from, to, term }: LogEvent & { kind: 'leader' }, timeMs: number | undefined): void {
@@ -263,7 +269,7 @@ export class History {
         this.longestContactLossMs = Math.max(this.longestContactLossMs, (timeMs ?? 0) - (this.#lost.timeMs ?? timeMs ?? 0));
       }
     } else if (known || (this.#term === 0 && before !== '')) this.#elect(before, to, term, timeMs);
-    this.#met ||= to !== this.id;
+    this.#hasPeerContact ||= to !== this.id;
     this.leaderless = undefined;
     this.#leader = to;
     this.#term = term;
@@ -272,16 +278,16 @@ export class History {
     this.#signs = {};
     this.#signsMs = undefined;
     this.#endedMs.clear();
-    this.#askers.clear();
+    this.#preVoteRequesters.clear();
   }
 
   #elect(from: string, to: string, term: number, timeMs: number | undefined): void {
-    const fresh = this.#signs.restarted === true || isWithin(this.#signsMs, timeMs, BEFORE_MS);
+    const fresh = this.#signs.restarted === true || isWithin(this.#signsMs, timeMs, SIGN_WINDOW_BEFORE_MS);
     const signs: Signs = fresh ? { ...this.#signs } : {};
     const endedMs = this.#endedMs.get(from);
-    if (endedMs !== undefined && isWithin(endedMs, timeMs, BEFORE_MS)) signs.ended = true;
+    if (endedMs !== undefined && isWithin(endedMs, timeMs, SIGN_WINDOW_BEFORE_MS)) signs.ended = true;
     const known = signs.restarted === true || signs.ended === true || signs.noQuorum === true || from === this.id;
-    if (!known && this.#lost !== undefined && this.#campaignMs === undefined && !this.#askers.has(to)) {
+    if (!known && this.#lost !== undefined && this.#campaignMs === undefined && !this.#preVoteRequesters.has(to)) {
       // With pre-vote enabled, a vote without a preceding pre-vote is the result of a leadership transfer.
       if (this.#preVotes) signs.handedOver = true;
       else signs.voted = true;
@@ -305,24 +311,29 @@ export class History {
     if (timeMs === undefined || this.#lost?.timeMs === undefined || signs.restarted === true) return undefined;
     const noticed = Math.min(this.#lost.timeMs, this.#campaignMs ?? Infinity);
     if (signs.ended === true) return Math.round(timeMs - Math.min(noticed, endedMs ?? noticed));
-    const told = signs.handedOver === true || signs.noQuorum === true || signs.voted === true;
-    return Math.round(timeMs - noticed) + (told ? 0 : (this.electionMs ?? 0));
+    const wasNotified = signs.handedOver === true || signs.noQuorum === true || signs.voted === true;
+    return Math.round(timeMs - noticed) + (wasNotified ? 0 : (this.electionMs ?? 0));
   }
 
-  #stranger({ peer, caller, theirs, ours }: OtherCluster, timeMs: number | undefined): void {
+  #recordForeignContact({ peer, caller, theirs, ours }: OtherCluster, timeMs: number | undefined): void {
     this.cluster ||= ours;
-    const known: Strangers = this.strangers.get(theirs) ?? { times: 0, lastMs: undefined, peers: new Set(), callers: new Set() };
-    if (this.strangers.size >= MOST && known.times === 0) return;
-    this.strangers.set(theirs, known);
+    const known: ForeignContacts = this.foreignContacts.get(theirs) ?? {
+      times: 0,
+      lastMs: undefined,
+      peers: new Set(),
+      callers: new Set(),
+    };
+    if (this.foreignContacts.size >= MAX_MEMBERS && known.times === 0) return;
+    this.foreignContacts.set(theirs, known);
     known.times += 1;
     known.lastMs = timeMs ?? known.lastMs;
-    if (peer !== '' && known.peers.size < MOST) known.peers.add(peer);
-    if (caller !== '' && known.callers.size < MOST) known.callers.add(caller);
+    if (peer !== '' && known.peers.size < MAX_MEMBERS) known.peers.add(peer);
+    if (caller !== '' && known.callers.size < MAX_MEMBERS) known.callers.add(caller);
   }
 }
 
-function isWithin(earlierMs: number | undefined, laterMs: number | undefined, room: number): boolean {
-  return earlierMs !== undefined && laterMs !== undefined && laterMs - earlierMs <= room;
+function isWithin(earlierMs: number | undefined, laterMs: number | undefined, windowMs: number): boolean {
+  return earlierMs !== undefined && laterMs !== undefined && laterMs - earlierMs <= windowMs;
 }
 
 function longest(one: Signs, other: Signs): Signs {

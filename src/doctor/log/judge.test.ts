@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { causeOf, MOST_KEPT } from './elections.ts';
+import { causeOf, MAX_KEPT_ELECTIONS } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
 
 const START = Date.parse('2026-12-21T05:00:00Z');
@@ -154,8 +154,8 @@ describe('a Go panic', () => {
   });
 
   it("repeats etcd's last message, and is not counted twice", async () => {
-    const words = line(1, 'failed to open database', { error: 'invalid database' }).replace('info', 'panic');
-    expect(await codes(words, 'panic: failed to open database', 'go.etcd.io/bbolt.Open(0x1)')).toEqual([
+    const lastMessage = line(1, 'failed to open database', { error: 'invalid database' }).replace('info', 'panic');
+    expect(await codes(lastMessage, 'panic: failed to open database', 'go.etcd.io/bbolt.Open(0x1)')).toEqual([
       ['database-damaged', 'etcd exited at 2026-12-21T05:00:01.000Z: invalid database'],
     ]);
   });
@@ -270,10 +270,14 @@ describe('findings', () => {
 
 it('keeps a bounded number of elections, and counts all', async () => {
   const extra = 500;
-  const many = Array.from({ length: MOST_KEPT + extra }, (_, index) =>
+  const many = Array.from({ length: MAX_KEPT_ELECTIONS + extra }, (_, index) =>
     changes(index, index + 3, A, index % 2 === 0 ? A : B, index % 2 === 0 ? B : A),
   );
   const { elections } = await read(leads(0, 2, A, A), ...many);
-  expect([elections.count, elections.kept.length, elections.kept[0]?.term]).toEqual([MOST_KEPT + extra, MOST_KEPT, extra + 3]);
-  expect(elections.losses.map(({ times }) => times)).toEqual([(MOST_KEPT + extra) / 2, (MOST_KEPT + extra) / 2]);
+  expect([elections.count, elections.kept.length, elections.kept[0]?.term]).toEqual([
+    MAX_KEPT_ELECTIONS + extra,
+    MAX_KEPT_ELECTIONS,
+    extra + 3,
+  ]);
+  expect(elections.losses.map(({ times }) => times)).toEqual([(MAX_KEPT_ELECTIONS + extra) / 2, (MAX_KEPT_ELECTIONS + extra) / 2]);
 });

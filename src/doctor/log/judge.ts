@@ -10,18 +10,18 @@ import type { Names } from './names.ts';
 import { reasonOf } from './words.ts';
 
 /** Matches the etcdHighNumberOfLeaderChanges alert in etcd's own rules. */
-const MANY = { elections: 4, withinMs: 15 * 60_000 };
+const ELECTION_THRESHOLD = { elections: 4, withinMs: 15 * 60_000 };
 /** A foreign member sends several requests a second, so a problem whose last request is older than this is over. */
-const STILL_MS = 10_000;
+const ONGOING_WINDOW_MS = 10_000;
 /** etcd compares the clocks every 30 s. */
-const CLOCK_MS = 60_000;
+const CLOCK_REPORT_MAX_AGE_MS = 60_000;
 /** Replacing the member's data does not fix these faults. */
 const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed'];
 
 /** A note for commands that have neither a configuration file nor an endpoint. */
-export const UNREACHED = 'without a configuration file, add --endpoints with a healthy member';
+export const NO_ENDPOINTS_NOTE = 'without a configuration file, add --endpoints with a healthy member';
 
-export interface Told {
+export interface ParsedLog {
   readonly members: readonly History[];
   readonly names: Names;
   readonly elections: ElectionSummary;
@@ -29,11 +29,18 @@ export interface Told {
   readonly endMs: number | undefined;
 }
 
-export function findingsOf(told: Told): readonly Finding[] {
-  const faults = told.members.flatMap((member) => faultFinding(member, told.names));
-  const others = otherClusters(told);
+export function findingsOf(parsed: ParsedLog): readonly Finding[] {
+  const faults = parsed.members.flatMap((member) => faultFinding(member, parsed.names));
+  const others = otherClusters(parsed);
   const explained = faults.length + others.length > 0;
-  return [...faults, ...others, ...(explained ? [] : leaderless(told)), ...leaderChanges(told), ...slowDisks(told), ...clocks(told)];
+  return [
+    ...faults,
+    ...others,
+    ...(explained ? [] : leaderless(parsed)),
+    ...leaderChanges(parsed),
+    ...slowDisks(parsed),
+    ...clocks(parsed),
+  ];
 }
 
 function faultFinding(member: History, names: Names): Finding[] {
@@ -59,7 +66,7 @@ function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'
   const urls = removed ? names.urlsOf(member.id) : [];
   const command = ['etcd-warden member replace', name === '' ? 'NAME' : quote(name)];
   if (urls.length > 0) command.push(`--peer-urls ${quote(urls.join(','))}`);
-  const folders = [
+  const directories = [
     member.dataDir.startsWith('/') && `--data-dir ${quote(member.dataDir)}`,
     member.dataDir.startsWith('/') && member.walDir.startsWith('/') && `--wal-dir ${quote(member.walDir)}`,
   ].filter((flag) => flag !== false);
@@ -67,24 +74,24 @@ function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'
     {
       title: 'show what is wrong and what would be done',
       commands: [[...command, '--dry-run'].join(' ')],
-      notes: [UNREACHED],
+      notes: [NO_ENDPOINTS_NOTE],
     },
     {
       title: 'replace the member',
-      where: folders.length === 0 ? undefined : name || 'the host of the member',
-      commands: [[...command, '--yes', ...folders].join(' ')],
-      notes: [UNREACHED],
+      where: directories.length === 0 ? undefined : name || 'the host of the member',
+      commands: [[...command, '--yes', ...directories].join(' ')],
+      notes: [NO_ENDPOINTS_NOTE],
     },
   ];
 }
 
-function otherClusters({ members, names, endMs }: Told): Finding[] {
+function otherClusters({ members, names, endMs }: ParsedLog): Finding[] {
   const found = new Map<string, Finding>();
   for (const member of members) {
-    for (const [theirs, { times, lastMs, peers, callers }] of member.strangers) {
-      if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > STILL_MS) continue;
+    for (const [theirs, { times, lastMs, peers, callers }] of member.foreignContacts) {
+      if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > ONGOING_WINDOW_MS) continue;
       const calls = `${times} requests between cluster ${member.cluster || 'of this member'} and cluster ${theirs} were rejected`;
-      for (const finding of strays(member, [...peers], { members, names }, theirs, calls, callers)) {
+      for (const finding of wrongClusterFindings(member, [...peers], { members, names }, theirs, calls, callers)) {
         const key = `${finding.code} ${finding.subject}`;
         if (!found.has(key)) found.set(key, finding);
       }
@@ -97,17 +104,17 @@ function otherClusters({ members, names, endMs }: Told): Finding[] {
 }
 
 /** Decides which side is wrong: the one that has no contact with any member of its own cluster. */
-function strays(
+function wrongClusterFindings(
   member: History,
   peers: readonly string[],
-  { members, names }: Pick<Told, 'members' | 'names'>,
+  { members, names }: Pick<ParsedLog, 'members' | 'names'>,
   theirs: string,
   calls: string,
   callers: ReadonlySet<string>,
 ): Finding[] {
   const own = labelOf(member, names);
   const { leadership } = member;
-  if (peers.length === 0) return called(member, { names, theirs, calls, callers });
+  if (peers.length === 0) return foreignCallerFindings(member, { names, theirs, calls, callers });
   if (leadership !== 'leader' && peers.length > 1) {
     const measured = `${own} has no leader, and ${peers.length} other members belong to cluster ${theirs}: ${calls}`;
     return [{ code: 'other-cluster', subject: own, measured, steps: replaceSteps(member, names, false) }];
@@ -124,18 +131,18 @@ function strays(
 }
 
 /** Members connect only to addresses in their cluster's member list, so the callers consider this member one of theirs. */
-function called(
+function foreignCallerFindings(
   member: History,
   { names, theirs, calls, callers }: { names: Names; theirs: string; calls: string; callers: ReadonlySet<string> },
 ): Finding[] {
   const own = labelOf(member, names);
-  const { company, leadership } = member;
-  if (company === 'met' || (company === 'unknown' && leadership === 'leader'))
+  const { peerContact, leadership } = member;
+  if (peerContact === 'met' || (peerContact === 'unknown' && leadership === 'leader'))
     return [{ code: 'stranger-calls', subject: own, measured: `${calls} by ${own}, whose log this is` }];
   const who = callers.size === 0 ? 'members' : count(callers.size, 'member');
   const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in their cluster`;
   const state =
-    company === 'unknown'
+    peerContact === 'unknown'
       ? 'belongs to a different cluster'
       : leadership === 'leader'
         ? 'is a cluster of its own'
@@ -152,10 +159,10 @@ function undecided(one: string, other: string): string {
 }
 
 /** A single log cannot show why there was no leader. */
-function leaderless({ members, names, endMs = 0 }: Told): Finding[] {
+function leaderless({ members, names, endMs = 0 }: ParsedLog): Finding[] {
   return members.flatMap((member) => {
     const period = member.leaderless;
-    if (period === undefined || period.untilMs === period.sinceMs || endMs - period.untilMs > STILL_MS * 2) return [];
+    if (period === undefined || period.untilMs === period.sinceMs || endMs - period.untilMs > ONGOING_WINDOW_MS * 2) return [];
     const own = labelOf(member, names);
     const others = [...new Set([...member.listed, ...member.unreachable.keys()])]
       .filter((id) => id !== member.id)
@@ -166,24 +173,24 @@ function leaderless({ members, names, endMs = 0 }: Told): Finding[] {
         code: 'leader-missing',
         subject: own,
         measured: `${own} had no leader from ${isoSecond(period.sinceMs)} until the end of the log, ${formatDurationShort(period.untilMs - period.sinceMs)} later${period.from === '' ? '' : `; the previous leader was ${names.label(period.from)}`}`,
-        evidence: silentPeers(member, names),
+        evidence: unreachablePeers(member, names),
         remedy: `Read ${logs} from that time on. They show whether these members stopped, were paused, or have a leader that ${own} cannot reach.`,
       },
     ];
   });
 }
 
-function silentPeers({ unreachable }: History, names: Names): string[] {
-  const those = (wanted: string): string =>
+function unreachablePeers({ unreachable }: History, names: Names): string[] {
+  const labelsWith = (wanted: string): string =>
     [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
-  const [ended, silent] = [those('ended'), those('silent')];
+  const [ended, silent] = [labelsWith('ended'), labelsWith('silent')];
   return [
     ...(ended === '' ? [] : [`the connections to ${ended} were closed or refused: etcd is not running there, or it was restarted`]),
     ...(silent === '' ? [] : [`${silent} did not respond: hung, or cut off by a network partition`]),
   ];
 }
 
-function slowDisks({ members, elections: { kept }, names }: Told): Finding[] {
+function slowDisks({ members, elections: { kept }, names }: ParsedLog): Finding[] {
   return members.flatMap((member) => {
     const { id, slowSyncs, longestSyncMs } = member;
     const elections = kept.filter((election) => election.seenBy === id && election.signs.syncMs !== undefined && !isPlanned(election));
@@ -203,10 +210,10 @@ function isoSecond(ms: number): string {
   return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
 }
 
-function clocks({ members, names, endMs = 0 }: Told): Finding[] {
+function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
   return members.flatMap((member) => {
     const { clock } = member;
-    if (clock === undefined || endMs - (clock.timeMs ?? endMs) > CLOCK_MS) return [];
+    if (clock === undefined || endMs - (clock.timeMs ?? endMs) > CLOCK_REPORT_MAX_AGE_MS) return [];
     const [own, other] = [labelOf(member, names), names.label(clock.peer)];
     return [
       {
@@ -218,10 +225,10 @@ function clocks({ members, names, endMs = 0 }: Told): Finding[] {
   });
 }
 
-function leaderChanges({ elections: { kept, losses }, members, names }: Told): Finding[] {
+function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
   const troubled = kept.filter((election) => !isPlanned(election));
   const worst = busiest(troubled);
-  if (worst.length < MANY.elections) return [];
+  if (worst.length < ELECTION_THRESHOLD.elections) return [];
   const [most] = losses;
   const reasons = Map.groupBy(worst, (election) => `${causeOf(election)} ${election.from}`);
   const evidence = [...reasons]
@@ -245,7 +252,7 @@ function busiest(elections: readonly Election[]): readonly Election[] {
   const timed = elections.filter(({ timeMs }) => timeMs !== undefined);
   let [from, best] = [0, { from: 0, to: 0 }];
   for (const [to, { timeMs }] of timed.entries()) {
-    while (timeMs! - timed[from]!.timeMs! > MANY.withinMs) from += 1;
+    while (timeMs! - timed[from]!.timeMs! > ELECTION_THRESHOLD.withinMs) from += 1;
     if (to + 1 - from > best.to - best.from) best = { from, to: to + 1 };
   }
   return timed.slice(best.from, best.to);

@@ -10,7 +10,7 @@ import { History } from './history.ts';
 import type { Names } from './names.ts';
 
 /** A file with more members is not the log of a real cluster. */
-const MOST = 200;
+const MAX_MEMBERS = 200;
 
 /** A stream of lines: the whole file, or what one host or pod logged. */
 interface Stream {
@@ -50,7 +50,7 @@ export class Members {
     if (event.self !== undefined && event.self !== stream.history.id) this.#identify(stream, event.self);
     if (event.kind === 'member') {
       this.#names.learn(event.id, event.name, event.urls);
-      if (event.id !== '' && stream.history.listed.size < MOST) stream.history.listed.add(event.id);
+      if (event.id !== '' && stream.history.listed.size < MAX_MEMBERS) stream.history.listed.add(event.id);
       return;
     }
     if (event.kind === 'settings' && event.initialCluster !== undefined) this.#names.learnCluster(event.initialCluster);
@@ -76,7 +76,7 @@ export class Members {
   }
 
   #stream(origin: string): Stream {
-    const known = this.#streams.get(origin) ?? (this.#streams.size > MOST ? this.#streams.values().next().value : undefined);
+    const known = this.#streams.get(origin) ?? (this.#streams.size > MAX_MEMBERS ? this.#streams.values().next().value : undefined);
     if (known !== undefined) return known;
     const history = this.#history();
     const stream: Stream = { history, seen: new Set([history]), mixed: false, starting: false };
@@ -86,7 +86,7 @@ export class Members {
 
   #history(): History {
     const history = new History(this.#elections);
-    if (this.#all.size < MOST) this.#all.add(history);
+    if (this.#all.size < MAX_MEMBERS) this.#all.add(history);
     return history;
   }
 
@@ -117,7 +117,7 @@ export class Members {
     else {
       // The line is from a different member, with no process start before it.
       const other = known ?? this.#history();
-      if (known === undefined && this.#byId.size < MOST) this.#byId.set(id, other);
+      if (known === undefined && this.#byId.size < MAX_MEMBERS) this.#byId.set(id, other);
       other.id = id;
       // The member was replaced: it has its old name and a new ID.
       if (stream.starting && !stream.mixed) {

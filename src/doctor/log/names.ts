@@ -1,7 +1,7 @@
 /** Maps hex member IDs to names. Logs show names only when a member starts or joins, so names are resolved at the end. */
 
 /** A file with more members is not the log of a real cluster. */
-const MOST = 1000;
+const MAX_MEMBERS = 1000;
 
 export class Names {
   readonly #names = new Map<string, string>();
@@ -9,16 +9,16 @@ export class Names {
   readonly #byUrl = new Map<string, string>();
 
   learn(id: string, name: string, urls: readonly string[] = []): void {
-    if (id === '' || this.#urls.size > MOST || this.#names.size > MOST) return;
+    if (id === '' || this.#urls.size > MAX_MEMBERS || this.#names.size > MAX_MEMBERS) return;
     if (name !== '') this.#names.set(id, name);
     if (urls.length > 0) this.#urls.set(id, urls);
   }
 
   /** @param text as in --initial-cluster: `m1=http://a:2380,m2=http://b:2380` */
   learnCluster(text: string): void {
-    for (const pair of text.split(',').slice(0, MOST)) {
+    for (const pair of text.split(',').slice(0, MAX_MEMBERS)) {
       const [, name, url] = /^\s*([^=]+)=(\w+:\/\/\S+)$/.exec(pair) ?? [];
-      if (name !== undefined && url !== undefined && this.#byUrl.size < MOST) this.#byUrl.set(url, name);
+      if (name !== undefined && url !== undefined && this.#byUrl.size < MAX_MEMBERS) this.#byUrl.set(url, name);
     }
   }
 

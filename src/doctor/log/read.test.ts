@@ -14,12 +14,12 @@ function sample(name: string): string {
   return readFileSync(join(SAMPLES, `${name}.txt`), 'utf8');
 }
 
-function read(content: string | Buffer, pieceBytes = 10_000): Promise<LogReport> {
+function read(content: string | Buffer, chunkBytes = 10_000): Promise<LogReport> {
   const bytes = Buffer.from(content as string);
-  const pieces = Array.from({ length: Math.ceil(bytes.length / pieceBytes) }, (_, index) =>
-    bytes.subarray(index * pieceBytes, (index + 1) * pieceBytes),
+  const chunks = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, index) =>
+    bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
   );
-  return readLog(Readable.from(pieces), { signal: new AbortController().signal, now: () => NOW });
+  return readLog(Readable.from(chunks), { signal: new AbortController().signal, now: () => NOW });
 }
 
 function timeline({ elections, names }: LogReport): string[] {
@@ -133,7 +133,7 @@ describe('log wrappers and encodings', () => {
   const lines = plain.trimEnd().split('\n');
   const each = (change: (line: string) => string): string => lines.map((line) => `${change(line)}\n`).join('');
   const stamp = '2026-12-21T05:39:20.123456789Z';
-  const carried: Record<string, string | Buffer> = {
+  const wrapped: Record<string, string | Buffer> = {
     'a container runtime': each((line) => `${stamp} stderr F ${line}`),
     Docker: each((line) => JSON.stringify({ log: `${line}\n`, stream: 'stderr', time: stamp })),
     'kubectl with times': each((line) => `${stamp} ${line}`),
@@ -150,8 +150,8 @@ describe('log wrappers and encodings', () => {
     PowerShell: Buffer.from(`\ufeff${plain}`, 'utf16le'),
   };
 
-  it.each(Object.keys(carried))('reads lines from %s', async (name) => {
-    expect(timeline(await read(carried[name]!))).toEqual(timeline(await read(plain)));
+  it.each(Object.keys(wrapped))('reads lines from %s', async (name) => {
+    expect(timeline(await read(wrapped[name]!))).toEqual(timeline(await read(plain)));
   });
 
   it('reads what etcd 3.4 sends to the journal, with the journal timestamps', async () => {

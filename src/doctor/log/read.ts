@@ -40,7 +40,7 @@ export interface LogContext {
  * Reading stops after this much text without an etcd line. A log shared by several services can have more, in which
  * case `grep etcd` helps.
  */
-const PATIENCE_BYTES = 32 * 1024 * 1024;
+const MAX_UNRECOGNIZED_BYTES = 32 * 1024 * 1024;
 const SAMPLE_BYTES = 64 * 1024;
 
 /** @throws WardenError `usage` if the input is not an etcd log */
@@ -51,7 +51,7 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
   const members = new Members(elections, names);
   let [startMs, endMs]: (number | undefined)[] = [];
   let known = false;
-  const see = ({ timeMs }: Entry): void => {
+  const recordTime = ({ timeMs }: Entry): void => {
     if (timeMs === undefined) return;
     startMs = Math.min(startMs ?? Infinity, timeMs);
     endMs = Math.max(endMs ?? 0, timeMs);
@@ -62,36 +62,36 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
     const event = eventOf(entry);
     // The last output of a crashing process has no timestamp.
     if (event !== undefined) members.take(event, { origin: entry.origin, timeMs: entry.timeMs ?? endMs });
-    if (event !== undefined || startMs === undefined) see(entry);
+    if (event !== undefined || startMs === undefined) recordTime(entry);
     known ||= entry.etcd;
   });
   let sample = '';
   let bytes = 0;
   const log = await openLog(input, signal);
-  for await (const piece of log.text) {
+  for await (const chunk of log.text) {
     if (signal.aborted) throw interruption(signal, 'reading the log');
-    if (sample.length < SAMPLE_BYTES) sample += piece.slice(0, SAMPLE_BYTES - sample.length);
-    scanner.feed(piece);
-    bytes += piece.length;
+    if (sample.length < SAMPLE_BYTES) sample += chunk.slice(0, SAMPLE_BYTES - sample.length);
+    scanner.feed(chunk);
+    bytes += chunk.length;
     onBytes?.(bytes);
-    if (!known && bytes > PATIENCE_BYTES) break;
+    if (!known && bytes > MAX_UNRECOGNIZED_BYTES) break;
   }
   scanner.end();
   const last = parseEntry(scanner.last, nowMs);
-  if (last !== undefined) see(last);
+  if (last !== undefined) recordTime(last);
   if (!known) {
     const { name, hint } = textFormat(sample);
     throw usageError(`this is not an etcd log, but ${name}`, hint);
   }
-  const told = { members: members.list(), names, elections: elections.summary(), endMs };
+  const parsed = { members: members.list(), names, elections: elections.summary(), endMs };
   // Member addresses identify names more reliably than the order of lines does.
-  for (const { id, name } of told.members) if (names.nameOf(id) === undefined) names.learn(id, name);
+  for (const { id, name } of parsed.members) if (names.nameOf(id) === undefined) names.learn(id, name);
   const { verdict, findings, gaps } = reportOf('leadership', {
     measured: '',
-    findings: findingsOf(told),
+    findings: findingsOf(parsed),
     gaps: gapsOf(members, log.damage()),
   });
-  return { ...told, verdict, findings, gaps, lines: scanner.lines, startMs };
+  return { ...parsed, verdict, findings, gaps, lines: scanner.lines, startMs };
 }
 
 function gapsOf(members: Members, damage: string | undefined): string[] {

@@ -4,12 +4,12 @@
  */
 
 /** Longer lines are truncated. etcd's longest lines end with a stack trace or a request. */
-const LONGEST_LINE = 64 * 1024;
+const MAX_LINE_LENGTH = 64 * 1024;
 /** The first lines of a file are always reported, because they show its format, its wrapper and its first timestamp. */
 const FIRST_LINES = 50;
 
 /** Prefixes of messages that are irrelevant to elections, indexed by their first character. */
-const DULL: ReadonlyMap<number, readonly string[]> = byFirst([
+const NOISE_PREFIXES: ReadonlyMap<number, readonly string[]> = byFirst([
   'trace[',
   'rejected connection',
   'finished scheduled compaction',
@@ -53,14 +53,14 @@ const SPACE = 32;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
-function byFirst(beginnings: readonly string[]): ReadonlyMap<number, readonly string[]> {
-  return Map.groupBy(beginnings, (beginning) => beginning.charCodeAt(0));
+function byFirst(prefixes: readonly string[]): ReadonlyMap<number, readonly string[]> {
+  return Map.groupBy(prefixes, (prefix) => prefix.charCodeAt(0));
 }
 
 export class LineScanner {
   readonly #take: (line: string) => void;
   #rest = '';
-  #cut = false;
+  #truncated = false;
   #lines = 0;
   #last = '';
 
@@ -78,20 +78,20 @@ export class LineScanner {
     return this.#last;
   }
 
-  feed(piece: string): void {
-    const end = piece.lastIndexOf('\n');
+  feed(chunk: string): void {
+    const end = chunk.lastIndexOf('\n');
     if (end === -1) {
-      this.#keep(piece);
+      this.#keep(chunk);
       return;
     }
     let from = 0;
-    if (this.#rest !== '' || this.#cut) {
-      from = piece.indexOf('\n') + 1;
-      this.#keep(piece.slice(0, from - 1));
+    if (this.#rest !== '' || this.#truncated) {
+      from = chunk.indexOf('\n') + 1;
+      this.#keep(chunk.slice(0, from - 1));
       this.#finish();
     }
-    this.#scan(piece, from, end + 1);
-    this.#keep(piece.slice(end + 1));
+    this.#scan(chunk, from, end + 1);
+    this.#keep(chunk.slice(end + 1));
   }
 
   /** Reports a final line that has no line break. */
@@ -100,15 +100,15 @@ export class LineScanner {
   }
 
   #keep(part: string): void {
-    const room = LONGEST_LINE - this.#rest.length;
-    this.#cut ||= part.length > room;
-    if (room > 0) this.#rest += part.slice(0, room);
+    const remaining = MAX_LINE_LENGTH - this.#rest.length;
+    this.#truncated ||= part.length > remaining;
+    if (remaining > 0) this.#rest += part.slice(0, remaining);
   }
 
   #finish(): void {
     const line = this.#rest;
     this.#rest = '';
-    this.#cut = false;
+    this.#truncated = false;
     this.#scan(`${line}\n`, 0, line.length + 1);
   }
 
@@ -121,18 +121,18 @@ export class LineScanner {
       const end = text.indexOf('\n', start);
       if (field < start) field = positionOf(text, 'msg', start);
       this.#lines += 1;
-      let dull: boolean;
-      if (field < end) dull = isDullField(text, field);
+      let noise: boolean;
+      if (field < end) noise = isNoiseField(text, field);
       else {
         if (bar < start) bar = positionOf(text, ' | ', start);
-        dull = isDullText(text, start, bar, end);
+        noise = isNoiseText(text, start, bar, end);
       }
-      if (!dull || this.#lines <= FIRST_LINES) this.#take(text.slice(start, Math.min(end, start + LONGEST_LINE)));
+      if (!noise || this.#lines <= FIRST_LINES) this.#take(text.slice(start, Math.min(end, start + MAX_LINE_LENGTH)));
       last = start;
       start = end + 1;
     }
     // Copy the line, because a slice would keep the whole chunk in memory.
-    if (from < to) this.#last = Buffer.from(text.slice(last, Math.min(to - 1, last + LONGEST_LINE)), 'latin1').toString('latin1');
+    if (from < to) this.#last = Buffer.from(text.slice(last, Math.min(to - 1, last + MAX_LINE_LENGTH)), 'latin1').toString('latin1');
   }
 }
 
@@ -142,37 +142,37 @@ function positionOf(text: string, marker: string, from: number): number {
 }
 
 /** @param at the position of `msg` in `"msg":"` or, inside another JSON string, `\"msg\":\"`. A space can follow the colon. */
-function isDullField(text: string, at: number): boolean {
+function isNoiseField(text: string, at: number): boolean {
   const escaped = text.charCodeAt(at + 3) === BACKSLASH;
   if (!escaped && text.charCodeAt(at + 3) !== QUOTE) return false;
   const value = at + (escaped ? 6 : 5);
   const message = value + (text.charCodeAt(value) === SPACE ? 1 : 0) + (escaped ? 2 : 1);
-  if (!text.startsWith(SLOW, message)) return isDull(text, message);
+  if (!text.startsWith(SLOW, message)) return isNoise(text, message);
   const took = text.slice(message + SLOW.length, message + SLOW.length + SLOW_GAP).search(/\d/);
   return took !== -1 && isShort(text, message + SLOW.length + took);
 }
 
 /** @param bar the position of capnslog's ` | ` separator */
-function isDullText(text: string, start: number, bar: number, end: number): boolean {
+function isNoiseText(text: string, start: number, bar: number, end: number): boolean {
   // `raft2026/12/21 05:41:47 INFO: ` always has the same length.
-  if (text.startsWith('raft2', start)) return isDull(text, start + 30);
+  if (text.startsWith('raft2', start)) return isNoise(text, start + 30);
   if (bar > end) return false;
   const last = text.charCodeAt(end - 1) === 13 ? end - 1 : end;
-  return text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length) || isDull(text, bar + 3);
+  return text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length) || isNoise(text, bar + 3);
 }
 
-function isDull(text: string, at: number): boolean {
-  const beginnings = DULL.get(text.charCodeAt(at));
-  if (beginnings !== undefined) for (const beginning of beginnings) if (text.startsWith(beginning, at)) return true;
+function isNoise(text: string, at: number): boolean {
+  const prefixes = NOISE_PREFIXES.get(text.charCodeAt(at));
+  if (prefixes !== undefined) for (const prefix of prefixes) if (text.startsWith(prefix, at)) return true;
   // raft's lines start with the member ID.
-  for (const space of [at + 16, at + 15]) if (text.charCodeAt(space) === SPACE) return isDullVote(text, space + 1);
+  for (const space of [at + 16, at + 15]) if (text.charCodeAt(space) === SPACE) return isNoiseVote(text, space + 1);
   return false;
 }
 
 /** Most lines of an election report individual votes. */
-function isDullVote(text: string, at: number): boolean {
+function isNoiseVote(text: string, at: number): boolean {
   if (text.startsWith('[logterm: ', at)) return text.startsWith('] sent Msg', text.indexOf(']', at));
-  return VOTES.some((beginning) => text.startsWith(beginning, at));
+  return VOTES.some((prefix) => text.startsWith(prefix, at));
 }
 
 /** Whether a Go duration is below a second, such as `123.4ms`. That is an unusual delay, but not a stall. */

@@ -2,9 +2,9 @@
 import { formatBytes } from '../../config/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { labelOf } from '../../etcd/view.ts';
-import { CHANGE_MS, type Condition, RESTART_MS, type Sight } from './types.ts';
+import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
-export function versions({ view }: Sight): Condition[] {
+export function versions({ view }: MembersObservation): Condition[] {
   const groups = Map.groupBy(
     view.members.flatMap((member) => (member.status === undefined ? [] : [{ name: labelOf(member), version: member.status.version }])),
     ({ version }) => version,
@@ -17,7 +17,7 @@ export function versions({ view }: Sight): Condition[] {
   return [
     {
       key: `versions ${oldest}`,
-      normalMs: CHANGE_MS,
+      graceMs: CHANGE_GRACE_MS,
       finding: {
         code: 'mixed-versions',
         measured: sorted.map(([version, members]) => `${members.map(({ name }) => name).join(', ')}: etcd ${version}`).join('; '),
@@ -27,9 +27,9 @@ export function versions({ view }: Sight): Condition[] {
   ];
 }
 
-export function quotas({ view, figures }: Sight): Condition[] {
+export function quotas({ view, samples }: MembersObservation): Condition[] {
   const known = view.members.flatMap((member) => {
-    const bytes = figures.get(hex(member.id))?.quotaBytes ?? member.status?.dbSizeQuota;
+    const bytes = samples.get(hex(member.id))?.quotaBytes ?? member.status?.dbSizeQuota;
     return bytes === undefined ? [] : [{ name: labelOf(member), bytes: bytes < 0 ? Infinity : bytes }];
   });
   const groups = [...Map.groupBy(known, ({ bytes }) => bytes)].toSorted(([a], [b]) => a - b);
@@ -39,7 +39,7 @@ export function quotas({ view, figures }: Sight): Condition[] {
   return [
     {
       key: 'quotas',
-      normalMs: CHANGE_MS,
+      graceMs: CHANGE_GRACE_MS,
       finding: {
         code: 'quotas-differ',
         measured: groups.map(([bytes, members]) => `${members.map(({ name }) => name).join(', ')}: ${text(bytes)}`).join('; '),
@@ -51,19 +51,19 @@ export function quotas({ view, figures }: Sight): Condition[] {
 }
 
 /** Beyond this lag, the member rejects writes with "too many requests" (maxGapBetweenApplyAndCommitIndex in etcdserver). */
-const LAG = 5_000n;
+const MAX_APPLY_LAG = 5_000n;
 
-export function lags({ view }: Sight): Condition[] {
+export function lags({ view }: MembersObservation): Condition[] {
   // Some members are queried only after an unreachable member has timed out. The others have moved on in the meantime,
   // so only the member's own log is comparable.
   const isSlow = view.members.some(({ error }) => error !== undefined);
   return view.members.flatMap((member): Condition[] => {
     const { learner, id, status } = member;
     const lag = isSlow && status !== undefined ? status.raftIndex - status.raftAppliedIndex : member.lag;
-    if (lag === undefined || lag <= LAG || learner) return [];
+    if (lag === undefined || lag <= MAX_APPLY_LAG || learner) return [];
     const name = labelOf(member);
     const measured = `${name} has applied ${lag} fewer raft entries than ${isSlow ? 'it has received' : 'the most advanced member has received'}`;
-    return [{ key: `lag ${hex(id)}`, normalMs: RESTART_MS, finding: { code: 'member-behind', subject: name, measured } }];
+    return [{ key: `lag ${hex(id)}`, graceMs: RESTART_GRACE_MS, finding: { code: 'member-behind', subject: name, measured } }];
   });
 }
 
@@ -74,9 +74,9 @@ export function lags({ view }: Sight): Condition[] {
  */
 const SKEW_MS = 2_000;
 
-export function clocks({ view, figures }: Sight): Condition[] {
+export function clocks({ view, samples }: MembersObservation): Condition[] {
   const known = view.members.flatMap((member) => {
-    const aheadMs = figures.get(hex(member.id))?.clockAheadMs;
+    const aheadMs = samples.get(hex(member.id))?.clockAheadMs;
     return aheadMs === undefined ? [] : [{ name: labelOf(member), aheadMs }];
   });
   const [first] = known;
@@ -97,5 +97,5 @@ export function clocks({ view, figures }: Sight): Condition[] {
 function skew(name: string, aheadMs: number, reference: string): Condition {
   const seconds = Math.round(Math.abs(aheadMs) / 1000);
   const measured = `the clock of ${name} is ${seconds} s ${aheadMs > 0 ? 'ahead of' : 'behind'} ${reference}`;
-  return { key: `clock ${name}`, normalMs: 0, finding: { code: 'clock-skew', subject: name, measured } };
+  return { key: `clock ${name}`, graceMs: 0, finding: { code: 'clock-skew', subject: name, measured } };
 }

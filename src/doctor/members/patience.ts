@@ -2,10 +2,10 @@
 import type { Condition } from './types.ts';
 
 /** When each condition was first observed, in ms since the Unix epoch, by condition key. */
-export type Since = Readonly<Record<string, number>>;
+export type FirstSeen = Readonly<Record<string, number>>;
 
 /** @param value the state of an earlier doctor run, which may have any shape */
-export function readSince(value: unknown): Since {
+export function parseFirstSeen(value: unknown): FirstSeen {
   return Object.fromEntries(
     Object.entries(Object(value) as Readonly<Record<string, unknown>>).filter((entry): entry is [string, number] =>
       Number.isFinite(entry[1]),
@@ -13,10 +13,10 @@ export function readSince(value: unknown): Since {
   );
 }
 
-export function sinceOf(conditions: readonly Condition[], before: Since, nowMs: number): Since {
+export function firstSeenOf(conditions: readonly Condition[], before: FirstSeen, nowMs: number): FirstSeen {
   return Object.fromEntries(conditions.map(({ key }) => [key, Math.min(before[key] ?? nowMs, nowMs)]));
 }
 
-export function lasting(conditions: readonly Condition[], since: Since, nowMs: number): Condition[] {
-  return conditions.filter(({ key, normalMs }) => nowMs - (since[key] ?? nowMs) >= normalMs);
+export function pastGracePeriod(conditions: readonly Condition[], since: FirstSeen, nowMs: number): Condition[] {
+  return conditions.filter(({ key, graceMs }) => nowMs - (since[key] ?? nowMs) >= graceMs);
 }

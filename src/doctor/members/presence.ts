@@ -6,10 +6,10 @@ import { labelOf } from '../../etcd/view.ts';
 import { majority, MAX_LAG, votersOf } from '../../etcd/voters.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
-import { CHANGE_MS, type Condition, RESTART_MS, type Sight } from './types.ts';
+import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
 /** Reports failed voters. Without quorum only that is reported, because other findings would distract. */
-export function absences({ view }: Sight): Condition[] {
+export function absences({ view }: MembersObservation): Condition[] {
   const voters = votersOf(view);
   const missing = voters.filter((member) => !isPresent(member, view));
   // If quorum is unknown, the gaps of the check name the voters to query.
@@ -19,8 +19,8 @@ export function absences({ view }: Sight): Condition[] {
   // A majority is healthy, even if it does not respond to this host.
   const left =
     spare < 0
-      ? `${answeringText(view)} here, but the cluster has quorum: check the network between this host and the members`
-      : `${answeringText(view)}, ${majority(voters.length)} are needed: ${tolerance}`;
+      ? `${respondingText(view)} here, but the cluster has quorum: check the network between this host and the members`
+      : `${respondingText(view)}, ${majority(voters.length)} are needed: ${tolerance}`;
   const conditions = missing.filter(({ started }) => !started).map((member) => unstarted(member, left, spare));
   // A member with a foreign etcd at its address has a finding of its own.
   const down = missing.filter((member) => member.started && strayOf(member, view) === undefined);
@@ -30,7 +30,7 @@ export function absences({ view }: Sight): Condition[] {
   return [
     {
       key: `down ${names}`,
-      normalMs: RESTART_MS,
+      graceMs: RESTART_GRACE_MS,
       finding: {
         code: spare === 0 ? 'no-spare-member' : 'member-down',
         subject: names,
@@ -53,39 +53,39 @@ export function absences({ view }: Sight): Condition[] {
 
 function noQuorum(view: ClusterView): Condition {
   const voters = votersOf(view);
-  const silent = voters.filter(({ reachable }) => !reachable);
+  const unreachable = voters.filter(({ reachable }) => !reachable);
   const needed = majority(voters.length);
   const measured =
-    voters.length - silent.length >= needed
-      ? `${answeringText(view)}, but they do not agree on a leader: check the network between them`
-      : `${answeringText(view)}, and ${needed} are needed`;
+    voters.length - unreachable.length >= needed
+      ? `${respondingText(view)}, but they do not agree on a leader: check the network between them`
+      : `${respondingText(view)}, and ${needed} are needed`;
   return {
     key: 'no-quorum',
-    normalMs: 0,
+    graceMs: 0,
     finding: {
       code: 'no-quorum',
       measured,
-      evidence: silent.map(whyMissing),
+      evidence: unreachable.map(whyMissing),
     },
   };
 }
 
 /** Returns a summary such as `2 of 3 voters respond`. */
-export function answeringText(view: Pick<ClusterView, 'members' | 'quorum' | 'strays'>): string {
+export function respondingText(view: Pick<ClusterView, 'members' | 'quorum' | 'strays'>): string {
   const voters = votersOf(view);
   const unknown = voters.filter((member) => isUnknown(member, view)).length;
-  const answering = voters.filter((member) => member.reachable && (!view.quorum || member.error === undefined)).length;
+  const responding = voters.filter((member) => member.reachable && (!view.quorum || member.error === undefined)).length;
   const rest = unknown === 0 ? '' : `, ${unknown} cannot be queried from this host`;
-  return `${answering} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${answering === 1 ? 'responds' : 'respond'}${rest}`;
+  return `${responding} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${responding === 1 ? 'responds' : 'respond'}${rest}`;
 }
 
 /** With these errors, the member responded but rejected etcd-warden. The certificates check reports the details. */
-const REFUSALS = new Set(['tls-failed', 'login-failed', 'permission-denied']);
+const REJECTION_CODES = new Set(['tls-failed', 'login-failed', 'permission-denied']);
 
 /** Nothing is known about a member that has no address reachable from this host, or that rejects etcd-warden's credentials. */
 export function isUnknown(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
   const { reachable, askedAt, started, error } = member;
-  return !reachable && started && (askedAt === undefined ? strayOf(member, view) === undefined : REFUSALS.has(error?.code ?? ''));
+  return !reachable && started && (askedAt === undefined ? strayOf(member, view) === undefined : REJECTION_CODES.has(error?.code ?? ''));
 }
 
 function isPresent(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
@@ -109,7 +109,7 @@ function unstarted(member: Member, left: string, spare: number): Condition {
   const id = hex(member.id);
   return {
     key: `unstarted ${id}`,
-    normalMs: RESTART_MS,
+    graceMs: RESTART_GRACE_MS,
     finding: {
       code: spare === 0 && !member.learner ? 'no-spare-member' : 'member-unstarted',
       subject: id,
@@ -120,7 +120,7 @@ function unstarted(member: Member, left: string, spare: number): Condition {
 }
 
 /** Reports learners that were never promoted, and an even number of voters. */
-export function composition({ view }: Sight): Condition[] {
+export function composition({ view }: MembersObservation): Condition[] {
   const learners = view.members.filter(({ learner }) => learner);
   const voters = votersOf(view);
   // A learner with no address reachable from this host was not queried, and may be healthy.
@@ -137,7 +137,7 @@ export function composition({ view }: Sight): Condition[] {
           : `is ${member.lag} raft entries behind`;
     return {
       key: `learner ${hex(member.id)}`,
-      normalMs: CHANGE_MS,
+      graceMs: CHANGE_GRACE_MS,
       // The learner may still be catching up.
       ...(ready || member.lag === undefined ? {} : { needsTime: true }),
       finding: { code: 'learner-left', subject: label, measured: `${label} is still a learner, and ${state}` },
@@ -150,17 +150,17 @@ export function composition({ view }: Sight): Condition[] {
     voters.length === 2
       ? 'the cluster has 2 voters: if either fails, it accepts no writes'
       : `the cluster has ${voters.length} voters and tolerates ${tolerated} failure${tolerated === 1 ? '' : 's'}, as with ${voters.length - 1}`;
-  return [...conditions, { key: 'even', normalMs: CHANGE_MS, finding: { code: 'even-voters', measured } }];
+  return [...conditions, { key: 'even', graceMs: CHANGE_GRACE_MS, finding: { code: 'even-voters', measured } }];
 }
 
-export function strangers({ view }: Sight): Condition[] {
+export function strayConditions({ view }: MembersObservation): Condition[] {
   return view.strays.map((stray) => {
     const { endpoint, memberId, advertisedBy, removed } = stray;
     const key = `stray ${endpoint}`;
     if (removed)
       return {
         key,
-        normalMs: RESTART_MS,
+        graceMs: RESTART_GRACE_MS,
         finding: {
           code: 'removed-member',
           subject: endpoint,
@@ -173,7 +173,7 @@ export function strangers({ view }: Sight): Condition[] {
       };
     return {
       key,
-      normalMs: 0,
+      graceMs: 0,
       finding: {
         ...foreignMember(stray, view),
         ...(advertisedBy === undefined
@@ -190,11 +190,11 @@ export function strangers({ view }: Sight): Condition[] {
 }
 
 /** Reports endpoints that belong to no member. While a member is down, such an endpoint may be an alias of that member. */
-export function deadEndpoints({ view }: Sight): Condition[] {
+export function deadEndpoints({ view }: MembersObservation): Condition[] {
   if (view.members.some(({ reachable }) => !reachable)) return [];
   return view.silent.map(({ endpoint, error }) => ({
     key: `silent ${endpoint}`,
-    normalMs: RESTART_MS,
+    graceMs: RESTART_GRACE_MS,
     finding: {
       code: 'endpoint-silent',
       subject: endpoint,
@@ -216,7 +216,7 @@ function foreignMember(stray: Stray, view: ClusterView): Finding {
   return {
     code: 'foreign-member',
     subject: stray.advertisedBy ?? stray.endpoint,
-    measured: `${foreignText(stray, view)}; ${answeringText(view)}`,
+    measured: `${foreignText(stray, view)}; ${respondingText(view)}`,
   };
 }
 

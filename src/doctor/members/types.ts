@@ -1,13 +1,13 @@
 import type { ClusterView } from '../../etcd/types.ts';
-import type { Figures } from '../figures.ts';
+import type { MetricsSample } from '../figures.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
 
 /** The input for evaluating the members. */
-export interface Sight {
+export interface MembersObservation {
   readonly view: ClusterView;
   /** Metrics samples by hex member ID. Members without a sample are omitted. */
-  readonly figures: ReadonlyMap<string, Pick<Figures, 'quotaBytes' | 'clockAheadMs'>>;
+  readonly samples: ReadonlyMap<string, Pick<MetricsSample, 'quotaBytes' | 'clockAheadMs'>>;
 }
 
 export interface Condition {
@@ -18,7 +18,7 @@ export interface Condition {
    * The grace period: restarts, additions and upgrades cause the same condition for this long, so a scheduled run
    * reports it only afterward.
    */
-  readonly normalMs: number;
+  readonly graceMs: number;
   /** Set if only its duration distinguishes the condition from a change in progress. A single probe does not report it. */
   readonly needsTime?: true;
   /** The etcd settings that fix the condition. */
@@ -27,6 +27,6 @@ export interface Condition {
 
 const MINUTE_MS = 60_000;
 /** The grace period for a host restart. With a 15-minute schedule, a condition is reported when it is observed twice. */
-export const RESTART_MS = 10 * MINUTE_MS;
+export const RESTART_GRACE_MS = 10 * MINUTE_MS;
 /** The grace period for an upgrade or a member replacement. */
-export const CHANGE_MS = 24 * 60 * MINUTE_MS;
+export const CHANGE_GRACE_MS = 24 * 60 * MINUTE_MS;

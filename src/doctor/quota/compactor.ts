@@ -20,7 +20,7 @@ export function compactorOf(state: ClusterState, maintenance: ClusterConfig['mai
   return reasons.some(({ rule }) => UNCLEAR.has(rule)) ? undefined : 'none';
 }
 
-const LATELY_MS = 86_400_000;
+const RECENT_ACTIVITY_MS = 86_400_000;
 
 /** Whether a daemon maintains the cluster: this daemon, or one that has recently left traces. */
 export function isMaintained(
@@ -30,5 +30,5 @@ export function isMaintained(
 ): boolean {
   if (!enabled || compaction === 'off') return false;
   const traces = [sampledMs, state.past.compaction?.atMs, ...Object.values(state.past.defrags).map(({ atMs }) => atMs)];
-  return by === 'schedule' || traces.some((atMs) => atMs !== undefined && state.nowMs - atMs < LATELY_MS);
+  return by === 'schedule' || traces.some((atMs) => atMs !== undefined && state.nowMs - atMs < RECENT_ACTIVITY_MS);
 }

@@ -1,5 +1,5 @@
 /** Determines what uses the space in the database, from the key index of the newest backup. */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { isImported, type Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -8,30 +8,30 @@ import { openCopies } from '../../inspect/copies.ts';
 import { openKeyIndex } from '../../inspect/index/open.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
 import type { StoredBackups } from '../stored.ts';
-import type { Scene } from '../types.ts';
+import type { CheckContext } from '../types.ts';
 import type { Contents } from './types.ts';
 
-const SHOWN = 4;
+const MAX_SHOWN_PREFIXES = 4;
 /** The index of a million keys is about 30 MB. */
-const LONGEST_MS = 30_000;
+const INDEX_READ_TIMEOUT_MS = 30_000;
 
 /**
  * Reads an index only if the cached result is for a different backup.
  * @returns undefined if no backup of this cluster has a readable index
  * @throws only when the signal aborts
  */
-export async function contentsOf(scene: Scene): Promise<Contents | undefined> {
-  const { memory, newestBackup, stored, context } = scene;
+export async function loadContents(checkContext: CheckContext): Promise<Contents | undefined> {
+  const { state, newestBackup, stored, context } = checkContext;
   const { signal, logger } = context;
-  const known = memory.learned.quota;
-  if (known !== undefined && known.backup === newestBackup) return remembered(known.value);
+  const known = state.learned.quota;
+  if (known !== undefined && known.backup === newestBackup) return parseCached(known.value);
   try {
     const found = await stored.read();
-    const backup = found && newestOf(found, scene);
+    const backup = found && newestOf(found, checkContext);
     if (found === undefined || backup === undefined) return undefined;
-    if (known?.backup === backup.id) return remembered(known.value);
-    const contents = await readContents(backup, found, scene);
-    memory.learned.quota = { backup: backup.id, value: contents ?? null };
+    if (known?.backup === backup.id) return parseCached(known.value);
+    const contents = await readContents(backup, found, checkContext);
+    state.learned.quota = { backup: backup.id, value: contents ?? null };
     return contents;
   } catch (error) {
     signal.throwIfAborted();
@@ -41,14 +41,14 @@ export async function contentsOf(scene: Scene): Promise<Contents | undefined> {
 }
 
 /** Backups of an earlier cluster are irrelevant to this one. */
-function newestOf({ catalog }: StoredBackups, { view }: Scene): Backup | undefined {
+function newestOf({ catalog }: StoredBackups, { view }: CheckContext): Backup | undefined {
   const clusterId = hex(view.clusterId);
   return catalog.backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged' && backup.manifest.clusterId === clusterId);
 }
 
-async function readContents(backup: Backup, { stores }: StoredBackups, { cluster, context }: Scene): Promise<Contents | undefined> {
-  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(LONGEST_MS)]);
-  const identities = await identityFor(cluster);
+async function readContents(backup: Backup, { stores }: StoredBackups, { cluster, context }: CheckContext): Promise<Contents | undefined> {
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(INDEX_READ_TIMEOUT_MS)]);
+  const identities = await loadIdentities(cluster);
   const snapshot = await openCopies(backup, { stores, identities, signal });
   try {
     const directory = await openKeyIndex(snapshot, { identities, signal });
@@ -63,7 +63,7 @@ async function readContents(backup: Backup, { stores }: StoredBackups, { cluster
         atMs: backup.asOfMs,
         liveBytes: total.liveBytes,
         historyBytes: total.historyBytes,
-        prefixes: prefixes.slice(0, SHOWN).map(({ prefix, liveBytes, historyBytes }) => ({
+        prefixes: prefixes.slice(0, MAX_SHOWN_PREFIXES).map(({ prefix, liveBytes, historyBytes }) => ({
           prefix: displayPrefix(prefix),
           bytes: liveBytes + historyBytes,
         })),
@@ -80,11 +80,11 @@ const readShape = record<Contents>({
   atMs: integer,
   liveBytes: integer,
   historyBytes: integer,
-  prefixes: list(record<Contents['prefixes'][number]>({ prefix: text, bytes: integer }), SHOWN),
+  prefixes: list(record<Contents['prefixes'][number]>({ prefix: text, bytes: integer }), MAX_SHOWN_PREFIXES),
 });
 
 /** The cached result may have been written by a different etcd-warden version. */
-function remembered(value: unknown): Contents | undefined {
+function parseCached(value: unknown): Contents | undefined {
   try {
     return readShape(value, '');
   } catch {

@@ -1,14 +1,14 @@
 /** Builds the input for evaluating the quota from a maintenance probe of the members. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
-import type { MaintenanceReport, Outlook } from '../../maintenance/status.ts';
+import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { compactorOf, isMaintained } from './compactor.ts';
 import type { QuotaFacts } from './types.ts';
 
 export function quotaFacts(
-  { sight: { state }, plan, samples }: Pick<MaintenanceReport, 'sight' | 'plan' | 'samples'>,
+  { observation: { state }, plan, samples }: Pick<MaintenanceReport, 'observation' | 'plan' | 'samples'>,
   maintenance: ClusterConfig['maintenance'],
-  { by, outlook }: { readonly by: 'hand' | 'schedule'; readonly outlook: Outlook | undefined },
+  { by, outlook }: { readonly by: 'hand' | 'schedule'; readonly outlook: QuotaForecast | undefined },
 ): QuotaFacts {
   return {
     state,

@@ -3,7 +3,7 @@ import { clusterOf, fullCluster, MIB, POLICY } from '../../../test/support/plann
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
-import { isGuessed, judgeQuota, LIMITS } from './judge.ts';
+import { isGuessed, evaluateQuota, LIMITS } from './judge.ts';
 import { raisedQuota } from './room.ts';
 import type { Contents, QuotaFacts } from './types.ts';
 
@@ -33,8 +33,8 @@ function contents(historyBytes: number, nowMs = facts(1, 1).state.nowMs): Conten
   return { atMs: nowMs - 2 * 3_600_000, liveBytes: 100 * MIB, historyBytes, prefixes };
 }
 
-const codes = (given: QuotaFacts): string[] => judgeQuota(given).map(({ code }) => code);
-const first = (given: QuotaFacts) => judgeQuota(given)[0]!;
+const codes = (given: QuotaFacts): string[] => evaluateQuota(given).map(({ code }) => code);
+const first = (given: QuotaFacts) => evaluateQuota(given)[0]!;
 const outlook = (days: number): QuotaFacts['outlook'] => ({
   member: 'm2',
   bytesPerDay: 100 * MIB,
@@ -65,8 +65,8 @@ describe('the quota', () => {
         'largest prefixes in the backup from 2h ago: /registry/events/ 900 MiB',
       ],
       before: [
-        { title: 'compact the history: it frees up to 500 MiB inside the file', words: ['compact', '--keep', '10000', '--yes'] },
-        { title: 'defragment: the file of m1 shrinks by up to 1.75 GiB', words: ['defrag', '--all', '--yes'] },
+        { title: 'compact the history: it frees up to 500 MiB inside the file', args: ['compact', '--keep', '10000', '--yes'] },
+        { title: 'defragment: the file of m1 shrinks by up to 1.75 GiB', args: ['defrag', '--all', '--yes'] },
       ],
     });
   });
@@ -77,7 +77,7 @@ describe('the quota', () => {
     const found = first({ ...all, state: { ...all.state, members, revision: 12n, compactRevision: 11n } });
     expect(found).toMatchObject({
       code: 'quota-near',
-      before: [{ title: 'defragment: the file of m2 shrinks by up to 19.0 MiB', words: ['defrag', '--member', 'm2', '--yes'] }],
+      before: [{ title: 'defragment: the file of m2 shrinks by up to 19.0 MiB', args: ['defrag', '--member', 'm2', '--yes'] }],
     });
   });
 
@@ -98,7 +98,7 @@ describe('the quota', () => {
   test('is raised only after a compaction if the history may fill it', () => {
     const found = first(facts(1800, 1790));
     expect(found.remedy).toMatch(/^free space with the first commands below; if the database stays full, delete keys/);
-    expect(found.before!.map(({ words }) => words[0])).toEqual(['compact', 'defrag']);
+    expect(found.before!.map(({ args }) => args[0])).toEqual(['compact', 'defrag']);
     expect(found.change).toHaveLength(1);
   });
 
@@ -107,7 +107,7 @@ describe('the quota', () => {
     expect(codes(facts(1800, 1790, history))).toEqual([]);
     const found = first(facts(1800, 1790, { ...history, compactor: 'none' }));
     expect(found.code).toBe('no-compaction');
-    expect(found.before!.map(({ words }) => words[0])).toEqual(['compact', 'defrag']);
+    expect(found.before!.map(({ args }) => args[0])).toEqual(['compact', 'defrag']);
   });
 
   test('is not given a compaction that would have no effect', () => {
@@ -130,7 +130,7 @@ describe('the quota', () => {
         ...(number === 3 ? { reachable: false, readMs: undefined } : {}),
       }),
     });
-    expect(first(facts(1, 1, { state, contents: contents(500 * MIB) })).before!.map(({ words }) => words[0])).toEqual(['compact']);
+    expect(first(facts(1, 1, { state, contents: contents(500 * MIB) })).before!.map(({ args }) => args[0])).toEqual(['compact']);
   });
 
   test('is not evaluated if it is only a guess', () => {
@@ -154,7 +154,7 @@ describe('NOSPACE', () => {
     const state = { ...fullCluster(3), live: { keys: 5, bytes: 200 * MIB, whole: true } };
     expect(first(facts(1, 1, { state }))).toMatchObject({
       code: 'no-space',
-      before: [{ words: ['defrag', '--all', '--yes', '--no-coordinate'] }],
+      before: [{ args: ['defrag', '--all', '--yes', '--no-coordinate'] }],
     });
   });
 
@@ -165,7 +165,7 @@ describe('NOSPACE', () => {
     expect(found.evidence).toContain('largest prefixes in the live data: /bad/ 1.76 GiB');
     const down = (number: number): Partial<MemberState> => (number === 3 ? { reachable: false, stopped: true, readMs: undefined } : {});
     const without = first(facts(1, 1, { state: fullCluster(3, { each: down }) }));
-    expect(without.before).toMatchObject([{ words: ['defrag', '--all', '--yes', '--degraded', '--no-coordinate'] }]);
+    expect(without.before).toMatchObject([{ args: ['defrag', '--all', '--yes', '--degraded', '--no-coordinate'] }]);
     const apart = first(facts(1, 1, { state: fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }) }));
     expect(apart.remedy).toMatch(/^m1 has different data: proved: find and replace the corrupt member/);
   });
@@ -175,7 +175,7 @@ describe('NOSPACE', () => {
     expect(first(facts(1, 1, { state }))).toMatchObject({
       before: [],
       change: [{ value: String(4 * GIB) }],
-      after: [{ words: ['disarm', '--yes', '--no-coordinate'] }],
+      after: [{ args: ['disarm', '--yes', '--no-coordinate'] }],
     });
   });
 });

@@ -5,7 +5,7 @@ import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf }
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import { remedyOf } from './remedy.ts';
-import { isArmed, RECOMMENDED_QUOTA, roomOf, type Room } from './room.ts';
+import { hasNospaceAlarm, RECOMMENDED_QUOTA, reclaimableOf, type ReclaimableSpace } from './room.ts';
 import type { QuotaFacts, QuotaFinding } from './types.ts';
 
 /** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
@@ -16,7 +16,7 @@ const COMPACTION_SHARE = 0.1;
 /** With these findings, the database will soon reject writes, or already does. */
 export const IN_DANGER: ReadonlySet<FindingCode> = new Set<FindingCode>(['no-space', 'quota-near', 'quota-soon', 'full-of-data']);
 
-export function judgeQuota(facts: QuotaFacts): QuotaFinding[] {
+export function evaluateQuota(facts: QuotaFacts): QuotaFinding[] {
   return [...space(facts), ...compaction(facts), ...largeQuota(facts)];
 }
 
@@ -29,7 +29,7 @@ export function fullest({ members }: QuotaFacts['state']): MemberState | undefin
 /** Whether the member did not report its quota and is near or above etcd's default. The real quota may then be larger. */
 export function isGuessed({ state, policy }: Pick<QuotaFacts, 'state' | 'policy'>): boolean {
   const member = fullest(state);
-  return !isArmed(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
+  return !hasNospaceAlarm(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
 }
 
 /** Returns at most one finding, because all of them have the same remedies. */
@@ -40,7 +40,7 @@ function space(facts: QuotaFacts): QuotaFinding[] {
   const sizes = sizesOf(member);
   const share = quotaShareOf(sizes);
   const leftMs = outlook?.reachedMs === undefined ? Infinity : outlook.reachedMs - state.nowMs;
-  const code = isArmed(state)
+  const code = hasNospaceAlarm(state)
     ? 'no-space'
     : share > LIMITS.near
       ? 'quota-near'
@@ -53,7 +53,7 @@ function space(facts: QuotaFacts): QuotaFinding[] {
             : undefined;
   if (code === undefined) return [];
   const subject = code === 'quota-soon' ? (state.members.find(({ name }) => name === outlook?.member) ?? member) : member;
-  const room = roomOf(subject, facts);
+  const reclaimable = reclaimableOf(subject, facts);
   const forecast = forecastText(facts);
   const used = usedText(subject);
   return [
@@ -61,15 +61,15 @@ function space(facts: QuotaFacts): QuotaFinding[] {
       code,
       subject: subject.name,
       measured: code === 'quota-soon' && forecast !== undefined ? `${used}, and ${forecast}` : used,
-      evidence: [...(forecast === undefined || code === 'quota-soon' ? [] : [forecast]), ...evidenceOf(subject, room, facts)],
-      ...remedyOf(subject, room, facts),
+      evidence: [...(forecast === undefined || code === 'quota-soon' ? [] : [forecast]), ...evidenceOf(subject, reclaimable, facts)],
+      ...remedyOf(subject, reclaimable, facts),
     },
   ];
 }
 
 /** Returns the size in use without the history that a compaction removes, as far as that is known. */
 function liveBytes(member: MemberState, facts: QuotaFacts): number {
-  return member.dbSizeInUse - (roomOf(member, facts).history ?? 0);
+  return member.dbSizeInUse - (reclaimableOf(member, facts).history ?? 0);
 }
 
 export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): string {
@@ -78,10 +78,10 @@ export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): str
     : `${name} uses ${shareText(quotaShareOf({ dbSize, dbSizeInUse, quotaBytes: quota.bytes }))} of its quota of ${formatBytes(quota.bytes)}`;
 }
 
-const FAR_MS = 365 * 86_400_000;
+const FORECAST_HORIZON_MS = 365 * 86_400_000;
 
 export function forecastText({ outlook, state }: Pick<QuotaFacts, 'outlook' | 'state'>): string | undefined {
-  if (outlook?.reachedMs === undefined || outlook.reachedMs - state.nowMs > FAR_MS) return undefined;
+  if (outlook?.reachedMs === undefined || outlook.reachedMs - state.nowMs > FORECAST_HORIZON_MS) return undefined;
   const { member, bytesPerDay, reachedMs } = outlook;
   const left = reachedMs <= state.nowMs ? 'now' : `in ${formatDurationShort(reachedMs - state.nowMs)}`;
   return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
@@ -89,7 +89,7 @@ export function forecastText({ outlook, state }: Pick<QuotaFacts, 'outlook' | 's
 
 function evidenceOf(
   { name }: MemberState,
-  { free, history }: Room,
+  { free, history }: ReclaimableSpace,
   { contents, plan, maintained, state, policy, writer }: QuotaFacts,
 ): string[] {
   const refusal = plan.complete ? undefined : plan.refusals[0]?.message;
@@ -116,7 +116,7 @@ function compaction(facts: QuotaFacts): QuotaFinding[] {
   if (member === undefined || compactor !== 'none' || maintained || quotaShareOf(sizesOf(member)) < COMPACTION_SHARE) return [];
   const changes = state.revision - (state.compactRevision ?? 0n);
   const size = contents === undefined ? '' : `, which take ${formatBytes(contents.historyBytes)}`;
-  const { before = [] } = quotaShareOf(sizesOf(member)) > LIMITS.full ? remedyOf(member, roomOf(member, facts), facts) : {};
+  const { before = [] } = quotaShareOf(sizesOf(member)) > LIMITS.full ? remedyOf(member, reclaimableOf(member, facts), facts) : {};
   return [
     {
       code: 'no-compaction',

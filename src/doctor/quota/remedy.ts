@@ -1,49 +1,49 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
 import { formatBytes } from '../../config/units.ts';
-import { isNearQuota, isRelieved, sizesOf } from '../../maintenance/planner/thresholds.ts';
+import { isNearQuota, isRelievedByDefrag, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
-import { CURE, type HandWork, hasEffect, wayOutOfNoSpace, wordsOf } from '../../maintenance/planner/way-out.ts';
-import { isArmed, raisedQuota, RECOMMENDED_QUOTA, type Room } from './room.ts';
+import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/way-out.ts';
+import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './room.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
 
 type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'after'>;
 
-export function remedyOf(member: MemberState, room: Room, facts: QuotaFacts): Remedy {
-  return isArmed(facts.state) ? cure(member, room, facts) : precaution(member, room, facts);
+export function remedyOf(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
+  return hasNospaceAlarm(facts.state) ? nospaceRecovery(member, reclaimable, facts) : precaution(member, reclaimable, facts);
 }
 
-function precaution(member: MemberState, room: Room, facts: QuotaFacts): Remedy {
-  const { free, history, full } = room;
-  const before = freeing(member, room, facts);
-  if (full && member.quota.bytes !== undefined) return { before, ...largerQuota(member, room, facts, before.length > 0) };
+function precaution(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
+  const { free, history, full } = reclaimable;
+  const before = reclaimSteps(member, reclaimable, facts);
+  if (full && member.quota.bytes !== undefined) return { before, ...largerQuota(member, reclaimable, facts, before.length > 0) };
   if (before.length === 0) return {};
   return { before, remedy: `free ${history === undefined ? 'space' : `up to ${formatBytes(free + history)}`} with the commands below` };
 }
 
 /** The maintenance rules decide how to recover from NOSPACE, as they do for `status` and the daemon. */
-function cure(member: MemberState, room: Room, facts: QuotaFacts): Remedy {
-  const way = wayOutOfNoSpace(facts.state, facts.policy);
-  if (way.kind === 'command') {
-    const { free, history } = room;
+function nospaceRecovery(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
+  const recovery = recoveryAdviceOf(facts.state, facts.policy);
+  if (recovery.kind === 'command') {
+    const { free, history } = reclaimable;
     const gain = history === undefined ? '' : `: the file of ${member.name} shrinks by up to ${formatBytes(free + history)}`;
-    const pause = way.degraded ? '; a member is down, so the whole cluster may pause briefly' : '';
+    const pause = recovery.degraded ? '; a member is down, so the whole cluster may pause briefly' : '';
     return {
-      before: [{ title: `compact, defragment and disarm NOSPACE${gain}${pause}`, words: way.words }],
+      before: [{ title: `compact, defragment and disarm NOSPACE${gain}${pause}`, args: recovery.args }],
       remedy: 'free space with the command below',
     };
   }
-  if (way.kind !== 'decision') return {};
-  const { message, hint } = way.refusals[0] ?? {};
-  if (way.decision !== 'space' || member.quota.bytes === undefined)
+  if (recovery.kind !== 'decision') return {};
+  const { message, hint } = recovery.refusals[0] ?? {};
+  if (recovery.decision !== 'space' || member.quota.bytes === undefined)
     return message === undefined ? {} : { remedy: `${message}${hint === undefined ? '' : `: ${hint}`}` };
   return {
     before: [],
-    ...largerQuota(member, room, facts, false),
-    after: [{ title: 'disarm NOSPACE', words: ['disarm', '--yes', '--no-coordinate'] }],
+    ...largerQuota(member, reclaimable, facts, false),
+    after: [{ title: 'disarm NOSPACE', args: ['disarm', '--yes', '--no-coordinate'] }],
   };
 }
 
-function largerQuota(member: MemberState, { history }: Room, { policy }: QuotaFacts, isLast: boolean): Remedy {
+function largerQuota(member: MemberState, { history }: ReclaimableSpace, { policy }: QuotaFacts, isLast: boolean): Remedy {
   const current = member.quota.bytes ?? 0;
   const raised = raisedQuota(current, member.dbSizeInUse - (history ?? 0), policy);
   const first = isLast ? 'free space with the first commands below; if the database stays full, ' : '';
@@ -55,31 +55,36 @@ function largerQuota(member: MemberState, { history }: Room, { policy }: QuotaFa
 }
 
 /** Without a daemon, the age of revisions is unknown, so retention is by count. With large values, a few revisions can fill a database. */
-const KEPT = [10_000, 1_000, 100, 10];
+const KEPT_REVISIONS = [10_000, 1_000, 100, 10];
 
 /** Selects the members that are near their quota. Others would be blocked for no benefit. */
-function defragmentation({ id }: MemberState, { state, policy }: QuotaFacts): HandWork {
+function defragmentation({ id }: MemberState, { state, policy }: QuotaFacts): ManualWork {
   const due = state.members.filter((member) => member.id === id || (member.reachable && isNearQuota(sizesOf(member), policy)));
-  return due.length === state.members.length ? CURE : { ...CURE, members: due.filter(({ voter }) => voter).map((member) => member.id) };
+  return due.length === state.members.length
+    ? RECOVERY
+    : { ...RECOVERY, members: due.filter(({ voter }) => voter).map((member) => member.id) };
 }
 
 /** Returns only commands that have an effect now. */
-function freeing(member: MemberState, { free, history }: Room, facts: QuotaFacts): WardenStep[] {
+function reclaimSteps(member: MemberState, { free, history }: ReclaimableSpace, facts: QuotaFacts): WardenStep[] {
   const { state, policy } = facts;
   const { name } = member;
   const rolling = defragmentation(member, facts);
-  const isWorth = (bytes: number): boolean => bytes >= policy.minGain || isRelieved(sizesOf(member), policy);
-  const step = (work: HandWork, title: string): WardenStep[] =>
-    hasEffect(work, state, policy) ? [{ title, words: wordsOf(work, state) }] : [];
+  const isWorthwhile = (bytes: number): boolean => bytes >= policy.minGain || isRelievedByDefrag(sizesOf(member), policy);
+  const step = (work: ManualWork, title: string): WardenStep[] =>
+    hasEffect(work, state, policy) ? [{ title, args: argsOf(work, state) }] : [];
   const compaction = (title: string): WardenStep[] =>
-    KEPT.map((revisions) => step({ kind: 'compact', keep: { revisions }, yes: true }, title)).find(({ length }) => length > 0) ?? [];
+    KEPT_REVISIONS.map((revisions) => step({ kind: 'compact', keep: { revisions }, yes: true }, title)).find(({ length }) => length > 0) ??
+    [];
   if (history === undefined) {
     const compacted = compaction('compact the history');
     if (compacted.length > 0) return [...compacted, ...step(rolling, 'defragment to reclaim the space that the compaction freed')];
-    return isWorth(free) ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free)}`) : [];
+    return isWorthwhile(free) ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free)}`) : [];
   }
   return [
     ...(history >= policy.minGain ? compaction(`compact the history: it frees up to ${formatBytes(history)} inside the file`) : []),
-    ...(isWorth(free + history) ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free + history)}`) : []),
+    ...(isWorthwhile(free + history)
+      ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free + history)}`)
+      : []),
   ];
 }

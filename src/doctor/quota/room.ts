@@ -7,11 +7,11 @@ import type { QuotaFacts } from './types.ts';
 export const RECOMMENDED_QUOTA = 8 * 1024 ** 3;
 const GIB = 1024 ** 3;
 
-export function isArmed({ alarms }: QuotaFacts['state']): boolean {
+export function hasNospaceAlarm({ alarms }: QuotaFacts['state']): boolean {
   return alarms.some(({ type }) => type === 'NOSPACE');
 }
 
-export interface Room {
+export interface ReclaimableSpace {
   /** The bytes that a defragmentation frees now. */
   readonly free: number;
   /** The bytes that a compaction frees for a subsequent defragmentation. Undefined if unknown. */
@@ -20,7 +20,10 @@ export interface Room {
   readonly full: boolean;
 }
 
-export function roomOf(member: MemberState, facts: Pick<QuotaFacts, 'state' | 'contents' | 'compactor' | 'policy'>): Room {
+export function reclaimableOf(
+  member: MemberState,
+  facts: Pick<QuotaFacts, 'state' | 'contents' | 'compactor' | 'policy'>,
+): ReclaimableSpace {
   const history = historyOf(member, facts);
   return {
     free: freeBytes(member),

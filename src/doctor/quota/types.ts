@@ -1,5 +1,5 @@
 import type { ClusterState, Plan, Policy } from '../../maintenance/planner/types.ts';
-import type { Outlook } from '../../maintenance/status.ts';
+import type { QuotaForecast } from '../../maintenance/status.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
 
@@ -17,7 +17,7 @@ export interface Contents {
 export interface QuotaFacts {
   readonly state: ClusterState;
   readonly policy: Policy;
-  readonly outlook: Outlook | undefined;
+  readonly outlook: QuotaForecast | undefined;
   /** Undefined if no backup has a readable key index, or the index was not needed. */
   readonly contents: Contents | undefined;
   /** A sentence about the largest writer, if the quota is at risk. */
@@ -41,5 +41,5 @@ export interface QuotaFinding extends Omit<Finding, 'steps'> {
 
 export interface WardenStep {
   readonly title: string;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
 }

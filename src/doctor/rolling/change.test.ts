@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
-import { seen, sightOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
 import type { JobContext } from '../../context.ts';
 import type { NewSetting } from '../../platform/settings.ts';
-import { type Machine, TABLE } from '../../platform/table.ts';
-import { machineOf } from './machine.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
+import { detectHostSetup } from './machine.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../test/fixtures');
 const QUOTA = { flag: 'quota-backend-bytes', value: '4294967296' };
@@ -30,25 +30,26 @@ async function file(path: string, content: string): Promise<void> {
 const text = (path: string): Promise<string> => readFile(join(root, path), 'utf8');
 
 /** The member is at 127.0.0.1, so that the platform of this host is detected. */
-function machine(platform: 'auto' | 'k3s' = 'auto', peerUrls = ['http://127.0.0.1:2380']): Promise<Machine> {
+function detectHost(platform: 'auto' | 'k3s' = 'auto', peerUrls = ['http://127.0.0.1:2380']): Promise<MemberHost> {
   const cluster = clusterConfig();
-  return machineOf(
+  return detectHostSetup(
     {
       cluster: { ...cluster, restore: { ...cluster.restore, platform } },
-      view: sightOf([seen(1n, { peerUrls })]),
+      view: clusterViewOf([memberView(1n, { peerUrls })]),
       context: { signal: new AbortController().signal } as JobContext,
     },
     root,
   );
 }
 
-const changeCommands = (at: Machine, settings: readonly NewSetting[]): readonly string[] => TABLE[at.platform].change?.(settings, at) ?? [];
+const changeCommands = (at: MemberHost, settings: readonly NewSetting[]): readonly string[] =>
+  PLATFORM_TABLE[at.platform].change?.(settings, at) ?? [];
 
 /**
  * Runs the commands that change files, under the test's root directory.
  * @returns the remaining commands
  */
-function carryOut(commands: readonly string[]): string[] {
+function applyEdits(commands: readonly string[]): string[] {
   const edits = /^(sed|echo|printf|mkdir|test|mv) /;
   const script = commands.filter((line) => edits.test(line)).map((line) => line.replaceAll(/(?<= )\/(?=etc|lib)/g, `${root}/`));
   execFileSync('sh', ['-ec', script.join('\n')]);
@@ -60,7 +61,7 @@ describe('a setting of a systemd unit', () => {
     await file(UNIT, '[Service]\nEnvironmentFile=-/etc/default/%p\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n');
     await file(ENVIRONMENT, '# ETCD_QUOTA_BACKEND_BYTES=1\nETCD_QUOTA_BACKEND_BYTES="2"\nETCD_NAME=m1');
     for (let time = 0; time < 2; time += 1)
-      expect(carryOut(changeCommands(await machine(), [QUOTA, COMPACTION]))).toEqual(['systemctl restart etcd']);
+      expect(applyEdits(changeCommands(await detectHost(), [QUOTA, COMPACTION]))).toEqual(['systemctl restart etcd']);
     expect(await text(ENVIRONMENT)).toBe(
       '# ETCD_QUOTA_BACKEND_BYTES=1\nETCD_NAME=m1\nETCD_QUOTA_BACKEND_BYTES=4294967296\nETCD_AUTO_COMPACTION_RETENTION=1h\n',
     );
@@ -71,7 +72,7 @@ describe('a setting of a systemd unit', () => {
     await file(UNIT, unit('--quota-backend-bytes 2147483648'));
     await file(ENVIRONMENT, 'ETCD_NAME=m1\n');
     await mkdir(join(root, 'etc/systemd/system'), { recursive: true });
-    expect(carryOut(changeCommands(await machine(), [QUOTA]))).toEqual(['systemctl daemon-reload', 'systemctl restart etcd']);
+    expect(applyEdits(changeCommands(await detectHost(), [QUOTA]))).toEqual(['systemctl daemon-reload', 'systemctl restart etcd']);
     expect(await text('etc/systemd/system/etcd.service')).toBe(unit('--quota-backend-bytes=4294967296'));
     expect(await text(UNIT)).toContain('2147483648');
   });
@@ -79,14 +80,14 @@ describe('a setting of a systemd unit', () => {
   test('stays a flag in the arguments of an environment file', async () => {
     await file(UNIT, '[Service]\nEnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n');
     await file(ENVIRONMENT, 'DAEMON_ARGS="--name m1 --quota-backend-bytes=1"\n');
-    expect(carryOut(changeCommands(await machine(), [QUOTA]))).toEqual(['systemctl restart etcd']);
+    expect(applyEdits(changeCommands(await detectHost(), [QUOTA]))).toEqual(['systemctl restart etcd']);
     expect(await text(ENVIRONMENT)).toBe('DAEMON_ARGS="--name m1 --quota-backend-bytes=4294967296"\n');
   });
 
   test('goes to the configuration file, because etcd then ignores all other sources', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --config-file /etc/etcd/etcd.conf.yml\n');
     await file('etc/etcd/etcd.conf.yml', 'name: m1\nquota-backend-bytes: 0\npeer-transport-security:\n  auto-tls: true');
-    expect(carryOut(changeCommands(await machine(), [QUOTA]))).toEqual(['systemctl restart etcd']);
+    expect(applyEdits(changeCommands(await detectHost(), [QUOTA]))).toEqual(['systemctl restart etcd']);
     expect(await text('etc/etcd/etcd.conf.yml')).toBe(
       'name: m1\npeer-transport-security:\n  auto-tls: true\nquota-backend-bytes: 4294967296\n',
     );
@@ -94,7 +95,10 @@ describe('a setting of a systemd unit', () => {
 
   test('changes an environment variable of the unit, or adds one in a drop-in', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nEnvironment="ETCD_QUOTA_BACKEND_BYTES=1"\nExecStart=/usr/bin/etcd\n');
-    expect(carryOut(changeCommands(await machine(), [QUOTA, COMPACTION]))).toEqual(['systemctl daemon-reload', 'systemctl restart etcd']);
+    expect(applyEdits(changeCommands(await detectHost(), [QUOTA, COMPACTION]))).toEqual([
+      'systemctl daemon-reload',
+      'systemctl restart etcd',
+    ]);
     expect(await text('etc/systemd/system/etcd.service')).toContain('Environment="ETCD_QUOTA_BACKEND_BYTES=4294967296"\n');
     expect(await text('etc/systemd/system/etcd.service.d/auto-compaction-retention.conf')).toBe(
       '[Service]\nEnvironment=ETCD_AUTO_COMPACTION_RETENTION=1h\n',
@@ -103,7 +107,7 @@ describe('a setting of a systemd unit', () => {
 
   test('is edited manually if the value is on a separate line', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --quota-backend-bytes \\\n  1\n');
-    expect(changeCommands(await machine(), [QUOTA])[0]).toBe('systemctl edit --full etcd');
+    expect(changeCommands(await detectHost(), [QUOTA])[0]).toBe('systemctl edit --full etcd');
   });
 });
 
@@ -113,9 +117,9 @@ test.each(['v1.31.14/etcd', 'v1.37.2/etcd-joined'])(
     const before = await readFile(join(FIXTURES, `kubeadm-${name}.yaml`), 'utf8');
     await file('etc/kubernetes/manifests/etcd.yaml', before);
     for (let time = 0; time < 2; time += 1) {
-      const commands = changeCommands(await machine(), [QUOTA]);
+      const commands = changeCommands(await detectHost(), [QUOTA]);
       expect(commands.findIndex((line) => line.startsWith('sed'))).toBeGreaterThan(commands.findIndex((line) => line.startsWith('until')));
-      carryOut(commands);
+      applyEdits(commands);
     }
     const after = await text('etc/kubernetes/manifests/etcd.yaml');
     expect(after).toBe(before.replace('    - etcd\n', '    - etcd\n    - --quota-backend-bytes=4294967296\n'));
@@ -127,7 +131,7 @@ test.each([
   ['k3s', 'k3s'],
 ] as const)('%s gets an etcd argument in addition to those in its configuration', async (platform, unit) => {
   await file(`etc/rancher/${platform}/config.yaml`, 'token: x\n');
-  const rest = carryOut(changeCommands(await machine(), [QUOTA]));
+  const rest = applyEdits(changeCommands(await detectHost(), [QUOTA]));
   expect(rest[0]).toBe(`systemctl restart ${unit}`);
   expect(await text(`etc/rancher/${platform}/config.yaml.d/zz-etcd-quota-backend-bytes.yaml`)).toBe(
     'etcd-arg+:\n- quota-backend-bytes=4294967296\n',
@@ -135,16 +139,16 @@ test.each([
 });
 
 test('members whose peer URLs name pods run in a StatefulSet, which Kubernetes rolls out automatically', async () => {
-  const at = await machine('auto', ['http://etcd-0.etcd-headless.prod.svc.cluster.local:2380']);
+  const at = await detectHost('auto', ['http://etcd-0.etcd-headless.prod.svc.cluster.local:2380']);
   expect(at).toEqual({ platform: 'statefulset', unit: 'prod/etcd' });
-  expect(TABLE.statefulset.changeAll?.([[QUOTA]], at)).toMatchObject([
+  expect(PLATFORM_TABLE.statefulset.changeAll?.([[QUOTA]], at)).toMatchObject([
     { commands: ['kubectl -n prod edit statefulset etcd', 'kubectl -n prod rollout status statefulset etcd'] },
   ]);
 });
 
 test('the platform of a host without a member is ignored, unless the platform is configured', async () => {
   await file('etc/rancher/rke2/config.yaml', '');
-  expect(await machine()).toEqual({ platform: 'rke2' });
-  expect(await machine('auto', ['http://192.0.2.7:2380'])).toEqual({ platform: 'plain' });
-  expect(await machine('k3s', ['http://192.0.2.7:2380'])).toEqual({ platform: 'k3s' });
+  expect(await detectHost()).toEqual({ platform: 'rke2' });
+  expect(await detectHost('auto', ['http://192.0.2.7:2380'])).toEqual({ platform: 'plain' });
+  expect(await detectHost('k3s', ['http://192.0.2.7:2380'])).toEqual({ platform: 'k3s' });
 });

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
-import { seen, sightOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
 import type { JobContext } from '../../context.ts';
-import type { Machine } from '../../platform/table.ts';
+import type { MemberHost } from '../../platform/table.ts';
 import { rollingSteps, type RollingPlan } from './steps.ts';
 
-const THREE = sightOf([seen(1n), seen(2n), seen(3n)]);
+const THREE = clusterViewOf([memberView(1n), memberView(2n), memberView(3n)]);
 const QUOTA = [{ flag: 'quota-backend-bytes', value: '4294967296' }];
 
-function steps(part: Partial<Omit<RollingPlan, 'machine'>> & { readonly on?: Machine['platform'] } = {}) {
+function steps(part: Partial<Omit<RollingPlan, 'host'>> & { readonly on?: MemberHost['platform'] } = {}) {
   const { on = 'plain', ...changes } = part;
-  const machine: Machine = on === 'systemd' ? { platform: on, unit: 'etcd', files: [] } : { platform: on };
+  const host: MemberHost = on === 'systemd' ? { platform: on, unit: 'etcd', files: [] } : { platform: on };
   const cluster = clusterConfig();
   const context = { config: daemonConfig('/state', [cluster]) } as JobContext;
-  return rollingSteps({ cluster, context, view: THREE, machine, rounds: [QUOTA], ...changes });
+  return rollingSteps({ cluster, context, view: THREE, host, rounds: [QUOTA], ...changes });
 }
 
 /** Lists the changed members and the leadership transfers, in order. */
@@ -51,12 +51,12 @@ describe('a rolling change', () => {
   });
 
   test('starts with a member that is down, because no other member may be restarted until it is back', () => {
-    const view = sightOf([seen(1n), seen(2n), seen(3n, { is: 'down' }), seen(4n, { learner: true })]);
+    const view = clusterViewOf([memberView(1n), memberView(2n), memberView(3n, { is: 'down' }), memberView(4n, { learner: true })]);
     expect(order(steps({ view }))).toEqual(['m3', 'm4', 'm2', 'transfer leadership to m2', 'm1']);
   });
 
   test.each([1, 2])('warns that writes stop if %i voters cannot tolerate a restart', (count) => {
-    const view = sightOf([seen(1n), seen(2n)].slice(0, count));
+    const view = clusterViewOf([memberView(1n), memberView(2n)].slice(0, count));
     const restarts = steps({ view }).filter(({ title }) => title.startsWith('restart'));
     expect(restarts).toHaveLength(count);
     expect(restarts[0]!.title).toBe('restart etcd with these settings; the cluster accepts no writes until it is back');
@@ -69,7 +69,7 @@ describe('a rolling change', () => {
   });
 
   test("transfers leadership with the platform's certificates", () => {
-    const move = (on: Machine['platform']) => steps({ on }).find(({ title }) => title.startsWith('transfer'));
+    const move = (on: MemberHost['platform']) => steps({ on }).find(({ title }) => title.startsWith('transfer'));
     expect(move('systemd')).toEqual({
       title: 'transfer leadership to m2',
       commands: ['etcdctl --endpoints=http://10.0.0.1:2379 move-leader 2'],

@@ -6,23 +6,23 @@ import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { type NewSetting, writtenSettings } from '../../platform/settings.ts';
-import { type Machine, TABLE } from '../../platform/table.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
 import { quote } from '../../quote.ts';
 import type { Step } from '../../step.ts';
-import type { Scene } from '../types.ts';
-import { etcdctlCommand, placeOf, wardenCommand, type Reach } from './access.ts';
+import type { CheckContext } from '../types.ts';
+import { etcdctlCommand, locationOf, wardenCommand, type CommandTarget } from './access.ts';
 
-export interface RollingPlan extends Reach, Pick<Scene, 'view'> {
-  readonly machine: Machine;
+export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {
+  readonly host: MemberHost;
   readonly rounds: readonly (readonly NewSetting[])[];
 }
 
 export function rollingSteps(plan: RollingPlan): Step[] {
-  const { machine, view } = plan;
-  const { changeAll, change, keepChange } = TABLE[machine.platform];
+  const { host, view } = plan;
+  const { changeAll, change, keepChange } = PLATFORM_TABLE[host.platform];
   const rounds = plan.rounds.filter(({ length }) => length > 0);
   if (rounds.length === 0) return [];
-  if (changeAll !== undefined) return changeAll(rounds, machine);
+  if (changeAll !== undefined) return changeAll(rounds, host);
   let leader = view.members.find(({ id }) => id === view.leader);
   const steps: Step[] = [];
   for (const settings of rounds) {
@@ -30,7 +30,7 @@ export function rollingSteps(plan: RollingPlan): Step[] {
     for (const member of inOrder(view.members, leader)) {
       const successor = member === leader ? successorOf(member, view.members) : undefined;
       if (successor !== undefined) {
-        steps.push(handOver(member, successor, plan));
+        steps.push(transferLeadershipStep(member, successor, plan));
         leader = successor;
       }
       steps.push(changeStep(member, settings, plan), checkStep(plan));
@@ -50,31 +50,31 @@ function successorOf(leader: Member, members: readonly Member[]): Member | undef
   return voters.find(({ readMs }) => readMs !== undefined) ?? voters[0];
 }
 
-function changeStep(member: Member, settings: readonly NewSetting[], { machine, view }: RollingPlan): Step {
-  const { change } = TABLE[machine.platform];
+function changeStep(member: Member, settings: readonly NewSetting[], { host, view }: RollingPlan): Step {
+  const { change } = PLATFORM_TABLE[host.platform];
   const what = change === undefined ? 'restart etcd with these settings' : `set ${assignments(settings)} and restart etcd`;
   const stops = view.voters <= 2 && !member.learner;
   return {
     title: stops ? `${what}; the cluster accepts no writes until it is back` : what,
-    where: placeOf(member),
-    commands: change?.(settings, machine) ?? [],
+    where: locationOf(member),
+    commands: change?.(settings, host) ?? [],
   };
 }
 
 function checkStep(plan: RollingPlan): Step {
-  const { machine, view } = plan;
+  const { host, view } = plan;
   const all = view.members.length === 1 ? 'the member responds again' : `all ${view.members.length} members respond and there is a leader`;
-  const { settle = '' } = TABLE[machine.platform];
+  const { settle = '' } = PLATFORM_TABLE[host.platform];
   return { title: `${settle}continue only when ${all}`, commands: [wardenCommand(plan, 'status', '--cluster-only')] };
 }
 
-function handOver(leader: Member, successor: Member, plan: RollingPlan): Step {
-  const words = ['move-leader', hex(successor.id)];
+function transferLeadershipStep(leader: Member, successor: Member, plan: RollingPlan): Step {
+  const args = ['move-leader', hex(successor.id)];
   const title = `transfer leadership to ${labelOf(successor)}`;
-  const { etcdctl } = TABLE[plan.machine.platform];
+  const { etcdctl } = PLATFORM_TABLE[plan.host.platform];
   return etcdctl === undefined
-    ? { title, commands: [etcdctlCommand(plan, leader.endpoint ?? leader.clientUrls[0], ...words)] }
-    : { title, where: placeOf(leader), commands: [etcdctl(...words)] };
+    ? { title, commands: [etcdctlCommand(plan, leader.endpoint ?? leader.clientUrls[0], ...args)] }
+    : { title, where: locationOf(leader), commands: [etcdctl(...args)] };
 }
 
 function settingsStep(settings: readonly NewSetting[]): Step {

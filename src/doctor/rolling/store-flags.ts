@@ -19,8 +19,8 @@ export function storeFlags(stores: readonly StoreConfig[]): string[] {
 
 function addressOf(store: StoreConfig): string {
   if (store.type === 'local') return store.path;
-  const [scheme, place] = store.type === 's3' ? ['s3', store.bucket] : ['azure', store.container];
-  return `${scheme}://${place}${store.prefix === '' ? '' : `/${store.prefix}`}`;
+  const [scheme, container] = store.type === 's3' ? ['s3', store.bucket] : ['azure', store.container];
+  return `${scheme}://${container}${store.prefix === '' ? '' : `/${store.prefix}`}`;
 }
 
 function settingsOf(store: StoreConfig): string[] {

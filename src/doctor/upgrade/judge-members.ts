@@ -4,11 +4,11 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import type { Finding } from '../types.ts';
 import type { NamedMember } from './membership.ts';
-import { mustUpdateFirst, releaseOf, soundRelease } from './releases.ts';
+import { mustUpdateFirst, releaseOf, recommendedRelease } from './releases.ts';
 import type { UpgradeFacts } from './types.ts';
 
-export function judgeHealth({ members, quorum, alarms }: ClusterView): Finding[] {
-  const ill = [
+export function evaluateHealth({ members, quorum, alarms }: ClusterView): Finding[] {
+  const problems = [
     ...(quorum ? [] : ['the cluster has no quorum']),
     ...members.flatMap((member) => {
       if (!member.started) return [`${labelOf(member)} was added, but never started`];
@@ -17,11 +17,11 @@ export function judgeHealth({ members, quorum, alarms }: ClusterView): Finding[]
     }),
     ...new Set(alarms.map(({ type }) => `the ${type} alarm is active`)),
   ];
-  const [measured, ...evidence] = ill;
+  const [measured, ...evidence] = problems;
   return measured === undefined ? [] : [{ code: 'not-ready-for-upgrade', measured, evidence }];
 }
 
-export function judgeReleases({ view, target }: UpgradeFacts): Finding[] {
+export function evaluateReleases({ view, target }: UpgradeFacts): Finding[] {
   const members = view.members.flatMap((member) => {
     const release = releaseOf(member.status?.version ?? '');
     return release === undefined ? [] : [{ member, ...release, version: member.status!.version }];
@@ -38,22 +38,25 @@ export function judgeReleases({ view, target }: UpgradeFacts): Finding[] {
     });
   }
   if (target.minor > oldest + 1) {
-    const between = Array.from({ length: target.minor - oldest - 1 }, (_, index) => `etcd ${soundRelease(oldest + 1 + index)} or later`);
+    const between = Array.from(
+      { length: target.minor - oldest - 1 },
+      (_, index) => `etcd ${recommendedRelease(oldest + 1 + index)} or later`,
+    );
     const measured = `between etcd 3.${oldest} and 3.${target.minor}, all members have to run ${between.join(', and then ')}`;
     findings.push({ code: 'minor-skipped', measured });
   }
-  const late = members.filter(({ minor, version }) => minor < target.minor && mustUpdateFirst(version));
-  for (const [minor, group] of Map.groupBy(late, (one) => one.minor)) findings.push(updateFirst(minor, group));
-  return [...findings, ...judgeTarget(target)];
+  const outdated = members.filter(({ minor, version }) => minor < target.minor && mustUpdateFirst(version));
+  for (const [minor, group] of Map.groupBy(outdated, (one) => one.minor)) findings.push(updateFirst(minor, group));
+  return [...findings, ...evaluateTarget(target)];
 }
 
 /** Returns one finding for each running release that can lose data. */
-export function judgeRunning({ members }: Pick<ClusterView, 'members'>): Finding[] {
+export function evaluateRunningReleases({ members }: Pick<ClusterView, 'members'>): Finding[] {
   return Array.from(byVersion(members), ([version, group]): Finding[] => {
     const [measured, ...evidence] = bugsOf(version).flatMap((bug) => (bug.affects.data === undefined ? [] : [bugText(bug, version)]));
     const minor = releaseOf(version)?.minor;
     if (measured === undefined || minor === undefined) return [];
-    const remedy = `update to etcd ${soundRelease(minor)} or later, one member at a time`;
+    const remedy = `update to etcd ${recommendedRelease(minor)} or later, one member at a time`;
     return [{ code: 'release-loses-data', subject: namesOf(group), measured, evidence, remedy }];
   }).flat();
 }
@@ -65,32 +68,32 @@ function byVersion(members: readonly Member[]): ReadonlyMap<string, readonly Mem
   );
 }
 
-interface Late {
+interface OutdatedMember {
   readonly member: Member;
   readonly version: string;
 }
 
-function updateFirst(minor: number, late: readonly Late[]): Finding {
-  const { version } = late.reduce((oldest, one) => (patchOf(one) < patchOf(oldest) ? one : oldest));
+function updateFirst(minor: number, outdated: readonly OutdatedMember[]): Finding {
+  const { version } = outdated.reduce((oldest, one) => (patchOf(one) < patchOf(oldest) ? one : oldest));
   const bugs = bugsOf(version).filter(({ affects }) => affects.upgrade !== undefined || affects.promotion === 'avoid');
   const [first = `etcd's upgrade guide does not allow upgrading from etcd ${version} to etcd 3.${minor + 1}`, ...others] = bugs.map((bug) =>
     bugText(bug, version),
   );
   return {
     code: 'upgrade-bugs',
-    subject: namesOf(late.map(({ member }) => member)),
+    subject: namesOf(outdated.map(({ member }) => member)),
     measured: first,
     evidence: others,
-    remedy: `update all members to etcd ${soundRelease(minor)} or later before upgrading any of them to etcd 3.${minor + 1}`,
+    remedy: `update all members to etcd ${recommendedRelease(minor)} or later before upgrading any of them to etcd 3.${minor + 1}`,
   };
 }
 
-function patchOf({ version }: Late): number {
+function patchOf({ version }: OutdatedMember): number {
   return releaseOf(version)?.patch ?? 0;
 }
 
 /** Reports only bugs that a later patch release fixes, because the others cannot be avoided. */
-function judgeTarget({ minor, patch }: UpgradeFacts['target']): Finding[] {
+function evaluateTarget({ minor, patch }: UpgradeFacts['target']): Finding[] {
   if (patch === undefined) return [];
   const version = `3.${minor}.${patch}`;
   const avoidable = bugsOf(version).filter(({ ranges }) =>
@@ -98,7 +101,9 @@ function judgeTarget({ minor, patch }: UpgradeFacts['target']): Finding[] {
   );
   const [measured, ...evidence] = avoidable.map((bug) => bugText(bug, version));
   if (measured === undefined) return [];
-  return [{ code: 'upgrade-bugs', subject: `etcd ${version}`, measured, evidence, remedy: `choose etcd ${soundRelease(minor)} or later` }];
+  return [
+    { code: 'upgrade-bugs', subject: `etcd ${version}`, measured, evidence, remedy: `choose etcd ${recommendedRelease(minor)} or later` },
+  ];
 }
 
 function isAfter(fixed: string, patch: number): boolean {
@@ -106,7 +111,7 @@ function isAfter(fixed: string, patch: number): boolean {
 }
 
 /** Returns one finding for each member that would change, with the databases that list it incorrectly. */
-export function judgeStored({ view, stored }: UpgradeFacts): Finding[] {
+export function evaluateStoredMembership({ view, stored }: UpgradeFacts): Finding[] {
   const findings: Finding[] = [];
   for (const [code, field, text] of [
     ['member-returns', 'returning', 'is not a member, but is still listed'],
@@ -136,7 +141,7 @@ export function nameAndId({ name, id }: NamedMember): string {
 function repairOf(holders: readonly Member[]): string {
   const old = holders.filter(({ status }) => (releaseOf(status?.version ?? '')?.minor ?? 0) < 5 || mustUpdateFirst(status?.version ?? ''));
   return old.length > 0
-    ? `update all members to etcd ${soundRelease(5)} or later before upgrading any of them to etcd 3.6: that release corrects its database at startup`
+    ? `update all members to etcd ${recommendedRelease(5)} or later before upgrading any of them to etcd 3.6: that release corrects its database at startup`
     : `restart ${namesOf(holders)}, one at a time: this etcd release corrects its database at startup`;
 }
 

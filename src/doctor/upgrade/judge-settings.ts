@@ -4,11 +4,11 @@ import { type Setting, variableOf } from '../../platform/settings.ts';
 import { command } from '../../restore/plan/shell.ts';
 import type { Finding } from '../types.ts';
 import { namesOf } from './judge-members.ts';
-import { releaseOf, soundRelease } from './releases.ts';
+import { releaseOf, recommendedRelease } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
 import type { UpgradeFacts } from './types.ts';
 
-export function judgeSettings({ view, target, settings }: UpgradeFacts): Finding[] {
+export function evaluateSettings({ view, target, settings }: UpgradeFacts): Finding[] {
   const found = new Map<string, { readonly used: Setting; readonly removed: RemovedSetting; readonly members: Member[] }>();
   for (const member of view.members) {
     const from = releaseOf(member.status?.version ?? '')?.minor ?? target.minor;
@@ -50,7 +50,7 @@ function writtenAs(setting: string, source: Setting['source']): string {
   return source === 'file' ? `${name}:${value.replace(/^=/, ' ')}`.replace(/:$/, '') : `${variableOf(name)}${value}`;
 }
 
-export function judgeV2({ view, v2, target, settings }: UpgradeFacts): Finding[] {
+export function evaluateV2Api({ view, v2, target, settings }: UpgradeFacts): Finding[] {
   const serving = view.members.filter(({ id }) => v2.has(id));
   if (serving.length === 0 || target.minor < 6) return [];
   const entries = Math.max(...serving.map(({ id }) => v2.get(id)?.entries ?? 0));
@@ -60,22 +60,24 @@ export function judgeV2({ view, v2, target, settings }: UpgradeFacts): Finding[]
       ? 'it shows no keys'
       : `it has ${entries} top-level ${entries === 1 ? 'entry' : 'entries'}`;
   // Use the real data directory, because a different directory would pass the check.
-  const folders = new Set(serving.map(({ id }) => settings.get(id)?.settings.find(({ name }) => name === 'data-dir')?.value ?? 'DATA_DIR'));
+  const directories = new Set(
+    serving.map(({ id }) => settings.get(id)?.settings.find(({ name }) => name === 'data-dir')?.value ?? 'DATA_DIR'),
+  );
   return [
     {
       code: 'v2-api-used',
       measured: `${namesOf(serving)} ${serving.length === 1 ? 'serves' : 'serve'} the v2 API; ${content}`,
       steps: [
         {
-          title: `on each member, stop etcd and check for v2 data with etcdutl ${soundRelease(5)} or later`,
-          commands: Array.from(folders, (folder) => command('etcdutl', 'check', 'v2store', '--data-dir', folder)),
+          title: `on each member, stop etcd and check for v2 data with etcdutl ${recommendedRelease(5)} or later`,
+          commands: Array.from(directories, (directory) => command('etcdutl', 'check', 'v2store', '--data-dir', directory)),
         },
       ],
     },
   ];
 }
 
-export function judgeAuth({ view, auth, target }: UpgradeFacts): Finding[] {
+export function evaluateAuth({ view, auth, target }: UpgradeFacts): Finding[] {
   const old = view.members.filter(({ status }) => (releaseOf(status?.version ?? '')?.minor ?? 5) < 5);
   if (!auth || old.length === 0 || target.minor < 5) return [];
   return [

@@ -1,21 +1,21 @@
 import { describe, expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
-import { seen, sightOf, type Told } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/membership.ts';
 import type { JobContext } from '../../context.ts';
-import { judgeBackup } from '../checks/upgrade.ts';
+import { evaluateBackupLists } from '../checks/upgrade.ts';
 import type { Finding } from '../types.ts';
-import { judgeHealth, judgeReleases, judgeRunning, judgeStored, versionsText } from './judge-members.ts';
-import { judgeAuth, judgeSettings, judgeV2 } from './judge-settings.ts';
+import { evaluateHealth, evaluateReleases, evaluateRunningReleases, evaluateStoredMembership, versionsText } from './judge-members.ts';
+import { evaluateAuth, evaluateSettings, evaluateV2Api } from './judge-settings.ts';
 import { parseTarget } from './releases.ts';
 import { stagesOf, upgradeSteps } from './steps.ts';
 import type { UpgradeFacts } from './types.ts';
 import type { Setting } from '../../platform/settings.ts';
 
 /** m1 is the leader. */
-const viewOf = (...versions: readonly (string | Told)[]) =>
-  sightOf(versions.map((told, index) => seen(BigInt(index + 1), typeof told === 'string' ? { version: told } : told)));
+const viewOf = (...versions: readonly (string | MemberOverrides)[]) =>
+  clusterViewOf(versions.map((spec, index) => memberView(BigInt(index + 1), typeof spec === 'string' ? { version: spec } : spec)));
 
-function factsOf(target: string, versions: readonly (string | Told)[], part: Partial<UpgradeFacts> = {}): UpgradeFacts {
+function factsOf(target: string, versions: readonly (string | MemberOverrides)[], part: Partial<UpgradeFacts> = {}): UpgradeFacts {
   const none = { stored: new Map(), settings: new Map(), v2: new Map(), auth: false };
   return { view: viewOf(...versions), target: parseTarget(target), ...none, ...part };
 }
@@ -35,24 +35,26 @@ describe('releases', () => {
     ['3.6.2', ['3.5.35'], ['upgrade-bugs']],
     ['3.6.11', ['3.5.35'], []],
   ])('to %s from %j: %j', (target, versions, expected) => {
-    expect(codes(judgeReleases(factsOf(target, versions)))).toEqual(expected);
+    expect(codes(evaluateReleases(factsOf(target, versions)))).toEqual(expected);
   });
 
   test('a required intermediate update names the oldest release, its bugs and the release to install first', () => {
-    const [finding] = judgeReleases(factsOf('3.6', ['3.5.20', '3.5.9', '3.5.35']));
+    const [finding] = evaluateReleases(factsOf('3.6', ['3.5.20', '3.5.9', '3.5.35']));
     expect(finding).toMatchObject({
       subject: 'm1 and m2',
       measured: expect.stringMatching(/^etcd 3\.5\.9 .*#20967, fixed in 3\.5\.26/),
       evidence: [expect.stringContaining('#19557')],
       remedy: 'update all members to etcd 3.5.32 or later before upgrading any of them to etcd 3.6',
     });
-    const [guide] = judgeReleases(factsOf('3.7', ['3.6.10']));
+    const [guide] = evaluateReleases(factsOf('3.7', ['3.6.10']));
     expect(guide?.measured).toBe("etcd's upgrade guide does not allow upgrading from etcd 3.6.10 to etcd 3.7");
   });
 
   test('running releases are reported only if they lose data', () => {
-    expect(judgeRunning(viewOf('3.4.45', '3.5.6', '3.5.20', '3.6.0', '3.7.3'))).toEqual([]);
-    expect(judgeRunning(viewOf('3.5.2', '3.5.35', '3.5.2'))).toMatchObject([{ subject: 'm1 and m3', evidence: [expect.any(String)] }]);
+    expect(evaluateRunningReleases(viewOf('3.4.45', '3.5.6', '3.5.20', '3.6.0', '3.7.3'))).toEqual([]);
+    expect(evaluateRunningReleases(viewOf('3.5.2', '3.5.35', '3.5.2'))).toMatchObject([
+      { subject: 'm1 and m3', evidence: [expect.any(String)] },
+    ]);
   });
 
   test('are summarized briefly', () => {
@@ -63,8 +65,8 @@ describe('releases', () => {
 });
 
 test('an unhealthy cluster is not ready, and the finding states why', () => {
-  expect(judgeHealth(viewOf('3.5.35', '3.5.35', { learner: true }))).toEqual([]);
-  const [finding] = judgeHealth(viewOf('3.5.35', { is: 'down' }, { is: 'deaf' }, { is: 'unstarted' }, '3.5.35', '3.5.35', '3.5.35'));
+  expect(evaluateHealth(viewOf('3.5.35', '3.5.35', { learner: true }))).toEqual([]);
+  const [finding] = evaluateHealth(viewOf('3.5.35', { is: 'down' }, { is: 'deaf' }, { is: 'unstarted' }, '3.5.35', '3.5.35', '3.5.35'));
   expect([finding?.measured, ...(finding?.evidence ?? [])]).toEqual([
     'm2 does not respond: m2 is down',
     'reads through m3 fail',
@@ -82,20 +84,20 @@ describe('stored member lists', () => {
       [2n, right],
       [3n, wrong],
     ]);
-    expect(judgeStored(factsOf('3.6', ['3.5.20', '3.5.20', '3.5.20'], { stored }))).toMatchObject([
+    expect(evaluateStoredMembership(factsOf('3.6', ['3.5.20', '3.5.20', '3.5.20'], { stored }))).toMatchObject([
       { code: 'member-returns', measured: 'm1 (abc) is not a member, but is still listed in the database of m1 and m3' },
       { code: 'member-demoted', remedy: expect.stringMatching(/^update all members to etcd 3\.5\.32 or later/) },
     ]);
   });
 
   test('of a release that corrects them need only a restart', () => {
-    const [finding] = judgeStored(factsOf('3.6', ['3.5.26'], { stored: new Map([[1n, wrong]]) }));
+    const [finding] = evaluateStoredMembership(factsOf('3.6', ['3.5.26'], { stored: new Map([[1n, wrong]]) }));
     expect(finding?.remedy).toMatch(/^restart m1, /);
   });
 
   test('of a backup warn only about the upgrade', () => {
-    expect(judgeBackup({ ...right, backup: 'B', gap: undefined })).toEqual([]);
-    expect(judgeBackup({ ...wrong, backup: 'B', gap: undefined })).toMatchObject([
+    expect(evaluateBackupLists({ ...right, backup: 'B', gap: undefined })).toEqual([]);
+    expect(evaluateBackupLists({ ...wrong, backup: 'B', gap: undefined })).toMatchObject([
       { code: 'stored-members-differ', measured: expect.stringMatching(/^m1 \(abc\), which was removed, .*; m2 \(2\), which is a voter/) },
     ]);
   });
@@ -121,7 +123,7 @@ describe('settings', () => {
     ],
   ])('%s as a %s with %s, when upgrading to %s: %s', (name, source, value, target, code, remedy) => {
     const facts = factsOf(target, ['3.4.45'], using({ name, value, source }));
-    expect(judgeSettings(facts)).toMatchObject([{ code, remedy }]);
+    expect(evaluateSettings(facts)).toMatchObject([{ code, remedy }]);
   });
 
   test('that the new release still has are fine', () => {
@@ -129,23 +131,27 @@ describe('settings', () => {
       { name: 'logger', value: 'zap', source: 'flag' },
       { name: 'experimental-corrupt-check-time', value: '1h', source: 'flag' },
     );
-    expect(judgeSettings(factsOf('3.6', ['3.5.35'], facts))).toEqual([]);
+    expect(evaluateSettings(factsOf('3.6', ['3.5.35'], facts))).toEqual([]);
   });
 });
 
 test('the v2 API and passwords matter only where a release drops them', () => {
   const v2 = new Map([[2n, { entries: 1 }]]);
-  expect(judgeV2(factsOf('3.5', ['3.4.45', '3.4.45'], { v2 }))).toEqual([]);
-  expect(judgeV2(factsOf('3.6', ['3.5.35', '3.5.35'], { v2 }))[0]?.measured).toMatch(/^m2 serves the v2 API; it has 1 top-level entry/);
-  expect(codes(judgeAuth(factsOf('3.6', ['3.4.45', '3.5.35'], { auth: true })))).toEqual(['passwords-at-risk']);
-  expect(judgeAuth(factsOf('3.6', ['3.5.35'], { auth: true }))).toEqual([]);
+  expect(evaluateV2Api(factsOf('3.5', ['3.4.45', '3.4.45'], { v2 }))).toEqual([]);
+  expect(evaluateV2Api(factsOf('3.6', ['3.5.35', '3.5.35'], { v2 }))[0]?.measured).toMatch(
+    /^m2 serves the v2 API; it has 1 top-level entry/,
+  );
+  expect(codes(evaluateAuth(factsOf('3.6', ['3.4.45', '3.5.35'], { auth: true })))).toEqual(['passwords-at-risk']);
+  expect(evaluateAuth(factsOf('3.6', ['3.5.35'], { auth: true }))).toEqual([]);
 });
 
 describe('steps', () => {
   const reach = { cluster: clusterConfig(), context: { config: { file: undefined, clusters: {}, stores: {} } } as unknown as JobContext };
   function stepsTo(target: string, versions: readonly string[], unread = false): string[] {
     const stages = stagesOf(viewOf(...versions), parseTarget(target));
-    return upgradeSteps({ stages, platform: 'plain', from: 4, unread, reach }).map(({ title, where }) => `${title} @ ${where}`);
+    return upgradeSteps({ stages, platform: 'plain', from: 4, unread, commandTarget: reach }).map(
+      ({ title, where }) => `${title} @ ${where}`,
+    );
   }
 
   test('start with a backup, and upgrade one member at a time, the leader last', () => {
@@ -177,7 +183,7 @@ describe('steps', () => {
       const cluster = clusterConfig({ backup: { stores: names } });
       const context = { config: { file, clusters: { prod: cluster }, stores } } as unknown as JobContext;
       const stages = stagesOf(viewOf('3.5.35'), parseTarget('3.6'));
-      return upgradeSteps({ stages, platform: 'plain', from: 5, unread: false, reach: { cluster, context } })[0]?.commands[0];
+      return upgradeSteps({ stages, platform: 'plain', from: 5, unread: false, commandTarget: { cluster, context } })[0]?.commands[0];
     };
     const plain = 'etcd-warden backup --label before-upgrade';
     const reach = '--endpoints http://127.0.0.1:2379';

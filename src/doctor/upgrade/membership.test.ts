@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { seen } from '../../../test/support/membership.ts';
+import { memberView } from '../../../test/support/membership.ts';
 import { certainOf, differencesOf, isSame, stillTrue } from './membership.ts';
 
 const stored = (id: bigint, isLearner = false) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [], isLearner });
 const list = { members: [stored(1n), stored(2n, true), stored(0xabcn)], removed: [0xabcn] };
-const [m1, m2, m2Learner, old] = [seen(1n), seen(2n), seen(2n, { learner: true }), seen(0xabcn)];
+const [m1, m2, m2Learner, old] = [memberView(1n), memberView(2n), memberView(2n, { learner: true }), memberView(0xabcn)];
 
 test('removed members and promotions that were not persisted are detected', () => {
   expect(differencesOf(list, [m1, m2])).toEqual({ returning: [{ id: 'abc', name: 'm2748' }], demoted: [{ id: '2', name: 'm2' }] });

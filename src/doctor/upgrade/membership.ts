@@ -21,14 +21,14 @@ export interface NamedMember {
   readonly name: string;
 }
 
-export type Live = Pick<ListedMember, 'id' | 'learner'>;
+export type LiveMember = Pick<ListedMember, 'id' | 'learner'>;
 
 /**
  * @param lists the live lists from before and after the database was read. A difference counts only if all of them show
  *   it, because otherwise the membership changed in between
  */
-export function differencesOf(stored: StoredMembership, ...lists: readonly (readonly Live[])[]): Differences {
-  const roleIn = (list: readonly Live[], id: bigint): 'voter' | 'learner' | undefined => {
+export function differencesOf(stored: StoredMembership, ...lists: readonly (readonly LiveMember[])[]): Differences {
+  const roleIn = (list: readonly LiveMember[], id: bigint): 'voter' | 'learner' | undefined => {
     const member = list.find((one) => one.id === id);
     return member === undefined ? undefined : member.learner ? 'learner' : 'voter';
   };
@@ -52,7 +52,7 @@ export function certainOf(differences: Differences, { removed }: StoredMembershi
 }
 
 /** Drops the differences of members that have left or joined since the list was compared. */
-export function stillTrue({ returning, demoted }: Differences, live: readonly Live[]): Differences {
+export function stillTrue({ returning, demoted }: Differences, live: readonly LiveMember[]): Differences {
   const voters = new Map(live.map(({ id, learner }) => [hex(id), !learner]));
   return { returning: returning.filter(({ id }) => !voters.has(id)), demoted: demoted.filter(({ id }) => voters.get(id) === true) };
 }

@@ -2,15 +2,15 @@
  * Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
  * backup is older than the live list, so a list from before the backup shows whether a member has left since.
  */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { type Backup, isImported } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { openCopies } from '../../inspect/copies.ts';
-import type { Scene } from '../types.ts';
-import { certainOf, differencesOf, type Differences, isSame, type Live, type NamedMember, stillTrue } from './membership.ts';
+import type { CheckContext } from '../types.ts';
+import { certainOf, differencesOf, type Differences, isSame, type LiveMember, type NamedMember, stillTrue } from './membership.ts';
 import { readStoredList, type StoredList } from '../../etcd/stored-members.ts';
 
 export interface BackupLists extends Differences {
@@ -20,45 +20,51 @@ export interface BackupLists extends Differences {
 }
 
 /** The result that the daemon caches. */
-interface Learned extends Differences {
+interface CachedComparison extends Differences {
   readonly gap: string | undefined;
   /** The live list from the last doctor run: whether each member is a learner, by hex member ID. */
   readonly live: Readonly<Record<string, boolean>>;
 }
 
-const NOTHING: Differences = { returning: [], demoted: [] };
+const NO_DIFFERENCES: Differences = { returning: [], demoted: [] };
 
 /** @throws only when the signal aborts */
-export async function compareNewestBackup(scene: Scene): Promise<BackupLists> {
-  const { view, memory, newestBackup } = scene;
-  const before = memory.learned.upgrade;
-  const known = learnedFrom(before?.value);
+export async function compareNewestBackup(checkContext: CheckContext): Promise<BackupLists> {
+  const { view, state, newestBackup } = checkContext;
+  const before = state.learned.upgrade;
+  const known = parseCached(before?.value);
   const live = Object.fromEntries(view.members.map(({ id, learner }) => [hex(id), learner]));
-  function answer(backup: string, { gap, ...differences }: Omit<Learned, 'live'>): BackupLists {
+  function cacheResult(backup: string, { gap, ...differences }: Omit<CachedComparison, 'live'>): BackupLists {
     const current = stillTrue(differences, view.members);
-    memory.learned.upgrade = { backup, value: { ...current, gap, live } satisfies Learned };
+    state.learned.upgrade = { backup, value: { ...current, gap, live } satisfies CachedComparison };
     return { ...current, backup, gap };
   }
-  if (before !== undefined && known !== undefined && before.backup === newestBackup) return answer(before.backup, known);
-  if (view.listed !== 'quorum') return { ...NOTHING, backup: undefined, gap: 'the cluster has no quorum' };
+  if (before !== undefined && known !== undefined && before.backup === newestBackup) return cacheResult(before.backup, known);
+  if (view.listed !== 'quorum') return { ...NO_DIFFERENCES, backup: undefined, gap: 'the cluster has no quorum' };
   // The daemon knows of no backup before its first inventory of the stores.
-  if (scene.by === 'schedule' && newestBackup === undefined) return { ...NOTHING, backup: undefined, gap: 'no backup is known yet' };
+  if (checkContext.by === 'schedule' && newestBackup === undefined)
+    return { ...NO_DIFFERENCES, backup: undefined, gap: 'no backup is known yet' };
   try {
-    const found = await newestOf(scene);
-    if (typeof found === 'string') return { ...NOTHING, backup: undefined, gap: found };
+    const found = await findNewestBackup(checkContext);
+    if (typeof found === 'string') return { ...NO_DIFFERENCES, backup: undefined, gap: found };
     const id = newestBackup ?? found.id;
-    if (before?.backup === id && known !== undefined) return answer(id, known);
-    const list = await readBackup(found, scene);
-    if (typeof list === 'string') return answer(id, { ...NOTHING, gap: list });
-    return answer(id, judge(list, view, known && membersOf(known.live), found.id));
+    if (before?.backup === id && known !== undefined) return cacheResult(id, known);
+    const list = await readBackup(found, checkContext);
+    if (typeof list === 'string') return cacheResult(id, { ...NO_DIFFERENCES, gap: list });
+    return cacheResult(id, evaluateStoredList(list, view, known && membersOf(known.live), found.id));
   } catch (error) {
-    scene.context.signal.throwIfAborted();
-    return { ...NOTHING, backup: undefined, gap: `the newest backup cannot be read: ${asError(error).message}` };
+    checkContext.context.signal.throwIfAborted();
+    return { ...NO_DIFFERENCES, backup: undefined, gap: `the newest backup cannot be read: ${asError(error).message}` };
   }
 }
 
 /** @param earlier the live list from before the backup, if it is known */
-function judge(list: StoredList, { members }: ClusterView, earlier: readonly Live[] | undefined, id: string): Omit<Learned, 'live'> {
+function evaluateStoredList(
+  list: StoredList,
+  { members }: ClusterView,
+  earlier: readonly LiveMember[] | undefined,
+  id: string,
+): Omit<CachedComparison, 'live'> {
   const differences = differencesOf(list, members, ...(earlier === undefined ? [] : [earlier]));
   if (earlier !== undefined || isSame(differences)) return { ...differences, gap: undefined };
   const certain = certainOf(differences, list);
@@ -70,7 +76,7 @@ function judge(list: StoredList, { members }: ClusterView, earlier: readonly Liv
   };
 }
 
-async function newestOf({ stored, view }: Scene): Promise<Backup | string> {
+async function findNewestBackup({ stored, view }: CheckContext): Promise<Backup | string> {
   const read = await stored.read();
   if (read === undefined) return 'no store with backups is configured';
   const { catalog } = read;
@@ -81,8 +87,8 @@ async function newestOf({ stored, view }: Scene): Promise<Backup | string> {
 }
 
 /** Reads only a few database pages. */
-async function readBackup(backup: Backup, { cluster, stored, context: { signal } }: Scene): Promise<StoredList | string> {
-  const identities = await identityFor(cluster);
+async function readBackup(backup: Backup, { cluster, stored, context: { signal } }: CheckContext): Promise<StoredList | string> {
+  const identities = await loadIdentities(cluster);
   if (backup.manifest.stored.encryption === 'age' && identities === undefined)
     return 'the newest backup is encrypted, and no private key is configured';
   const { stores } = (await stored.read())!;
@@ -94,12 +100,12 @@ async function readBackup(backup: Backup, { cluster, stored, context: { signal }
   }
 }
 
-function membersOf(live: Learned['live']): Live[] {
+function membersOf(live: CachedComparison['live']): LiveMember[] {
   return Object.entries(live).map(([id, learner]) => ({ id: BigInt(`0x${id}`), learner }));
 }
 
 /** The value may have been written by a different etcd-warden version. */
-function learnedFrom(value: unknown): Learned | undefined {
+function parseCached(value: unknown): CachedComparison | undefined {
   const { returning, demoted, gap, live } = Object(value) as Readonly<Record<string, unknown>>;
   if (!isNamed(returning) || !isNamed(demoted) || typeof live !== 'object' || live === null) return undefined;
   const listed = Object.entries(live).filter(

@@ -16,7 +16,7 @@ const OLDEST_TARGET = 4;
  * The oldest patch release that may be upgraded to the next minor version. 3.5.26 is the first that repairs the stored
  * member list (etcd #20995), and etcd's upgrade guide for 3.7 requires 3.6.11.
  */
-const LEAVE_FROM: Readonly<Record<number, number>> = { 5: 26, 6: 11 };
+const MIN_PATCH_FOR_UPGRADE: Readonly<Record<number, number>> = { 5: 26, 6: 11 };
 /** Since 3.5.32, `etcdutl check v2store` finds all v2 data. */
 const ADVISED: Readonly<Record<number, number>> = { 5: 32 };
 
@@ -64,12 +64,12 @@ export function releaseOf(version: string): { readonly minor: number; readonly p
 /** Whether a member on this release needs a patch update before the next minor version. */
 export function mustUpdateFirst(version: string): boolean {
   const release = releaseOf(version);
-  return release !== undefined && release.patch < (LEAVE_FROM[release.minor] ?? 0);
+  return release !== undefined && release.patch < (MIN_PATCH_FOR_UPGRADE[release.minor] ?? 0);
 }
 
 /** Returns the first patch release of a minor version that has no known bugs and can be upgraded further. */
-export function soundRelease(minor: number): string {
+export function recommendedRelease(minor: number): string {
   const fixes = ETCD_BUGS.flatMap(({ ranges }) => ranges.map(([, fixed]) => releaseOf(fixed)));
   const patches = fixes.flatMap((fixed) => (fixed?.minor === minor ? [fixed.patch] : []));
-  return `3.${minor}.${Math.max(0, LEAVE_FROM[minor] ?? 0, ADVISED[minor] ?? 0, ...patches)}`;
+  return `3.${minor}.${Math.max(0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, ADVISED[minor] ?? 0, ...patches)}`;
 }

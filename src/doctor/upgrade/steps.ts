@@ -1,10 +1,10 @@
 /** The steps of an upgrade: a backup first, then one member at a time, the leader last. */
 import type { Member } from '../../etcd/types.ts';
-import { type Machine, TABLE } from '../../platform/table.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
 import type { Step } from '../../step.ts';
-import { placeOf, type Reach, wardenCommand } from '../rolling/access.ts';
-import type { Scene } from '../types.ts';
-import { mustUpdateFirst, releaseOf, soundRelease, type Target } from './releases.ts';
+import { locationOf, type CommandTarget, wardenCommand } from '../rolling/access.ts';
+import type { CheckContext } from '../types.ts';
+import { mustUpdateFirst, releaseOf, recommendedRelease, type Target } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
 
 /** All members that do not run this release yet are upgraded to it before the next stage starts. */
@@ -15,7 +15,7 @@ export interface Stage {
   readonly members: readonly Member[];
 }
 
-export function stagesOf({ members, leader }: Pick<Scene['view'], 'members' | 'leader'>, target: Target): readonly Stage[] {
+export function stagesOf({ members, leader }: Pick<CheckContext['view'], 'members' | 'leader'>, target: Target): readonly Stage[] {
   const rank = (member: Member): number => (member.id === leader ? 2 : member.learner ? 0 : 1);
   const known = members
     .toSorted((a, b) => rank(a) - rank(b))
@@ -30,7 +30,7 @@ export function stagesOf({ members, leader }: Pick<Scene['view'], 'members' | 'l
       if (release.minor !== minor) return release.minor < minor;
       return isLast ? release.patch < (target.patch ?? 0) : mustUpdateFirst(version);
     });
-    const release = isLast && target.patch !== undefined ? `3.${minor}.${target.patch}` : `${soundRelease(minor)} or later`;
+    const release = isLast && target.patch !== undefined ? `3.${minor}.${target.patch}` : `${recommendedRelease(minor)} or later`;
     if (behind.length > 0) stages.push({ minor, release, members: behind.map(({ member }) => member) });
   }
   return stages;
@@ -38,17 +38,17 @@ export function stagesOf({ members, leader }: Pick<Scene['view'], 'members' | 'l
 
 export interface UpgradePlan {
   readonly stages: readonly Stage[];
-  readonly platform: Machine['platform'];
+  readonly platform: MemberHost['platform'];
   /** The oldest minor version that is running. */
   readonly from: number;
   /** Whether the settings of some members are unknown. */
   readonly unread: boolean;
-  readonly reach: Reach;
+  readonly commandTarget: CommandTarget;
 }
 
-export function upgradeSteps({ stages, platform, from, unread, reach }: UpgradePlan): readonly Step[] {
+export function upgradeSteps({ stages, platform, from, unread, commandTarget }: UpgradePlan): readonly Step[] {
   if (stages.length === 0) return [];
-  const steps: Step[] = [{ title: 'take a backup', commands: [backupCommand(reach)] }];
+  const steps: Step[] = [{ title: 'take a backup', commands: [backupCommand(commandTarget)] }];
   let before = from;
   for (const [index, { minor, release, members }] of stages.entries()) {
     const removed = unread ? removedBetween(before, minor) : [];
@@ -60,20 +60,20 @@ export function upgradeSteps({ stages, platform, from, unread, reach }: UpgradeP
       });
     for (const member of members)
       steps.push({
-        title: `${TABLE[platform].install(release)}, and continue only when all members respond`,
-        where: placeOf(member),
-        commands: [wardenCommand(reach, 'status', '--cluster-only')],
+        title: `${PLATFORM_TABLE[platform].install(release)}, and continue only when all members respond`,
+        where: locationOf(member),
+        commands: [wardenCommand(commandTarget, 'status', '--cluster-only')],
       });
     const next = stages[index + 1];
     if (next !== undefined)
-      steps.push({ title: 'check the next stage', commands: [wardenCommand(reach, 'doctor', '--upgrade', `3.${next.minor}`)] });
+      steps.push({ title: 'check the next stage', commands: [wardenCommand(commandTarget, 'doctor', '--upgrade', `3.${next.minor}`)] });
   }
   return steps;
 }
 
-function backupCommand(reach: Reach): string {
-  const to = reach.cluster.backup.stores.length === 0 ? ['--to', '/var/backups/etcd'] : [];
-  return wardenCommand(reach, 'backup', '--label', 'before-upgrade', ...to);
+function backupCommand(commandTarget: CommandTarget): string {
+  const to = commandTarget.cluster.backup.stores.length === 0 ? ['--to', '/var/backups/etcd'] : [];
+  return wardenCommand(commandTarget, 'backup', '--label', 'before-upgrade', ...to);
 }
 
 /** Collapses each family of flags into one pattern. etcd 3.7 has no experimental flags at all. */

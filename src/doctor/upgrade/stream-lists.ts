@@ -7,7 +7,7 @@ import { MemberClient } from '../../etcd/member.ts';
 import { streamStoredList } from '../../etcd/stored-members.ts';
 import type { Member, MemberStatus } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
-import type { Scene } from '../types.ts';
+import type { CheckContext } from '../types.ts';
 import { differencesOf, type Differences, isSame } from './membership.ts';
 import { releaseOf } from './releases.ts';
 
@@ -23,8 +23,8 @@ const PROGRESS_MS = 250;
 const SAME_LIST_SINCE = 6;
 
 /** @throws only when the signal aborts */
-export async function streamLists(scene: Scene): Promise<StreamedLists> {
-  const { view, cluster, access, context } = scene;
+export async function streamLists(checkContext: CheckContext): Promise<StreamedLists> {
+  const { view, cluster, access, context } = checkContext;
   const stored = new Map<bigint, Differences>();
   const gaps: string[] = [];
   const sources: Source[] = [];
@@ -50,7 +50,7 @@ export async function streamLists(scene: Scene): Promise<StreamedLists> {
       for (const source of sources) {
         const signal = AbortSignal.any([context.signal, lock.signal, AbortSignal.timeout(backup.timeoutMs)]);
         try {
-          const found = await readOne(source, scene, signal);
+          const found = await readOne(source, checkContext, signal);
           stored.set(source.member.id, found.differences);
           auth ||= found.auth;
         } catch (error) {
@@ -85,7 +85,7 @@ function sourceOf(member: Member): Source | string | undefined {
 
 async function readOne(
   { member, status }: Source,
-  { access, cluster, view, context }: Scene,
+  { access, cluster, view, context }: CheckContext,
   signal: AbortSignal,
 ): Promise<{ readonly differences: Differences; readonly auth: boolean }> {
   const client = new MemberClient(access, status.endpoint);

@@ -1,22 +1,22 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
-import { usedSettings } from './used-settings.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { readUsedSettings } from './used-settings.ts';
 
 const MEMBERS = [{ id: 1n, name: 'm1', clientUrls: ['http://10.0.0.1:2379'] }];
 const OWN = ['--name=m1', '--advertise-client-urls', 'http://10.0.0.1:2379'];
 
 let proc: string;
-beforeEach(() => (proc = temporaryFolder('proc')));
-afterEach(() => removeFolder(proc));
+beforeEach(() => (proc = temporaryDirectory('proc')));
+afterEach(() => removeDirectory(proc));
 
-function processWith(words: readonly string[], environment?: readonly string[], files: Readonly<Record<string, string>> = {}): void {
-  fakeProcess(proc, 17, { words, ...(environment && { environment }), files });
+function processWith(args: readonly string[], environment?: readonly string[], files: Readonly<Record<string, string>> = {}): void {
+  fakeProcess(proc, 17, { argv: args, ...(environment && { environment }), files });
 }
 
 async function found(): Promise<string[] | undefined> {
-  const used = (await usedSettings(MEMBERS, proc)).get(1n);
+  const used = (await readUsedSettings(MEMBERS, proc)).get(1n);
   return used?.settings.map(({ name, value, source }) => `${source} ${name}=${value}`);
 }
 
@@ -45,15 +45,15 @@ test('the configuration file is found in the working directory of the process', 
 
 test("the settings are incomplete if another user's environment cannot be read", async () => {
   processWith(['etcd', ...OWN]);
-  expect((await usedSettings(MEMBERS, proc)).get(1n)?.complete).toBe(false);
+  expect((await readUsedSettings(MEMBERS, proc)).get(1n)?.complete).toBe(false);
 });
 
 test.each([
   ['a different binary', ['/bin/vi', 'etcd', ...OWN]],
   ['a member with the same name in a different cluster', ['etcd', '--name=m1', '--advertise-client-urls=http://10.0.9.9:2379']],
   ['a member with the defaults', ['etcd']],
-])('%s does not count', async (_, words) => {
-  processWith(words, []);
+])('%s does not count', async (_, args) => {
+  processWith(args, []);
   expect(await found()).toBeUndefined();
-  expect(await usedSettings(MEMBERS, join(proc, 'missing'))).toEqual(new Map());
+  expect(await readUsedSettings(MEMBERS, join(proc, 'missing'))).toEqual(new Map());
 });

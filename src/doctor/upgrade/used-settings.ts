@@ -1,15 +1,15 @@
 /** Reads the settings of the members that run on this host. */
 import type { ListedMember } from '../../etcd/types.ts';
-import { etcdProcesses } from '../../platform/etcd-processes.ts';
+import { listEtcdProcesses } from '../../platform/etcd-processes.ts';
 import { type UsedSettings, valueOf } from '../../platform/settings.ts';
 
 /** @returns the settings by member ID, without members on other hosts */
-export async function usedSettings(
+export async function readUsedSettings(
   members: readonly Pick<ListedMember, 'id' | 'name' | 'clientUrls'>[],
   root?: string,
 ): Promise<ReadonlyMap<bigint, UsedSettings>> {
   const found = new Map<bigint, UsedSettings>();
-  for await (const process of etcdProcesses(root)) {
+  for await (const process of listEtcdProcesses(root)) {
     const member = members.find((one) => belongsTo(process, one));
     if (member !== undefined) found.set(member.id, process);
   }

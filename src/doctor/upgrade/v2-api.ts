@@ -3,9 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import { credentialsOf } from '../../etcd/credentials.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 
-const TIMEOUT_MS = 5_000;
+const V2_PROBE_TIMEOUT_MS = 5_000;
 /** The response lists the top-level keys with their values. */
-const MAX_LENGTH = 4 * 2 ** 20;
+const MAX_RESPONSE_LENGTH = 4 * 2 ** 20;
 
 export interface V2Api {
   /** The number of top-level keys and directories. Undefined if the API does not show them. */
@@ -13,9 +13,9 @@ export interface V2Api {
 }
 
 /** @returns undefined if the API is disabled, or the member does not respond */
-export async function askV2Api(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<V2Api | undefined> {
+export async function probeV2Api(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<V2Api | undefined> {
   const address = credentialsOf(access).parse(endpoint);
-  const options = { agent: false, signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) } as const;
+  const options = { agent: false, signal: AbortSignal.any([signal, AbortSignal.timeout(V2_PROBE_TIMEOUT_MS)]) } as const;
   // Importing node:http would also load fetch, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(address.secure ? 'node:https' : 'node:http');
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
@@ -24,7 +24,7 @@ export async function askV2Api(access: ClusterAccess, endpoint: string, signal: 
     const request = send(`${address.url}/v2/keys`, { ...options, ...tls }, resolve);
     request.on('error', reject).end();
     try {
-      return await readAnswer(await promise);
+      return await readResponse(await promise);
     } finally {
       request.destroy();
     }
@@ -34,14 +34,14 @@ export async function askV2Api(access: ClusterAccess, endpoint: string, signal: 
   }
 }
 
-async function readAnswer(response: IncomingMessage): Promise<V2Api | undefined> {
+async function readResponse(response: IncomingMessage): Promise<V2Api | undefined> {
   // With authentication enabled, the v2 API responds with 401.
   if (response.statusCode === 401) return { entries: undefined };
   if (response.statusCode !== 200) return undefined;
   let body = '';
   for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
     body += chunk;
-    if (body.length > MAX_LENGTH) return { entries: undefined };
+    if (body.length > MAX_RESPONSE_LENGTH) return { entries: undefined };
   }
   const { node } = Object(JSON.parse(body)) as { readonly node?: unknown };
   const { dir, nodes } = Object(node) as { readonly dir?: unknown; readonly nodes?: unknown };

@@ -4,7 +4,7 @@
  */
 import { jsonField, timeOf } from './values.ts';
 
-export interface Carried {
+export interface UnwrappedLine {
   readonly text: string;
   readonly timeMs: number | undefined;
   /** The host or pod. Empty if unknown. */
@@ -27,11 +27,11 @@ const JOURNAL = new RegExp(
 const MONTHS = 'JanFebMarAprMayJunJulAugSepOctNovDec';
 
 /** The fields that contain the etcd line in `journalctl -o json` and in the output of log collectors. */
-const FIELDS = ['log', 'MESSAGE', 'message'];
+const MESSAGE_FIELDS = ['log', 'MESSAGE', 'message'];
 
-export function unwrap(line: string, nowMs: number): Carried {
+export function unwrap(line: string, nowMs: number): UnwrappedLine {
   if (line.startsWith('{') && !line.startsWith('{"level":"')) {
-    for (const name of FIELDS) {
+    for (const name of MESSAGE_FIELDS) {
       const text = jsonField(line, name);
       if (text !== undefined) return fromJson(line, text.replace(/\r?\n$/, ''), nowMs);
     }
@@ -49,12 +49,12 @@ export function unwrap(line: string, nowMs: number): Carried {
   if (stamp !== null) return { text: text.slice(stamp[0].length), timeMs: timeOf(stamp[1]!), origin, program: '' };
   const journal = JOURNAL.exec(text);
   if (journal === null) return { text, timeMs, origin, program: '' };
-  const [whole, month, day, clock, iso, seconds, host = '', program = ''] = journal;
+  const [prefix, month, day, clock, iso, seconds, host = '', program = ''] = journal;
   if (month !== undefined) timeMs = timeWithoutYear(month, day!, clock!, nowMs);
   else if (iso !== undefined) timeMs = timeOf(iso);
   else if (seconds !== undefined) timeMs = Number(seconds) * 1000;
   return {
-    text: text.slice(whole.length),
+    text: text.slice(prefix.length),
     timeMs,
     origin: host,
     program: program
@@ -64,7 +64,7 @@ export function unwrap(line: string, nowMs: number): Carried {
   };
 }
 
-function fromJson(line: string, text: string, nowMs: number): Carried {
+function fromJson(line: string, text: string, nowMs: number): UnwrappedLine {
   const first = (...names: readonly string[]): string =>
     names.map((name) => jsonField(line, name) ?? '').find((value) => value !== '') ?? '';
   const inner = unwrap(text, nowMs);

@@ -3,7 +3,7 @@
  * format). A truncated line still yields the fields that it has. Fields are parsed lazily, because most lines are
  * dropped based on their message alone.
  */
-import { type Carried, unwrap } from './carriers.ts';
+import { type UnwrappedLine, unwrap } from './carriers.ts';
 import { jsonField, timeOf, utf8 } from './values.ts';
 
 export interface Entry {
@@ -32,21 +32,21 @@ const CAPNSLOG = /^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?) ([TDINWEC]) \| ([a
 const RAFT = /^raft(\d{4})\/(\d\d)\/(\d\d) (\d\d:\d\d:\d\d) (?:(DEBUG|INFO|WARN|ERROR|FATAL): )?(.*)$/;
 
 /** What Go prints, without a timestamp, when a process crashes, and the first stack frame that points to the database. */
-const GO_END = /^(?:panic: |fatal error: |unexpected fault address |\[signal SIG|go\.etcd\.io\/bbolt[.@/])/;
+const GO_CRASH = /^(?:panic: |fatal error: |unexpected fault address |\[signal SIG|go\.etcd\.io\/bbolt[.@/])/;
 
 /**
  * @param line latin1, one character per byte
  * @param program the executable that wrote the line, if it is known from elsewhere
  */
 export function parseEntry(line: string, nowMs: number, program = ''): Entry | undefined {
-  if (line.startsWith(ZAP)) return zapEntry(line, NOT_CARRIED);
+  if (line.startsWith(ZAP)) return zapEntry(line, NO_ENVELOPE);
   const unwrapped = unwrap(line.endsWith('\r') ? line.slice(0, -1) : line, nowMs);
-  const carried = unwrapped.program === '' && program !== '' ? { ...unwrapped, program } : unwrapped;
-  const start = startOfZap(carried.text);
-  if (start === -1) return textEntry(utf8(carried.text), carried);
+  const envelope = unwrapped.program === '' && program !== '' ? { ...unwrapped, program } : unwrapped;
+  const start = startOfZap(envelope.text);
+  if (start === -1) return textEntry(utf8(envelope.text), envelope);
   return zapEntry(
-    carried.text.slice(start),
-    start === 0 ? carried : { ...carried, origin: carried.origin || nameBefore(carried.text, start) },
+    envelope.text.slice(start),
+    start === 0 ? envelope : { ...envelope, origin: envelope.origin || nameBefore(envelope.text, start) },
   );
 }
 
@@ -57,20 +57,20 @@ function startOfZap(text: string): number {
   return text.includes('"caller"') ? text.indexOf('{') : -1;
 }
 
-const NOT_CARRIED: Carried = { text: '', timeMs: undefined, origin: '', program: '' };
+const NO_ENVELOPE: UnwrappedLine = { text: '', timeMs: undefined, origin: '', program: '' };
 
 /** This is a class because creating an object with its own getters takes ten times as long. */
 class ZapEntry implements Entry {
   readonly structured = true;
   readonly message: string;
   readonly #text: string;
-  readonly #carried: Carried;
+  readonly #envelope: UnwrappedLine;
   #timeMs: number | undefined;
 
-  constructor(message: string, text: string, carried: Carried) {
+  constructor(message: string, text: string, envelope: UnwrappedLine) {
     this.message = message;
     this.#text = text;
-    this.#carried = carried;
+    this.#envelope = envelope;
   }
 
   field(name: string): string {
@@ -78,11 +78,11 @@ class ZapEntry implements Entry {
   }
 
   get timeMs(): number | undefined {
-    return (this.#timeMs ??= timeOf(this.field('ts') || this.field('@timestamp')) ?? this.#carried.timeMs);
+    return (this.#timeMs ??= timeOf(this.field('ts') || this.field('@timestamp')) ?? this.#envelope.timeMs);
   }
 
   get origin(): string {
-    return this.#carried.origin;
+    return this.#envelope.origin;
   }
 
   get severe(): boolean {
@@ -94,39 +94,39 @@ class ZapEntry implements Entry {
   }
 }
 
-function zapEntry(text: string, carried: Carried): Entry | undefined {
+function zapEntry(text: string, envelope: UnwrappedLine): Entry | undefined {
   const message = jsonField(text, 'msg');
-  return message === undefined ? undefined : new ZapEntry(message, text, carried);
+  return message === undefined ? undefined : new ZapEntry(message, text, envelope);
 }
 
-function textEntry(text: string, carried: Carried): Entry | undefined {
+function textEntry(text: string, envelope: UnwrappedLine): Entry | undefined {
   const tabs = CONSOLE.exec(text);
   if (tabs !== null) {
     const [, time = '', level = '', caller = '', message = '', fields = ''] = tabs;
-    return entry(carried, { time, severe: isSevere(level), message, fields, etcd: CALLER.test(caller) });
+    return entry(envelope, { time, severe: isSevere(level), message, fields, etcd: CALLER.test(caller) });
   }
   const capnslog = CAPNSLOG.exec(text);
   if (capnslog !== null) {
-    const [, time = '', level = '', place, message = ''] = capnslog;
+    const [, time = '', level = '', packageName, message = ''] = capnslog;
     // The final message of a process that cannot start.
-    const last = level === 'C' && place === 'etcdmain';
-    const words = last ? { message: 'failed to start etcd', fields: JSON.stringify({ error: message }) } : { message };
-    return entry(carried, { time, severe: level === 'E' || level === 'C', etcd: true, ...words });
+    const isStartFailure = level === 'C' && packageName === 'etcdmain';
+    const content = isStartFailure ? { message: 'failed to start etcd', fields: JSON.stringify({ error: message }) } : { message };
+    return entry(envelope, { time, severe: level === 'E' || level === 'C', etcd: true, ...content });
   }
   const raft = RAFT.exec(text);
   if (raft !== null) {
     const [, year, month, day, clock, level, message = ''] = raft;
     // A panic has no level.
-    return entry(carried, {
+    return entry(envelope, {
       time: `${year}-${month}-${day}T${clock}`,
       severe: level === undefined || isSevere(level),
       message,
       etcd: true,
     });
   }
-  if (GO_END.test(text)) return entry(carried, { time: '', severe: true, message: text, etcd: text.startsWith('go.etcd.io/') });
+  if (GO_CRASH.test(text)) return entry(envelope, { time: '', severe: true, message: text, etcd: text.startsWith('go.etcd.io/') });
   // etcd 3.4 sends its messages to the journal without a timestamp and package.
-  return carried.program === 'etcd' ? entry(carried, { time: '', severe: true, message: text, etcd: true }) : undefined;
+  return envelope.program === 'etcd' ? entry(envelope, { time: '', severe: true, message: text, etcd: true }) : undefined;
 }
 
 function isSevere(level: string): boolean {
@@ -143,6 +143,6 @@ interface Parts extends Pick<Entry, 'severe' | 'message' | 'etcd'> {
   readonly fields?: string;
 }
 
-function entry({ timeMs, origin }: Carried, { time, fields = '', ...rest }: Parts): Entry {
+function entry({ timeMs, origin }: UnwrappedLine, { time, fields = '', ...rest }: Parts): Entry {
   return { ...rest, structured: fields !== '', origin, timeMs: timeOf(time) ?? timeMs, field: (name) => jsonField(fields, name) ?? '' };
 }

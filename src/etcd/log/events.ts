@@ -66,7 +66,7 @@ const EXACT: ReadonlyMap<string, Rule> = new Map(
     'added member': (entry) => member(entry.field('added-peer-id'), '', entry.field('added-peer-peer-urls')),
     'recovered/added member from store': (entry) =>
       member(entry.field('recovered-remote-peer-id'), '', entry.field('recovered-remote-peer-urls')),
-    'Detected member only in v3store but missing in v2store': (entry) => described(entry.field('member')),
+    'Detected member only in v3store but missing in v2store': (entry) => parseMemberStruct(entry.field('member')),
     'published local member to cluster through raft': (entry) => ({
       ...member(entry.field('local-member-id'), /Name:(\S+)/.exec(entry.field('local-member-attributes'))?.[1] ?? '', ''),
       self: entry.field('local-member-id'),
@@ -110,7 +110,7 @@ const TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent | 
   [/^published \{Name:(\S+) /, ([, name = '']) => ({ kind: 'settings', name })],
   [/^ready to serve client requests/, () => ({ kind: 'serving' })],
   [/^received \w+ signal, shutting down/, () => ({ kind: 'stopping' })],
-  [/^failed to send out heartbeat on time \(exceeded the \S+ timeout for ([^\s,]+)/, ([, time = '']) => late(time)],
+  [/^failed to send out heartbeat on time \(exceeded the \S+ timeout for ([^\s,]+)/, ([, time = '']) => lateHeartbeat(time)],
   [/^sync duration of (\S+), expected/, ([, time = '']) => ({ kind: 'slow-sync', ms: goDuration(time) })],
   [/ took too long \((\S+)\) to execute$/, ([, time = '']) => ({ kind: 'slow-request', ms: goDuration(time) })],
   [/^waiting for ReadIndex response took too long/, () => ({ kind: 'read-index' })],
@@ -187,27 +187,27 @@ function member(id: string, name: string, urls: string): LogEvent {
 }
 
 /** `{ID:8e RaftAttributes:{PeerURLs:[http://a:2380] IsLearner:false} Attributes:{Name:m1 ClientURLs:[]}}` */
-function described(text: string): LogEvent {
+function parseMemberStruct(text: string): LogEvent {
   return member(/ID:(\w+)/.exec(text)?.[1] ?? '', /Name:(\S+) /.exec(text)?.[1] ?? '', /PeerURLs:(\[[^\]]*\])/.exec(text)?.[1] ?? '');
 }
 
-function late(time: string): LogEvent {
+function lateHeartbeat(time: string): LogEvent {
   return { kind: 'late-heartbeat', ms: goDuration(time) };
 }
 
 function peerLost(peer: string, reason: string, self = ''): LogEvent {
-  return { kind: 'peer-lost', peer, reason, ...known(self) };
+  return { kind: 'peer-lost', peer, reason, ...selfField(self) };
 }
 
 function otherCluster(entry: Entry, { peer = '', caller = '' }: { readonly peer?: string; readonly caller?: string }): LogEvent {
   const [theirs, ours] = [entry.field('remote-peer-cluster-id'), entry.field('local-member-cluster-id')];
-  return { kind: 'other-cluster', peer, caller, theirs, ours, ...known(entry.field('local-member-id')) };
+  return { kind: 'other-cluster', peer, caller, theirs, ours, ...selfField(entry.field('local-member-id')) };
 }
 
 function ignored(entry: Entry): LogEvent {
   return otherCluster(entry, { peer: entry.field('remote-peer-id') });
 }
 
-function known(self: string): { self?: string } {
+function selfField(self: string): { self?: string } {
   return self === '' ? {} : { self };
 }

@@ -21,7 +21,7 @@ export interface Fault {
 }
 
 /** Several lines can report one fault: a general one, and one with the reason. The first match wins. */
-const KNOWN: readonly (readonly [RegExp, FaultCode])[] = [
+const FAULT_PATTERNS: readonly (readonly [RegExp, FaultCode])[] = [
   [/no space left on device|disk quota exceeded/, 'disk-full'],
   [/input\/output error|read-only file system/, 'disk-errors'],
   [/open \S+: permission denied/, 'start-failed'],
@@ -45,7 +45,7 @@ const KNOWN: readonly (readonly [RegExp, FaultCode])[] = [
   [/found data inconsistency|corrupt cluster|alarm:CORRUPT/, 'corrupt-alarm'],
 ];
 /** The final message of a process that cannot start. `discovery failed` has nothing to do with discovery. */
-const LAST_WORDS = /^(?:discovery failed|bootstrap failed|failed to start etcd|failed to verify flags|failed to listen)/;
+const START_FAILURE = /^(?:discovery failed|bootstrap failed|failed to start etcd|failed to verify flags|failed to listen)/;
 /** An unreadable WAL record, which etcd 3.4 and 3.5 report without naming the file. */
 const UNREADABLE_RECORD = /^(?:proto: |unexpected EOF|.*wrong wireType|.*illegal (?:tag|wireType))/;
 
@@ -54,9 +54,9 @@ export function faultOf(message: string, error: string, severe: boolean): Fault 
   // This is a stack frame of a panic.
   if (message.startsWith('go.etcd.io/bbolt')) return { code: 'database-damaged', text: '' };
   const text = error === '' ? message : error;
-  const code = KNOWN.find(([pattern]) => pattern.test(text) || (error !== '' && pattern.test(message)))?.[1];
-  const last = LAST_WORDS.test(message);
-  if (code !== undefined && (severe || last || code === 'member-was-removed')) return { code, text };
-  if (last && UNREADABLE_RECORD.test(text)) return { code: 'wal-damaged', text };
-  return (last && error !== '') || text.startsWith('panic: ') ? { code: 'start-failed', text } : undefined;
+  const code = FAULT_PATTERNS.find(([pattern]) => pattern.test(text) || (error !== '' && pattern.test(message)))?.[1];
+  const isStartFailure = START_FAILURE.test(message);
+  if (code !== undefined && (severe || isStartFailure || code === 'member-was-removed')) return { code, text };
+  if (isStartFailure && UNREADABLE_RECORD.test(text)) return { code: 'wal-damaged', text };
+  return (isStartFailure && error !== '') || text.startsWith('panic: ') ? { code: 'start-failed', text } : undefined;
 }

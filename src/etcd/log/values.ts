@@ -7,8 +7,8 @@
 export function jsonField(text: string, name: string): string | undefined {
   const key = `"${name}"`;
   for (let found = text.indexOf(key); found !== -1; found = text.indexOf(key, found + key.length)) {
-    const colon = pastBlanks(text, found + key.length);
-    if (text[colon] === ':') return jsonValue(text, pastBlanks(text, colon + 1));
+    const colon = skipBlanks(text, found + key.length);
+    if (text[colon] === ':') return jsonValue(text, skipBlanks(text, colon + 1));
   }
   return undefined;
 }
@@ -20,7 +20,7 @@ function jsonValue(text: string, from: number): string {
   return text.slice(from, end > from ? end : undefined);
 }
 
-function pastBlanks(text: string, from: number): number {
+function skipBlanks(text: string, from: number): number {
   let at = from;
   while (text[at] === ' ' || text[at] === '\t') at += 1;
   return at;

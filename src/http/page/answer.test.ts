@@ -4,7 +4,7 @@ import { troubled } from '../../../test/support/page-models.ts';
 import { acceptedHosts, probeRoutes } from '../routes.ts';
 import type { ReadyReport } from '../types.ts';
 
-const TROUBLE: ReadyReport = {
+const NOT_READY: ReadyReport = {
   ready: false,
   reasons: [{ cluster: 'main', code: 'too-old', message: 'newest 3h old; http://10.0.0.7:2379 refuses user backup' }],
   clusters: { main: { newestBackup: null, ageSeconds: null, maxAgeSeconds: 3600, role: 'leader' } },
@@ -13,18 +13,18 @@ const TROUBLE: ReadyReport = {
 const PROTECTED: ReadyReport = { ready: true, reasons: [], clusters: {} };
 
 function routes({ details = true, hosts = [] as string[], report = PROTECTED } = {}) {
-  let made = 0;
+  let renderCount = 0;
   const source = {
     ready: () => report,
     metrics: () => Promise.resolve({ contentType: 'text/plain', body: '' }),
     page: () => {
-      made += 1;
+      renderCount += 1;
       return troubled();
     },
   };
   const handler = probeRoutes(source, { hosts: acceptedHosts('0.0.0.0', hosts), details });
   const get = async (headers = {}, path = '/') => handler({ method: 'GET', path, headers: { host: 'localhost:9378', ...headers } });
-  return { get, made: () => made };
+  return { get, made: () => renderCount };
 }
 
 test.each(['gzip', 'br, gzip;q=0.5', 'x-gzip'])('a client that accepts %s gets the page compressed', async (encoding) => {
@@ -69,16 +69,16 @@ test('with details disabled, the page has no member names', async () => {
 
 test('with details disabled, /readyz has only codes and fixed messages', async () => {
   const body = async (details: boolean): Promise<ReadyReport> =>
-    JSON.parse(String((await routes({ report: TROUBLE, details }).get({}, '/readyz')).body)) as ReadyReport;
-  expect(await body(true)).toEqual(TROUBLE);
+    JSON.parse(String((await routes({ report: NOT_READY, details }).get({}, '/readyz')).body)) as ReadyReport;
+  expect(await body(true)).toEqual(NOT_READY);
   expect(await body(false)).toEqual({
-    ...TROUBLE,
+    ...NOT_READY,
     reasons: [{ cluster: 'main', code: 'too-old', message: 'the newest backup is too old' }],
   });
 });
 
 test.each([true, false])('/readyz keeps its status code for every Host header (details: %s)', async (details) => {
-  const { get } = routes({ report: TROUBLE, details });
+  const { get } = routes({ report: NOT_READY, details });
   // The kubelet sends the pod IP.
   for (const host of ['10.244.1.7:9378', '[fd00::7]:9378']) {
     const { status, body } = await get({ host }, '/readyz');
@@ -93,7 +93,7 @@ test.each([true, false])('/readyz keeps its status code for every Host header (d
 });
 
 test('requests within a second share one page', async () => {
-  const { get, made } = routes();
+  const { get, made: renderCount } = routes();
   await Promise.all(Array.from({ length: 50 }, () => get()));
-  expect(made()).toBe(1);
+  expect(renderCount()).toBe(1);
 });

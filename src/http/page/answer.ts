@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import type { Answer } from '../answer.ts';
+import type { HttpResponse } from '../answer.ts';
 import type { Request } from '../listener.ts';
 import type { PageModel } from './model.ts';
 import { renderPage } from './page.ts';
@@ -16,20 +16,20 @@ export interface RenderedPage {
 }
 
 /** Higher levels take twice as long and barely reduce the size. */
-const LEVEL = 4;
+const GZIP_LEVEL = 4;
 
 export async function render(model: PageModel): Promise<RenderedPage> {
   const plain = Buffer.from(renderPage(model));
-  return { plain, zipped: await promisify(gzip)(plain, { level: LEVEL }) };
+  return { plain, zipped: await promisify(gzip)(plain, { level: GZIP_LEVEL }) };
 }
 
-export function pageAnswer({ plain, zipped }: RenderedPage, { headers }: Pick<Request, 'headers'>): Answer {
-  const zips = acceptsGzip(headers['accept-encoding']);
+export function pageResponse({ plain, zipped }: RenderedPage, { headers }: Pick<Request, 'headers'>): HttpResponse {
+  const useGzip = acceptsGzip(headers['accept-encoding']);
   return {
     status: 200,
     contentType: 'text/html; charset=utf-8',
-    body: zips ? zipped : plain,
-    headers: { ...SAFETY, Vary: 'Accept-Encoding', ...(zips ? { 'Content-Encoding': 'gzip' } : {}) },
+    body: useGzip ? zipped : plain,
+    headers: { ...SECURITY_HEADERS, Vary: 'Accept-Encoding', ...(useGzip ? { 'Content-Encoding': 'gzip' } : {}) },
   };
 }
 
@@ -38,7 +38,7 @@ function acceptsGzip(header: string | string[] = ''): boolean {
 }
 
 /** The page cannot load resources, send data or be framed. Its script may only fetch from the same origin. */
-const SAFETY: Readonly<Record<string, string>> = {
+const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   'Content-Security-Policy': [
     "default-src 'none'",
     `style-src '${hashOf(STYLES)}'`,

@@ -5,25 +5,25 @@ import { memberSection, quotaSection } from './etcd.ts';
 import { findingList } from './findings.ts';
 import { protectionOf } from './glance.ts';
 import { html, name, type Content, type Html } from './html.ts';
-import { icon, WORDS } from './icons.ts';
+import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
 import { timeline } from './timeline.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { count, percent, sentence } from './words.ts';
+import { count, percent, capitalize } from './words.ts';
 
-export interface Place {
+export interface ClusterRenderOptions {
   readonly nowMs: number;
   /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly open: boolean;
 }
 
-export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Place): Html {
+export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: ClusterRenderOptions): Html {
   const { verdict, findings, running, stores, etcd, configured } = cluster;
   return html`<details class="cluster" id="${id}" data-verdict="${verdict}" ${open && html` open`}>
     <summary>
       ${icon(verdict)}
-      <h3>${name(cluster.name)} <span class="verdict ${verdict}">${WORDS[verdict]}</span></h3>
+      <h3>${name(cluster.name)} <span class="verdict ${verdict}">${VERDICT_LABELS[verdict]}</span></h3>
       ${keyFacts(cluster, nowMs)}
     </summary>
     <div class="body" id="${id}.body">
@@ -75,7 +75,7 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
     partial,
     damaged,
     days,
-    anyMoment,
+    recoveryWindow,
   } = cluster.backups;
   if (cluster.listing === true)
     return html`<section>
@@ -90,7 +90,7 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
     <dl class="facts">
       ${fact('Newest', at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
       ${oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
-      ${anyMoment !== undefined && fact('Point-in-time recovery', html`from ${exactly(anyMoment.sinceMs)}`, html`until ${ago(anyMoment.untilMs, nowMs)}`)}
+      ${recoveryWindow !== undefined && fact('Point-in-time recovery', html`from ${exactly(recoveryWindow.sinceMs)}`, html`until ${ago(recoveryWindow.untilMs, nowMs)}`)}
       ${nextMs !== undefined && fact('Next', at(nextMs, nowMs), maxAgeMs === undefined ? undefined : `too old after ${formatSpan(maxAgeMs)}`)}
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}
@@ -102,8 +102,8 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
   </section>`;
 }
 
-export function fact(label: string, value: Content, more?: Content, verdict?: Verdict): Html {
-  return html`<div${verdict && html` class="${verdict}"`}><dt>${label}</dt><dd>${value}${more !== undefined && html`<small>${more}</small>`}</dd></div>`;
+export function fact(label: string, value: Content, detail?: Content, verdict?: Verdict): Html {
+  return html`<div${verdict && html` class="${verdict}"`}><dt>${label}</dt><dd>${value}${detail !== undefined && html`<small>${detail}</small>`}</dd></div>`;
 }
 
 function at(ms: number | undefined, nowMs: number): Html | undefined {
@@ -140,22 +140,22 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
   </section>`;
 }
 
-function jobItem({ verb, sinceMs, message, share }: PageJob, id: string, nowMs: number): Html {
-  const done = share === undefined ? undefined : Math.round(share * 100);
+function jobItem({ kind, sinceMs, message, progress }: PageJob, id: string, nowMs: number): Html {
+  const done = progress === undefined ? undefined : Math.round(progress * 100);
   return html`<li>
     <p id="${id}">
-      <strong>${sentence(verb)}</strong
+      <strong>${capitalize(kind)}</strong
       >${message !== undefined && html` ${message}`}${done !== undefined && html` <b>${done} %</b>`}${sinceMs !== undefined && html` <small>started ${ago(sinceMs, nowMs)}</small>`}
     </p>
     <progress aria-labelledby="${id}" max="100" ${done !== undefined && html` value="${done}"`}></progress>
   </li>`;
 }
 
-function footnote({ role, examinedMs, configured }: PageCluster, nowMs: number): Html | undefined {
+function footnote({ role, doctorRunMs, configured }: PageCluster, nowMs: number): Html | undefined {
   const parts = [
     role === 'standby' && html`Another daemon is active and takes the backups; this daemon is on standby.`,
     !configured && html`Known only from the stores: this daemon does not back up this cluster.`,
-    examinedMs !== undefined && html`Last doctor run: ${ago(examinedMs, nowMs)}.`,
+    doctorRunMs !== undefined && html`Last doctor run: ${ago(doctorRunMs, nowMs)}.`,
   ].filter((part) => part !== false);
   return parts.length === 0 ? undefined : html`<p class="note">${parts.map((part) => html`${part} `)}</p>`;
 }

@@ -3,19 +3,19 @@ import { formatBytes } from '../../config/units.ts';
 import { html, name, type Html } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
 import { exactly, formatSpan } from './times.ts';
-import { count, percent, sentence } from './words.ts';
+import { count, percent, capitalize } from './words.ts';
 
 export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
-  const answering = members.filter(({ role }) => role !== 'unreachable').length;
+  const responding = members.filter(({ role }) => role !== 'unreachable').length;
   const isNamed = members.some((member) => member.name !== '');
   const facts = [
-    (!isNamed || answering < members.length) &&
-      `${answering} of ${count(members.length, 'member')} ${answering === 1 ? 'responds' : 'respond'}`,
+    (!isNamed || responding < members.length) &&
+      `${responding} of ${count(members.length, 'member')} ${responding === 1 ? 'responds' : 'respond'}`,
     quorum === false && 'there is no quorum',
     leaderChanges > 0 && `the leader changed ${leaderChanges === 1 ? 'once' : `${leaderChanges} times`} in the last day`,
   ].filter((fact) => fact !== false);
   return html`<section>
-    ${isNamed ? memberTable(members) : html`<h4>etcd</h4>`}${facts.length > 0 && html`<p class="note">${sentence(facts.join(', '))}.</p>`}
+    ${isNamed ? memberTable(members) : html`<h4>etcd</h4>`}${facts.length > 0 && html`<p class="note">${capitalize(facts.join(', '))}.</p>`}
   </section>`;
 }
 

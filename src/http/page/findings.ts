@@ -1,9 +1,9 @@
 import type { Finding } from '../../doctor/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { html, prose, type Html } from './html.ts';
-import { icon, WORDS } from './icons.ts';
+import { icon, VERDICT_LABELS } from './icons.ts';
 import { stepList } from './steps.ts';
-import { sentence } from './words.ts';
+import { capitalize } from './words.ts';
 
 /** @param level the heading level */
 export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {
@@ -15,7 +15,7 @@ export function findingList(findings: readonly Finding[], level: 3 | 4): Html | 
 
 function findingItem({ code, subject, measured, evidence = [], remedy, steps = [] }: Finding, level: 3 | 4): Html {
   const { verdict, title, why, act } = FINDINGS[code];
-  const heading = html`${sentence(title)}<span class="hidden"> (${WORDS[verdict]})</span>`;
+  const heading = html`${capitalize(title)}<span class="hidden"> (${VERDICT_LABELS[verdict]})</span>`;
   return html`<li class="${verdict}">
     ${icon(verdict)}
     <div>
@@ -36,6 +36,6 @@ function findingItem({ code, subject, measured, evidence = [], remedy, steps = [
 
 /** Like error messages, measured values start in lower case and have no period. A name such as `m1` keeps its case. */
 function sentenceOf(text: string): string {
-  const begun = /^[a-z]+[ ,]/.test(text) ? sentence(text) : text;
-  return /[.!?:`]$/.test(begun) ? begun : `${begun}.`;
+  const capitalized = /^[a-z]+[ ,]/.test(text) ? capitalize(text) : text;
+  return /[.!?:`]$/.test(capitalized) ? capitalized : `${capitalized}.`;
 }

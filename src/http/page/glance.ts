@@ -3,13 +3,13 @@ import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { PageCluster, PageModel } from './model.ts';
-import { sentence } from './words.ts';
+import { capitalize } from './words.ts';
 
-export interface Glance {
+export interface PageSummary {
   readonly verdict: Verdict;
   readonly headline: string;
   /** Details that the headline omits. */
-  readonly more: string | undefined;
+  readonly detail: string | undefined;
 }
 
 /** `unknown`: the daemon has not listed the stores yet. */
@@ -23,35 +23,39 @@ export function protectionOf({ backups, findings, verdict, listing }: PageCluste
   return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
 }
 
-export function glanceAt({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): Glance {
+export function summarize({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
   const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
-  if (broken !== undefined) return { verdict: 'bad', headline: sentence(FINDINGS[broken.code].title), more: FINDINGS[broken.code].why };
+  if (broken !== undefined) return { verdict: 'bad', headline: capitalize(FINDINGS[broken.code].title), detail: FINDINGS[broken.code].why };
   if (clusters.length === 0) {
-    if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', more: undefined };
-    return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', more: undefined };
+    if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', detail: undefined };
+    return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
   }
 
-  const by = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
-  const { exposed = [], unknown = [], protected: safe = [] } = Object.fromEntries(by) as Partial<Record<Protection, PageCluster[]>>;
+  const byProtection = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
+  const {
+    exposed = [],
+    unknown = [],
+    protected: safe = [],
+  } = Object.fromEntries(byProtection) as Partial<Record<Protection, PageCluster[]>>;
   if (exposed.length > 0) {
-    return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, more: reasonOf(exposed) };
+    return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
   }
   if (unknown.length > 0)
-    return { verdict: 'unknown', headline: 'Listing backups', more: `The state of ${namesOf(unknown)} is not known yet.` };
+    return { verdict: 'unknown', headline: 'Listing backups', detail: `The state of ${namesOf(unknown)} is not known yet.` };
 
-  const ill = clusters.filter(({ verdict }) => verdict === 'bad');
-  if (ill.length > 0) return { verdict: 'bad', headline: troubleOf(ill), more: 'All backups are healthy.' };
+  const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
+  if (unhealthy.length > 0) return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: 'All backups are healthy.' };
   const headline = `${subject(safe, clusters)} protected`;
   const warned = clusters.filter(({ verdict }) => verdict === 'warn');
-  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, more: undefined };
-  return { verdict: 'warn', headline, more: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: undefined };
+  return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
 }
 
-function troubleOf(ill: readonly PageCluster[]): string {
-  const [first] = ill;
+function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
+  const [first] = unhealthy;
   const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
-  if (ill.length > 1 || first === undefined || worst === undefined)
-    return `${namesOf(ill)} ${ill.length === 1 ? 'needs' : 'need'} immediate attention`;
+  if (unhealthy.length > 1 || first === undefined || worst === undefined)
+    return `${namesOf(unhealthy)} ${unhealthy.length === 1 ? 'needs' : 'need'} immediate attention`;
   return `${first.name}: ${FINDINGS[worst.code].title}`;
 }
 
@@ -66,7 +70,7 @@ function subject(some: readonly PageCluster[], all: readonly PageCluster[]): str
 function reasonOf(exposed: readonly PageCluster[]): string {
   if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
   const finding = exposed[0]!.findings.find(({ code }) => code in BACKUP_FINDINGS);
-  return finding === undefined ? 'It has no recent backup.' : `${sentence(FINDINGS[finding.code].title)}.`;
+  return finding === undefined ? 'It has no recent backup.' : `${capitalize(FINDINGS[finding.code].title)}.`;
 }
 
 function namesOf(clusters: readonly PageCluster[]): string {

@@ -48,10 +48,10 @@ const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', 
 const SPECIAL = /[&<>"'\u0000-\u001f\u007f-\u009f\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]|\p{Surrogate}/gu;
 
 /** A fast pre-check, because most text contains no special character. */
-const PERHAPS = /[^\u0020-\u0021\u0023-\u0025\u0028-\u003b\u003d\u003f-\u007e]/;
+const MAYBE_SPECIAL = /[^\u0020-\u0021\u0023-\u0025\u0028-\u003b\u003d\u003f-\u007e]/;
 
 export function escapeText(text: string): string {
-  if (!PERHAPS.test(text)) return text;
+  if (!MAYBE_SPECIAL.test(text)) return text;
   return text.replace(SPECIAL, (character) => ENTITIES[character] ?? visible(character.codePointAt(0)!));
 }
 
@@ -74,12 +74,12 @@ export function prose(text: string): Html {
 
 /** Renders commands to copy, preserving their lines. A narrow page wraps them at spaces, not after the hyphens of an option. */
 export function commands(lines: readonly string[]): Html {
-  const wordsOf = (line: string): Html[] =>
-    line.split(/( +)/).map((word) => (word.includes('-') ? html`<span>${word}</span>` : html`${word}`));
+  const tokensOf = (line: string): Html[] =>
+    line.split(/( +)/).map((token) => (token.includes('-') ? html`<span>${token}</span>` : html`${token}`));
   const each = lines
     .flatMap((line) => line.split('\n'))
     .map((line) =>
-      wordsOf(line)
+      tokensOf(line)
         .map(({ markup }) => markup)
         .join(''),
     );

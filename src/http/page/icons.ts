@@ -2,7 +2,7 @@ import type { Verdict } from '../../doctor/types.ts';
 import { html, type Html } from './html.ts';
 
 /** Verdicts differ by label and shape as well as by color. */
-export const WORDS: Readonly<Record<Verdict, string>> = { ok: 'healthy', unknown: 'unknown', warn: 'warning', bad: 'critical' };
+export const VERDICT_LABELS: Readonly<Record<Verdict, string>> = { ok: 'healthy', unknown: 'unknown', warn: 'warning', bad: 'critical' };
 
 /** The symbols are defined once and referenced by {@link icon}. */
 export const SYMBOLS: Html = html`<svg class="symbols" aria-hidden="true">
@@ -38,7 +38,7 @@ const FAVICONS: Readonly<Record<Verdict, readonly [colour: string, path: string]
 
 /** The browser tab also shows the state. */
 export function favicon(verdict: Verdict): string {
-  const [colour, path] = FAVICONS[verdict];
-  const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="8" fill="${colour}"/><path d="${path}" fill="none" stroke="#fff" stroke-width="4" stroke-linecap="round"/></svg>`;
+  const [color, path] = FAVICONS[verdict];
+  const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="8" fill="${color}"/><path d="${path}" fill="none" stroke="#fff" stroke-width="4" stroke-linecap="round"/></svg>`;
   return `data:image/svg+xml,${encodeURIComponent(svg)}`;
 }

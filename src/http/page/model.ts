@@ -33,7 +33,7 @@ export interface PageCluster {
   /** Sorted by severity, worst first. */
   readonly findings: readonly Finding[];
   /** When the last doctor run finished. */
-  readonly examinedMs: number | undefined;
+  readonly doctorRunMs: number | undefined;
   readonly backups: {
     /** The time of the newest verified backup that all of its stores have. */
     readonly newestMs: number | undefined;
@@ -49,7 +49,7 @@ export interface PageCluster {
     /** The API server encryption keys that the newest backup needs, as sentences. */
     readonly needs?: readonly string[];
     /** The point-in-time recovery window that the change log covers. */
-    readonly anyMoment?: { readonly sinceMs: number; readonly untilMs: number } | undefined;
+    readonly recoveryWindow?: { readonly sinceMs: number; readonly untilMs: number } | undefined;
     readonly complete: number;
     readonly partial: number;
     readonly damaged: number;
@@ -106,9 +106,9 @@ export interface PageMember {
 
 export interface PageJob {
   /** The job kind, such as `backup` or `defrag`. */
-  readonly verb: string;
+  readonly kind: string;
   readonly sinceMs: number | undefined;
   readonly message: string | undefined;
   /** The progress, from 0 to 1. */
-  readonly share: number | undefined;
+  readonly progress: number | undefined;
 }

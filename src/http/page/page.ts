@@ -2,11 +2,11 @@
 import type { Verdict } from '../../doctor/types.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
-import { glanceAt, protectionOf } from './glance.ts';
+import { summarize, protectionOf } from './glance.ts';
 import { constant, html, name, type Html } from './html.ts';
-import { favicon, icon, SYMBOLS, WORDS } from './icons.ts';
+import { favicon, icon, SYMBOLS, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageModel } from './model.ts';
-import { clusterTable, type Placed } from './rows.ts';
+import { clusterTable, type ClusterEntry } from './rows.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 import { ago, exactly, formatSpan } from './times.ts';
@@ -17,26 +17,26 @@ const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
 const SCRIPT_ELEMENT = constant(`<script>${SCRIPT}</script>`);
 
 /** With up to this many clusters, all are expanded. */
-const FEW = 2;
-const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
+const MAX_EXPANDED_CLUSTERS = 2;
+const VERDICT_ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 
 /** Above this number, clusters that are known only from the stores become table rows, except for some with problems. */
-const MANY = 20;
-const MOST_PROBLEMS = 10;
+const MAX_DETAILED_CLUSTERS = 20;
+const MAX_DETAILED_PROBLEMS = 10;
 
 export function renderPage(model: PageModel): string {
   const { nowMs, version, findings, reduced, dismissed = [] } = model;
-  const placed = model.clusters.map((cluster, index) => ({ cluster, id: idOf(cluster, index) }));
-  const sorted = placed.toSorted((a, b) => ORDER.indexOf(a.cluster.verdict) - ORDER.indexOf(b.cluster.verdict));
-  const { verdict, headline, more } = glanceAt(model);
-  const isShort = sorted.length <= MANY;
-  const problems = sorted.filter(({ cluster }) => !cluster.configured && cluster.verdict !== 'ok').slice(0, MOST_PROBLEMS);
-  const isDetailed = (each: Placed): boolean => isShort || each.cluster.configured || problems.includes(each);
-  const details = ({ cluster, id }: Placed): Html => {
-    const open = cluster.verdict === 'bad' || cluster.verdict === 'warn' || sorted.length <= FEW;
+  const entries = model.clusters.map((cluster, index) => ({ cluster, id: idOf(cluster, index) }));
+  const sorted = entries.toSorted((a, b) => VERDICT_ORDER.indexOf(a.cluster.verdict) - VERDICT_ORDER.indexOf(b.cluster.verdict));
+  const { verdict, headline, detail } = summarize(model);
+  const isShort = sorted.length <= MAX_DETAILED_CLUSTERS;
+  const problems = sorted.filter(({ cluster }) => !cluster.configured && cluster.verdict !== 'ok').slice(0, MAX_DETAILED_PROBLEMS);
+  const isDetailed = (each: ClusterEntry): boolean => isShort || each.cluster.configured || problems.includes(each);
+  const details = ({ cluster, id }: ClusterEntry): Html => {
+    const open = cluster.verdict === 'bad' || cluster.verdict === 'warn' || sorted.length <= MAX_EXPANDED_CLUSTERS;
     return clusterDetails(cluster, { nowMs, id, open });
   };
-  const section = (heading: string, some: readonly Placed[]): Html | undefined => {
+  const section = (heading: string, some: readonly ClusterEntry[]): Html | undefined => {
     if (some.length === 0) return undefined;
     const rows = some.filter((each) => !isDetailed(each));
     return html`<section>
@@ -69,9 +69,9 @@ export function renderPage(model: PageModel): string {
             ${icon(verdict)}
             <div class="answer">
               <div role="status"><h1 id="headline">${headline}</h1></div>
-              ${more !== undefined && html`<p>${more}</p>`}
+              ${detail !== undefined && html`<p>${detail}</p>`}
             </div>
-            ${glanceFacts(model)}
+            ${summaryFacts(model)}
           </section>
           ${
             findings.length > 0 &&
@@ -80,8 +80,9 @@ export function renderPage(model: PageModel): string {
               ${findingList(findings, 3)}
             </section>`
           }
-          ${sorted.length > FEW && overview(sorted, sorted.filter(isDetailed))} ${section(own.length === 1 ? 'Cluster' : 'Clusters', own)}
-          ${section('Watched clusters', watched)} ${section('Other clusters found in the stores', others)}
+          ${sorted.length > MAX_EXPANDED_CLUSTERS && overview(sorted, sorted.filter(isDetailed))}
+          ${section(own.length === 1 ? 'Cluster' : 'Clusters', own)} ${section('Watched clusters', watched)}
+          ${section('Other clusters found in the stores', others)}
           ${
             dismissed.length > 0 &&
             html`<p class="note">
@@ -105,19 +106,19 @@ function idOf({ name }: PageCluster, index: number): string {
 }
 
 /** With several clusters, shows the worst value ("up to", "at least"). */
-function glanceFacts({ clusters, nowMs }: PageModel): Html | undefined {
+function summaryFacts({ clusters, nowMs }: PageModel): Html | undefined {
   // The backups of a cluster that has no schedule here may be of any age.
-  const answered = clusters.filter((cluster) => cluster.configured || cluster.watched);
-  const judged = answered.length > 0 ? answered : clusters;
-  const known = judged.filter(({ backups }) => backups.newestMs !== undefined);
+  const monitored = clusters.filter((cluster) => cluster.configured || cluster.watched);
+  const evaluated = monitored.length > 0 ? monitored : clusters;
+  const known = evaluated.filter(({ backups }) => backups.newestMs !== undefined);
   if (known.length === 0) return undefined;
   const several = known.length > 1;
   const oldest = worstOf(known, ({ backups }) => backups.newestMs, Math.min)!;
   const reach = worstOf(known, ({ backups }) => backups.oldestMs, Math.max);
-  const broken = judged.filter((cluster) => protectionOf(cluster, nowMs) === 'exposed');
-  const since = worstOf(broken.length > 0 ? broken : judged, ({ sinceMs }) => sinceMs, broken.length > 0 ? Math.min : Math.max);
-  const drilled = judged.every(({ backups }) => backups.drilledMs !== undefined)
-    ? worstOf(judged, ({ backups }) => backups.drilledMs, Math.min)
+  const broken = evaluated.filter((cluster) => protectionOf(cluster, nowMs) === 'exposed');
+  const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? Math.min : Math.max);
+  const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined)
+    ? worstOf(evaluated, ({ backups }) => backups.drilledMs, Math.min)
     : undefined;
   return html`<dl>
     ${several ? fact('Newest backups', html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact('Newest backup', ago(oldest, nowMs), exactly(oldest))}
@@ -137,10 +138,10 @@ function worstOf(
 }
 
 /** @param linked the clusters that have a details section */
-function overview(sorted: readonly Placed[], linked: readonly Placed[]): Html {
-  const tallies = ORDER.flatMap((verdict) => {
+function overview(sorted: readonly ClusterEntry[], linked: readonly ClusterEntry[]): Html {
+  const tallies = VERDICT_ORDER.flatMap((verdict) => {
     const number = sorted.filter(({ cluster }) => cluster.verdict === verdict).length;
-    return number === 0 ? [] : [`${number} ${WORDS[verdict]}`];
+    return number === 0 ? [] : [`${number} ${VERDICT_LABELS[verdict]}`];
   });
   return html`<nav aria-label="Clusters">
     <p>${count(sorted.length, 'cluster')}: ${tallies.join(', ')}</p>
@@ -149,7 +150,7 @@ function overview(sorted: readonly Placed[], linked: readonly Placed[]): Html {
         ({ id, cluster }) =>
           html`<li>
             <a class="${cluster.verdict}" href="#${id}.body"
-              >${icon(cluster.verdict)}${name(cluster.name)}<span class="hidden">: ${WORDS[cluster.verdict]}</span></a
+              >${icon(cluster.verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[cluster.verdict]}</span></a
             >
           </li>`,
       )}

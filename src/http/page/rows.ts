@@ -2,17 +2,17 @@
 import { formatBytes } from '../../config/units.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { html, name, type Html } from './html.ts';
-import { icon, WORDS } from './icons.ts';
+import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster } from './model.ts';
 import { ago, formatSpan } from './times.ts';
 
-export interface Placed {
+export interface ClusterEntry {
   /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly cluster: PageCluster;
 }
 
-export function clusterTable(placed: readonly Placed[], nowMs: number): Html {
+export function clusterTable(entries: readonly ClusterEntry[], nowMs: number): Html {
   return html`<table class="many">
     <thead>
       <tr>
@@ -26,12 +26,12 @@ export function clusterTable(placed: readonly Placed[], nowMs: number): Html {
       </tr>
     </thead>
     <tbody>
-      ${placed.map((each) => row(each, nowMs))}
+      ${entries.map((each) => row(each, nowMs))}
     </tbody>
   </table>`;
 }
 
-function row({ id, cluster }: Placed, nowMs: number): Html {
+function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
   const { verdict, findings, backups, stores } = cluster;
   const { newestMs, maxAgeMs, verifiedMs, drilledMs, complete, partial, damaged } = backups;
   const [worst] = findings;
@@ -40,7 +40,7 @@ function row({ id, cluster }: Placed, nowMs: number): Html {
   const bytes = Math.max(0, ...stores.map((store) => store.bytes));
   return html`<tr id="${id}">
     <th scope="row">
-      ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${WORDS[verdict]}</span
+      ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[verdict]}</span
       >${worst !== undefined && html`<small class="problem">${FINDINGS[worst.code].title}</small>`}
     </th>
     <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>

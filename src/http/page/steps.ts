@@ -1,6 +1,6 @@
 import { memberNameOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
-import { sentence } from './words.ts';
+import { capitalize } from './words.ts';
 
 export function stepList(steps: readonly Step[]): Html | undefined {
   if (steps.length === 0) return undefined;
@@ -11,9 +11,9 @@ export function stepList(steps: readonly Step[]): Html | undefined {
 
 function stepItem({ title, why, where, commands: lines, answer, notes = [] }: Step): Html {
   // A leading member name stays in lower case.
-  const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : sentence(why ?? '');
+  const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : capitalize(why ?? '');
   return html`<li>
-    ${prose(sentence(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}
+    ${prose(capitalize(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}
     ${why !== undefined && html`<p class="why">${prose(reason)}</p>`} ${notes.map(noteItem)} ${lines.length > 0 && commands(lines)}
     ${answer !== undefined && html`<p class="why">Prints: ${prose(answer)}</p>`}
   </li>`;
@@ -21,6 +21,6 @@ function stepItem({ title, why, where, commands: lines, answer, notes = [] }: St
 
 function noteItem(note: string): Html {
   const [text = '', ...lines] = note.split('\n');
-  return html`<p class="why">${prose(sentence(text))}</p>
+  return html`<p class="why">${prose(capitalize(text))}</p>
     ${lines.length > 0 && commands(lines)}`;
 }

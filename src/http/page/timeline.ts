@@ -115,8 +115,8 @@ export function describe(days: readonly PageDay[]): string {
   const faulty = days.filter((day) => day.faulty > 0);
   if (faulty.length > 0) sentences.push(`Partial or damaged: ${datesOf(faulty)}.`);
   const failed = days.filter(({ drill }) => drill === 'failed');
-  const sound = days.filter(({ drill }) => drill === 'ok');
-  if (sound.length > 0) sentences.push(`Successful restore drills: ${datesOf(sound)}.`);
+  const passed = days.filter(({ drill }) => drill === 'ok');
+  if (passed.length > 0) sentences.push(`Successful restore drills: ${datesOf(passed)}.`);
   if (failed.length > 0) sentences.push(`Failed restore drills: ${datesOf(failed)}.`);
   return sentences.join(' ');
 }

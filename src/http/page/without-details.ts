@@ -38,13 +38,13 @@ function publicCluster({
   listing,
   sinceMs,
   findings,
-  examinedMs,
+  doctorRunMs,
   backups,
   stores,
   etcd,
   role,
 }: PageCluster): PageCluster {
-  const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, complete, partial, damaged, anyMoment } = backups;
+  const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, complete, partial, damaged, recoveryWindow } = backups;
   return {
     name,
     configured,
@@ -53,8 +53,21 @@ function publicCluster({
     listing,
     sinceMs,
     findings: publicFindings(findings),
-    examinedMs,
-    backups: { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, complete, partial, damaged, anyMoment, days: [] },
+    doctorRunMs,
+    backups: {
+      newestMs,
+      maxAgeMs,
+      oldestMs,
+      provedMs,
+      drilledMs,
+      verifiedMs,
+      nextMs,
+      complete,
+      partial,
+      damaged,
+      recoveryWindow,
+      days: [],
+    },
     stores: stores.map((store) => ({
       name: store.name,
       backups: store.backups,

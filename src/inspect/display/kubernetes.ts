@@ -2,7 +2,7 @@
  * Parses values written by the Kubernetes API server: protobuf after `k8s\0` (runtime.Unknown, apimachinery/pkg/runtime/generated.proto),
  * JSON for custom resources, and ciphertext after `k8s:enc:` (apiserver/pkg/storage/value).
  */
-import { isKubernetesKey as isKeyOfApiServer, isSealed } from '../../mvcc/kubernetes.ts';
+import { isKubernetesKey as isKeyOfApiServer, isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { type Cursor, readBytes, readTag, skipValue } from '../../mvcc/protobuf.ts';
 
 export interface KubernetesObject {
@@ -13,14 +13,14 @@ export interface KubernetesObject {
 }
 
 const PROTOBUF = Buffer.from('k8s\0');
-const SEALED_LENGTH = 'k8s:enc:'.length;
+const ENCRYPTED_PREFIX_LENGTH = 'k8s:enc:'.length;
 
 /** More entries than any real object has. Limits the work for a malicious value. */
 const MAX_ENTRIES = 10_000;
 
 /** Whether the key or the value belongs to an API server. */
 export function isKubernetesKey(key: Buffer, value: Buffer): boolean {
-  return isKeyOfApiServer(key, 0, key.length) || isKubernetesProtobuf(value) || isSealed(value);
+  return isKeyOfApiServer(key, 0, key.length) || isKubernetesProtobuf(value) || isEncryptedAtRest(value);
 }
 
 export function isKubernetesProtobuf(value: Buffer): boolean {
@@ -71,10 +71,10 @@ export function secretEntries(raw: Buffer): readonly { readonly name: string; re
 }
 
 /** Returns how a value is encrypted at rest, such as `aescbc:v1:key1`, or undefined for an unencrypted value. */
-export function sealedBy(value: Buffer): string | undefined {
-  if (!isSealed(value)) return undefined;
+export function encryptionOf(value: Buffer): string | undefined {
+  if (!isEncryptedAtRest(value)) return undefined;
   // `k8s:enc:<provider>:<version>:<key or plugin>:`, then ciphertext
-  const head = value.toString('latin1', SEALED_LENGTH, SEALED_LENGTH + 256);
+  const head = value.toString('latin1', ENCRYPTED_PREFIX_LENGTH, ENCRYPTED_PREFIX_LENGTH + 256);
   return /^[\w.-]+:v\d+:[\w.-]+(?=:)/u.exec(head)?.[0] ?? /^[\w.-]+(?=:)/u.exec(head)?.[0] ?? 'unknown';
 }
 

@@ -29,8 +29,8 @@ const SECRET_TEXT = new RegExp(
 const MAX_DEPTH = 200;
 
 /** Fields of a Secret that are not secret. */
-const OPEN_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'type', 'immutable']);
-const OPEN_METADATA: ReadonlySet<string> = new Set([
+const PUBLIC_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'type', 'immutable']);
+const PUBLIC_METADATA: ReadonlySet<string> = new Set([
   'name',
   'namespace',
   'uid',
@@ -107,7 +107,7 @@ function isSecretKind(kind: string): boolean {
 function maskSecret(secret: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(secret).map(([name, value]) => {
-      if (OPEN_FIELDS.has(name) && !isNested(value)) return [name, value];
+      if (PUBLIC_FIELDS.has(name) && !isNested(value)) return [name, value];
       if (name === 'metadata' && isRecord(value)) return [name, maskMetadata(value)];
       if ((name === 'data' || name === 'stringData') && isRecord(value)) return [name, maskEach(value, name === 'data')];
       return [name, '(masked)'];
@@ -119,7 +119,7 @@ function maskSecret(secret: Readonly<Record<string, unknown>>): Record<string, u
 function maskMetadata(metadata: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(metadata).map(([name, value]) => {
-      if (OPEN_METADATA.has(name)) return [name, value];
+      if (PUBLIC_METADATA.has(name)) return [name, value];
       return [name, name === 'annotations' && isRecord(value) ? maskEach(value, false) : '(masked)'];
     }),
   );

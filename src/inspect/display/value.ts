@@ -3,7 +3,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { formatBytes } from '../../config/units.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { indentJson, parseJson } from './json.ts';
-import { isKubernetesProtobuf, kubernetesInJson, type KubernetesObject, parseKubernetes, sealedBy, secretEntries } from './kubernetes.ts';
+import {
+  isKubernetesProtobuf,
+  kubernetesInJson,
+  type KubernetesObject,
+  parseKubernetes,
+  encryptionOf,
+  secretEntries,
+} from './kubernetes.ts';
 import { holdsSecret, holdsSecretContent, isSecretKey, maskJson } from './secrets.ts';
 import { isText, safeLine, safeLines } from './text.ts';
 
@@ -51,10 +58,10 @@ export function showValue(key: Buffer, value: Buffer, options: ShowOptions = {})
   const object = json === undefined ? options.objects?.readObject(value) : undefined;
   const hex = (bytes: Buffer): string[] => (options.full === true ? hexLines(bytes, bytes.length) : hexLines(bytes));
 
-  const sealed = sealedBy(value);
-  if (sealed !== undefined) {
-    const head = `encrypted at rest by Kubernetes (${safeLine(sealed)}), ${formatBytes(value.length)}`;
-    return { ...shown, content: 'sealed', sealedBy: sealed, masked: secret, lines: secret ? [head, SHOW_HINT] : [head, ...hex(value)] };
+  const encryption = encryptionOf(value);
+  if (encryption !== undefined) {
+    const head = `encrypted at rest by Kubernetes (${safeLine(encryption)}), ${formatBytes(value.length)}`;
+    return { ...shown, content: 'sealed', sealedBy: encryption, masked: secret, lines: secret ? [head, SHOW_HINT] : [head, ...hex(value)] };
   }
   if (object !== undefined && !secret) {
     const masked = options.showSecrets !== true && holdsSecretContent(object.data);
@@ -81,12 +88,12 @@ export function showValue(key: Buffer, value: Buffer, options: ShowOptions = {})
     const masked = secret ? maskJson(json) : json;
     // If nothing was masked, the secret part is unknown: the key is secret but holds no Secret, or a field is duplicated.
     if (secret && isDeepStrictEqual(masked, json))
-      return { ...shown, content: 'json', kubernetes, masked: true, lines: [maskedWhole(value)] };
+      return { ...shown, content: 'json', kubernetes, masked: true, lines: [fullyMasked(value)] };
     const text = secret ? JSON.stringify(masked, null, 2) : (indentJson(value.toString()) ?? value.toString());
     return { ...shown, content: 'json', kubernetes, masked: secret, lines: safeLines(text) };
   }
   const content = isText(value) ? 'text' : 'binary';
-  if (secret) return { ...shown, content, masked: true, lines: [maskedWhole(value)] };
+  if (secret) return { ...shown, content, masked: true, lines: [fullyMasked(value)] };
   return {
     ...shown,
     content,
@@ -105,8 +112,8 @@ export function previewValue(key: Buffer, value: Buffer, options: ShowOptions & 
 
 /** Formats an object as `v1 ConfigMap default/settings`. */
 function describeObject({ apiVersion, kind, namespace, name }: KubernetesObject): string {
-  const place = namespace === '' ? name : `${namespace}/${name}`;
-  return safeLine([apiVersion, kind, place].filter((part) => part !== '').join(' '));
+  const qualifiedName = namespace === '' ? name : `${namespace}/${name}`;
+  return safeLine([apiVersion, kind, qualifiedName].filter((part) => part !== '').join(' '));
 }
 
 function previewOf(shown: ShownValue, value: Buffer): string {
@@ -120,11 +127,11 @@ function previewOf(shown: ShownValue, value: Buffer): string {
 
 function maskedProtobuf(value: Buffer, raw: Buffer | undefined): string[] {
   const entries = raw === undefined ? undefined : secretEntries(raw);
-  if (entries === undefined || entries.length === 0) return [maskedWhole(value)];
+  if (entries === undefined || entries.length === 0) return [fullyMasked(value)];
   return [...entries.map(({ name, bytes }) => `${safeLine(name)}: (masked, ${bytes} byte${bytes === 1 ? '' : 's'})`), SHOW_HINT];
 }
 
-function maskedWhole(value: Buffer): string {
+function fullyMasked(value: Buffer): string {
   return `(masked, ${formatBytes(value.length)}; ${SHOW_HINT})`;
 }
 
@@ -132,19 +139,19 @@ function jsonOf(value: Buffer): unknown {
   return isText(value) ? parseJson(value.toString()) : undefined;
 }
 
-const PER_LINE = 16;
+const BYTES_PER_LINE = 16;
 
-const SHOWN_BYTES = 256;
+const MAX_HEX_BYTES = 256;
 
 /** Shows bytes like `hexdump -C`. */
-function hexLines(bytes: Buffer, limit: number = SHOWN_BYTES): string[] {
+function hexLines(bytes: Buffer, limit: number = MAX_HEX_BYTES): string[] {
   const shown = bytes.subarray(0, limit);
   const lines: string[] = [];
-  for (let at = 0; at < shown.length; at += PER_LINE) {
-    const part = shown.subarray(at, at + PER_LINE);
+  for (let at = 0; at < shown.length; at += BYTES_PER_LINE) {
+    const part = shown.subarray(at, at + BYTES_PER_LINE);
     const pairs = Array.from(part, (byte) => byte.toString(16).padStart(2, '0'));
     const columns = `${pairs.slice(0, 8).join(' ')}  ${pairs.slice(8).join(' ')}`;
-    lines.push(`${at.toString(16).padStart(8, '0')}  ${columns.padEnd(PER_LINE * 3)}  |${printableAscii(part)}|`);
+    lines.push(`${at.toString(16).padStart(8, '0')}  ${columns.padEnd(BYTES_PER_LINE * 3)}  |${printableAscii(part)}|`);
   }
   const left = bytes.length - shown.length;
   if (left > 0) lines.push(`... ${left} more byte${left === 1 ? '' : 's'}`);

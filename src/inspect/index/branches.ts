@@ -5,13 +5,13 @@
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 
 /** The number of children kept in memory: enough for a 1 GiB database without free pages. */
-const HELD = 2 ** 18;
+const BUFFERED_CHILDREN = 2 ** 18;
 
-const WORD = 4;
+const WORD_BYTES = 4;
 
 export class Branches {
   readonly #scratch: Scratch;
-  readonly #held: Uint32Array;
+  readonly #buffer: Uint32Array;
   #used = 0;
   #file: ScratchFile | undefined;
   /** Page IDs in ascending order. `#starts` holds the index of each page's first child, followed by the total. */
@@ -19,9 +19,9 @@ export class Branches {
   #starts = new Float64Array(1025);
   #count = 0;
 
-  constructor(scratch: Scratch, held = HELD) {
+  constructor(scratch: Scratch, capacity = BUFFERED_CHILDREN) {
     this.#scratch = scratch;
-    this.#held = new Uint32Array(held);
+    this.#buffer = new Uint32Array(capacity);
   }
 
   /**
@@ -40,14 +40,14 @@ export class Branches {
     const index = this.#find(id);
     if (index === undefined) return new Uint32Array();
     const [from, to] = [this.#starts[index]!, this.#starts[index + 1]!];
-    const written = (this.#file?.size ?? 0) / WORD;
+    const written = (this.#file?.size ?? 0) / WORD_BYTES;
     const children = new Uint32Array(to - from);
     const inFile = Math.max(0, Math.min(to, written) - from);
     if (inFile > 0) {
-      const bytes = await this.#file!.read(from * WORD, inFile * WORD);
-      for (let i = 0; i < inFile; i += 1) children[i] = bytes.readUInt32LE(i * WORD);
+      const bytes = await this.#file!.read(from * WORD_BYTES, inFile * WORD_BYTES);
+      for (let i = 0; i < inFile; i += 1) children[i] = bytes.readUInt32LE(i * WORD_BYTES);
     }
-    if (to > written) children.set(this.#held.subarray(from + inFile - written, to - written), inFile);
+    if (to > written) children.set(this.#buffer.subarray(from + inFile - written, to - written), inFile);
     return children;
   }
 
@@ -57,16 +57,16 @@ export class Branches {
   }
 
   #append(from: number, count: number, childAt: (index: number) => number): undefined | Promise<void> {
-    const room = Math.min(count, from + this.#held.length - this.#used);
-    for (let i = from; i < room; i += 1) this.#held[this.#used + i - from] = childAt(i);
-    this.#used += room - from;
-    return room === count ? undefined : this.#spill().then(() => this.#append(room, count, childAt));
+    const end = Math.min(count, from + this.#buffer.length - this.#used);
+    for (let i = from; i < end; i += 1) this.#buffer[this.#used + i - from] = childAt(i);
+    this.#used += end - from;
+    return end === count ? undefined : this.#spill().then(() => this.#append(end, count, childAt));
   }
 
   async #spill(): Promise<void> {
     this.#file ??= await this.#scratch.create();
-    const bytes = Buffer.allocUnsafeSlow(this.#used * WORD);
-    for (let i = 0; i < this.#used; i += 1) bytes.writeUInt32LE(this.#held[i]!, i * WORD);
+    const bytes = Buffer.allocUnsafeSlow(this.#used * WORD_BYTES);
+    for (let i = 0; i < this.#used; i += 1) bytes.writeUInt32LE(this.#buffer[i]!, i * WORD_BYTES);
     await this.#file.append(bytes);
     this.#used = 0;
   }

@@ -37,8 +37,8 @@ export interface BuildOptions {
 export async function buildKeyIndex(options: BuildOptions): Promise<IndexCounts> {
   const { file, signal, subject, range } = options;
   const { meta } = await openBolt(file, signal);
-  const place = await locateBucket({ file, meta }, 'key', signal);
-  if (place === undefined) throw notEtcd('it has no bucket named key');
+  const bucket = await locateBucket({ file, meta }, 'key', signal);
+  if (bucket === undefined) throw notEtcd('it has no bucket named key');
   const sort = new ExternalSort(options.scratch, options.runLength);
   try {
     const scanOptions: PageScanOptions = {
@@ -47,9 +47,9 @@ export async function buildKeyIndex(options: BuildOptions): Promise<IndexCounts>
       take: (leaf, at, fields) => (range === undefined || isWithin(leaf, fields, range) ? sort.add(leaf, at, fields) : undefined),
     };
     const tree =
-      place.kind === 'inline'
-        ? await scanInline(place.offset, place.length, scanOptions)
-        : await scanPages(options.stream(), place.root, scanOptions);
+      bucket.kind === 'inline'
+        ? await scanInline(bucket.offset, bucket.length, scanOptions)
+        : await scanPages(options.stream(), bucket.root, scanOptions);
     const writer = new IndexWriter(options.sink, subject, meta.pageSize);
     let seen = 0;
     await sort.merge((item, at) => {

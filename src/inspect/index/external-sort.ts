@@ -2,7 +2,7 @@
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 import { release } from '../../store/release.ts';
 import type { RecordFields } from './record-fields.ts';
-import { addItem, compareItems, createRun, itemLength, type ItemPlace } from './run.ts';
+import { addItem, compareItems, createRun, itemLength, type ItemLocation } from './run.ts';
 import { createSorter } from './sort.ts';
 import { indexInvalid } from './format.ts';
 
@@ -10,10 +10,10 @@ import { indexInvalid } from './format.ts';
 const RUN_LENGTH = 8 * 2 ** 20;
 
 /** The number of bytes of a run to read or write at a time. */
-const STEP = 2 ** 18;
+const CHUNK_BYTES = 2 ** 18;
 /** With many runs, reads get smaller so that all buffers together stay below this size. */
 const MERGE_BYTES = 8 * 2 ** 20;
-const SMALLEST_STEP = 2 ** 16;
+const MIN_CHUNK_BYTES = 2 ** 16;
 
 /** Iterates over the items of a run. */
 interface ItemCursor {
@@ -38,18 +38,18 @@ export class ExternalSort {
   }
 
   /** @returns a promise only if the run is full and spills to disk, which keeps the common case fast */
-  add(leaf: Buffer, place: ItemPlace, fields: RecordFields): void | Promise<void> {
-    if (!addItem(this.#run, leaf, place, fields)) return this.#addToNextRun(leaf, place, fields);
+  add(leaf: Buffer, location: ItemLocation, fields: RecordFields): void | Promise<void> {
+    if (!addItem(this.#run, leaf, location, fields)) return this.#addToNextRun(leaf, location, fields);
   }
 
-  async #addToNextRun(leaf: Buffer, place: ItemPlace, fields: RecordFields): Promise<void> {
+  async #addToNextRun(leaf: Buffer, location: ItemLocation, fields: RecordFields): Promise<void> {
     await this.#spill();
-    if (!addItem(this.#run, leaf, place, fields)) throw indexInvalid(`a key of ${fields.keyEnd - fields.keyAt} bytes is too long`);
+    if (!addItem(this.#run, leaf, location, fields)) throw indexInvalid(`a key of ${fields.keyEnd - fields.keyAt} bytes is too long`);
   }
 
   /** Calls `use` for all items in order. An item is valid until `use` returns or its promise resolves. */
   async merge(use: (item: Buffer, at: number) => void | Promise<void>): Promise<void> {
-    const step = Math.max(SMALLEST_STEP, Math.min(STEP, Math.floor(MERGE_BYTES / Math.max(1, this.#written.length))));
+    const step = Math.max(MIN_CHUNK_BYTES, Math.min(CHUNK_BYTES, Math.floor(MERGE_BYTES / Math.max(1, this.#written.length))));
     const cursors: ItemCursor[] = this.#written.map(({ from, to }) => new WrittenRun(this.#file!, from, to, step));
     cursors.push(new RunInMemory(this.#run.bytes, this.#run.starts, this.#sorter.sort(this.#run)));
     const heap: ItemCursor[] = [];
@@ -80,7 +80,7 @@ export class ExternalSort {
     this.#file ??= await this.#scratch.create();
     const { bytes, starts } = this.#run;
     const from = this.#file.size;
-    let buffer = Buffer.allocUnsafeSlow(STEP);
+    let buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
     let used = 0;
     for (const item of this.#sorter.sort(this.#run)) {
       const start = starts[item]!;
@@ -138,11 +138,11 @@ class WrittenRun implements ItemCursor {
 
   next(): boolean | Promise<boolean> {
     if (this.bytes.length > 0) this.at += itemLength(this.bytes, this.at);
-    if (this.#whole()) return true;
+    if (this.#hasCompleteItem()) return true;
     return this.at < this.bytes.length || this.#from < this.#to ? this.#refill() : false;
   }
 
-  #whole(): boolean {
+  #hasCompleteItem(): boolean {
     const rest = this.bytes.length - this.at;
     return rest >= 4 && itemLength(this.bytes, this.at) <= rest;
   }
@@ -159,23 +159,23 @@ class WrittenRun implements ItemCursor {
       if (this.bytes !== more) release(more);
       release(before);
       this.at = 0;
-    } while (!this.#whole() && this.#from < this.#to);
-    return this.#whole();
+    } while (!this.#hasCompleteItem() && this.#from < this.#to);
+    return this.#hasCompleteItem();
   }
 }
 
 /** Restores the heap order after the first item has changed. */
 function siftDown(heap: ItemCursor[]): void {
   const item = heap[0]!;
-  let place = 0;
+  let index = 0;
   for (;;) {
-    let child = 2 * place + 1;
+    let child = 2 * index + 1;
     if (child >= heap.length) break;
     if (child + 1 < heap.length && compareItems(heap[child + 1]!.bytes, heap[child + 1]!.at, heap[child]!.bytes, heap[child]!.at) < 0)
       child += 1;
     if (compareItems(item.bytes, item.at, heap[child]!.bytes, heap[child]!.at) <= 0) break;
-    heap[place] = heap[child]!;
-    place = child;
+    heap[index] = heap[child]!;
+    index = child;
   }
-  heap[place] = item;
+  heap[index] = item;
 }

@@ -28,16 +28,16 @@ export const HAS_HISTORY = 0x10;
 const KNOWN_FLAGS = TOMBSTONE | MORE | HAS_SUB | HAS_LEASE | HAS_HISTORY;
 
 /** A revision with the location of its record in the decoded snapshot. */
-export interface PlacedRevision extends KeyRevision {
+export interface LocatedRevision extends KeyRevision {
   /** Offset of the record's key, which is the encoded revision. */
   readonly at: number;
   /** Length of the KeyValue after this key. */
   readonly recordBytes: number;
 }
 
-export interface PlacedEntry {
+export interface LocatedEntry {
   readonly key: Buffer;
-  readonly revisions: readonly PlacedRevision[];
+  readonly revisions: readonly LocatedRevision[];
 }
 
 /** The backup that an index belongs to. */
@@ -131,14 +131,14 @@ export function decodeList(bytes: Buffer, footer: Footer): Block[] {
  * generation.
  * @throws WardenError `index-invalid`
  */
-export function* decodeBlock(bytes: Buffer, { id, plainBytes }: IndexSubject): Generator<PlacedEntry, void, undefined> {
+export function* decodeBlock(bytes: Buffer, { id, plainBytes }: IndexSubject): Generator<LocatedEntry, void, undefined> {
   const cursor: VarintCursor = { bytes, at: 0 };
   let previous: Buffer | undefined;
   while (cursor.at < bytes.length) {
     const key = readKey(cursor, previous ?? Buffer.alloc(0));
     if (key === undefined) throw indexInvalid('one of its keys is damaged', id);
     if (previous !== undefined && Buffer.compare(previous, key) >= 0) throw indexInvalid('its keys are out of order', id);
-    const revisions: PlacedRevision[] = [];
+    const revisions: LocatedRevision[] = [];
     for (;;) {
       const flags = bytes[cursor.at];
       const revision = readRevision(cursor, key.length, plainBytes);
@@ -182,7 +182,7 @@ const MAX_OVERHEAD = 2 ** 20;
 /** The length of an encoded revision. A tombstone is one byte longer. */
 const REVISION_LENGTH = 17;
 
-function readRevision(cursor: VarintCursor, keyLength: number, plainBytes: number): PlacedRevision | undefined {
+function readRevision(cursor: VarintCursor, keyLength: number, plainBytes: number): LocatedRevision | undefined {
   const flags = cursor.bytes[cursor.at];
   if (flags === undefined || (flags & ~KNOWN_FLAGS) !== 0) return undefined;
   cursor.at += 1;

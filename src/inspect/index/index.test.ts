@@ -255,8 +255,8 @@ describe('a key index', () => {
     for (let i = 0; i < 20; i += 1) stale.writeBigUInt64LE(BigInt(pages + i), i * pageSize);
     // Many copies of the current records.
     const leaf = [...live.kinds].find(([, kind]) => kind === 'leaf')![0];
-    const again = Array.from({ length: 40 }, () => live.bytes.subarray(leaf * pageSize, (leaf + 1) * pageSize));
-    const copies = Buffer.concat(again);
+    const repeated = Array.from({ length: 40 }, () => live.bytes.subarray(leaf * pageSize, (leaf + 1) * pageSize));
+    const copies = Buffer.concat(repeated);
     for (let i = 0; i < 40; i += 1) copies.writeBigUInt64LE(BigInt(pages + 26 + i), i * pageSize);
     const garbage = Buffer.alloc(6 * pageSize, 0xff);
     for (const [i, flags] of [1, 2, 2, 2, 1, 2].entries()) {
@@ -279,24 +279,25 @@ describe('a key index', () => {
 
   test('cannot be built for a damaged tree, and the error names the page', async () => {
     const changes = randomHistory(seeded(11), { keys: manyKeys(11, 50), transactions: 300 });
-    const sound = database(changes, { fanout: 5 });
-    const leaf = [...sound.kinds].find(([, kind]) => kind === 'leaf')![0];
-    const branch = [...sound.kinds].find(([, kind]) => kind === 'branch')![0];
-    const at = leaf * sound.pageSize;
+    const intact = database(changes, { fanout: 5 });
+    const leaf = [...intact.kinds].find(([, kind]) => kind === 'leaf')![0];
+    const branch = [...intact.kinds].find(([, kind]) => kind === 'branch')![0];
+    const at = leaf * intact.pageSize;
     const damage: [(bytes: Buffer) => void, RegExp][] = [
       [(bytes) => bytes.writeUInt16LE(0x10, at + 8), new RegExp(`page ${leaf} \\(bucket key\\).*flags`)],
       [(bytes) => bytes.writeBigUInt64LE(1n, at), new RegExp(`page ${leaf} \\(bucket key\\).*says that it is page 1`)],
       [(bytes) => bytes.writeUInt32LE(2 ** 31, at + 20), new RegExp(`page ${leaf} \\(bucket key\\)`)],
       [(bytes) => bytes.fill(0, at + 16 + 5 * 16, at + 16 + 5 * 16 + 17), new RegExp(`page ${leaf} \\(bucket key\\)`)],
       [
-        (bytes) => bytes.copy(bytes, branch * sound.pageSize + 16 + 8, branch * sound.pageSize + 32 + 8, branch * sound.pageSize + 32 + 16),
+        (bytes) =>
+          bytes.copy(bytes, branch * intact.pageSize + 16 + 8, branch * intact.pageSize + 32 + 8, branch * intact.pageSize + 32 + 16),
         /contains it twice/,
       ],
-      [(bytes) => bytes.writeBigUInt64LE(2n ** 60n, branch * sound.pageSize + 16 + 8), /page 0 \(bucket key\)/],
+      [(bytes) => bytes.writeBigUInt64LE(2n ** 60n, branch * intact.pageSize + 16 + 8), /page 0 \(bucket key\)/],
     ];
-    for (const [spoil, message] of damage) {
-      const bytes = Buffer.from(sound.bytes);
-      spoil(bytes);
+    for (const [corrupt, message] of damage) {
+      const bytes = Buffer.from(intact.bytes);
+      corrupt(bytes);
       await expect(build(bytes)).rejects.toMatchObject({ code: 'bolt-damaged', message: expect.stringMatching(message) });
       expect(openScratch).toBe(0);
     }
@@ -384,13 +385,13 @@ describe('a key index', () => {
     const { subject } = built;
     const size = built.index.length;
     const counts = { blocks: 1, keys: 1, revisions: 1 };
-    for (const lie of [
+    for (const wrongLengths of [
       { listOffset: size, listLength: 0 },
       { listOffset: 0, listLength: 2 ** 50 },
       { listOffset: size - FOOTER_LENGTH, listLength: 0 },
       { listOffset: 0, listLength: size - FOOTER_LENGTH },
     ]) {
-      const index = Buffer.concat([built.index.subarray(0, -FOOTER_LENGTH), encodeFooter({ ...subject, ...counts, ...lie })]);
+      const index = Buffer.concat([built.index.subarray(0, -FOOTER_LENGTH), encodeFooter({ ...subject, ...counts, ...wrongLengths })]);
       await expect(open({ ...built, index })).rejects.toMatchObject({ code: 'index-invalid' });
     }
     // A list above 64 MiB in a file of sufficient length.

@@ -26,13 +26,13 @@ import { readPage, type Tree } from '../../boltdb/tree.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { Branches } from './branches.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
-import type { ItemPlace } from './run.ts';
+import type { ItemLocation } from './run.ts';
 
 /** The bucket path, for error messages. */
 const PATH = ['key'];
 
 /** Larger leaves are read at the end, if they belong to the tree. */
-const MAX_IN_PASSING = 8 * 2 ** 20;
+const MAX_STREAMED_LEAF_BYTES = 8 * 2 ** 20;
 
 /** Page kinds. */
 const NOTHING = 0;
@@ -42,7 +42,7 @@ const IS_LARGE_LEAF = 3;
 const IN_TREE = 0x80;
 
 /** Returns a promise only if it must write to disk, which keeps the common case fast. */
-export type TakeRecord = (leaf: Buffer, place: ItemPlace, fields: RecordFields) => void | Promise<void>;
+export type TakeRecord = (leaf: Buffer, location: ItemLocation, fields: RecordFields) => void | Promise<void>;
 
 export interface PageScanOptions {
   readonly file: RandomAccess;
@@ -73,7 +73,7 @@ export async function scanPages(stream: AsyncIterable<Buffer>, root: number, opt
     const pages = Number(meta.highWater);
     for (let id = 0; id < pages; id += 1) {
       if (window.length < meta.pageSize && !(await window.fill(meta.pageSize))) throw damaged({ id }, 'the file ends before this page');
-      const waiting = scan.look(window, id);
+      const waiting = scan.inspect(window, id);
       if (waiting !== undefined) await waiting;
       window.skip(meta.pageSize);
       if (id % 256 === 0) {
@@ -108,7 +108,7 @@ class PageScan {
   readonly #branches: Branches;
   #offsets: Uint32Array = new Uint32Array(1024 * OFFSETS_PER_ELEMENT);
   readonly #fields = noFields();
-  readonly #place: ItemPlace = { keyAt: 0, recordAt: 0, recordEnd: 0, page: 0, base: 0 };
+  readonly #location: ItemLocation = { keyAt: 0, recordAt: 0, recordEnd: 0, page: 0, base: 0 };
 
   constructor(options: PageScanOptions) {
     this.#options = options;
@@ -117,7 +117,7 @@ class PageScan {
   }
 
   /** Checks the page at the start of the window. */
-  look(window: ByteQueue, id: number): undefined | Promise<void> {
+  inspect(window: ByteQueue, id: number): undefined | Promise<void> {
     const { order } = this.#options.meta;
     const head = window.peek(HEADER_LENGTH);
     if (order.id(head, 0) !== id) return undefined;
@@ -125,8 +125,8 @@ class PageScan {
     if (flags !== BRANCH && flags !== LEAF) return undefined;
     const needed = tableLength(order.u16(head, 10));
     if (flags === BRANCH) return this.#takeBranch(window, id, needed);
-    if (needed <= window.length) return this.#lookAtLeaf(window, id, needed);
-    return window.fill(needed).then((there) => (there ? this.#lookAtLeaf(window, id, needed) : undefined));
+    if (needed <= window.length) return this.#inspectLeaf(window, id, needed);
+    return window.fill(needed).then((filled) => (filled ? this.#inspectLeaf(window, id, needed) : undefined));
   }
 
   #takeBranch(window: ByteQueue, id: number, needed: number): undefined | Promise<void> {
@@ -142,22 +142,22 @@ class PageScan {
     });
   }
 
-  #lookAtLeaf(window: ByteQueue, id: number, table: number): undefined | Promise<void> {
+  #inspectLeaf(window: ByteQueue, id: number, table: number): undefined | Promise<void> {
     const { order, pageSize } = this.#options.meta;
     const bytes = window.peek(table);
     const runLength = (order.u32(bytes, 12) + 1) * pageSize;
     const content = Math.max(table, contentLength(parsePage(bytes, { id, inline: false, path: PATH }, order)));
     if (content > runLength) return undefined;
-    if (content > MAX_IN_PASSING) {
+    if (content > MAX_STREAMED_LEAF_BYTES) {
       this.#kinds[id] = IS_LARGE_LEAF;
       return undefined;
     }
-    if (content <= window.length) return this.#takeInPassing(window.peek(content), id);
-    return window.fill(content).then((there) => (there ? this.#takeInPassing(window.peek(content), id) : undefined));
+    if (content <= window.length) return this.#takeStreamedLeaf(window.peek(content), id);
+    return window.fill(content).then((filled) => (filled ? this.#takeStreamedLeaf(window.peek(content), id) : undefined));
   }
 
   /** The page may be free, so its errors are reported only if the tree needs it. */
-  #takeInPassing(leaf: Buffer, id: number): undefined | Promise<void> {
+  #takeStreamedLeaf(leaf: Buffer, id: number): undefined | Promise<void> {
     const page = parsePage(leaf, { id, inline: false, path: PATH }, this.#options.meta.order);
     try {
       this.#offsets = leafOffsets(page, {}, this.#offsets);
@@ -179,9 +179,9 @@ class PageScan {
 
   /** Stops at an element that is not a record. The page is then marked, and its earlier records are dropped at the end. */
   #takeRecords(leaf: Buffer, id: number, base: number, from: number, count: number): undefined | Promise<void> {
-    const [place, offsets, fields] = [this.#place, this.#offsets, this.#fields];
-    place.page = id;
-    place.base = base;
+    const [location, offsets, fields] = [this.#location, this.#offsets, this.#fields];
+    location.page = id;
+    location.base = base;
     for (let i = from; i < count; i += 1) {
       const keyAt = offsets[i * OFFSETS_PER_ELEMENT]!;
       const recordAt = offsets[i * OFFSETS_PER_ELEMENT + 1]!;
@@ -190,10 +190,10 @@ class PageScan {
         this.#kinds[id] = NOTHING;
         return undefined;
       }
-      place.keyAt = keyAt;
-      place.recordAt = recordAt;
-      place.recordEnd = recordEnd;
-      const waiting = this.#options.take(leaf, place, fields);
+      location.keyAt = keyAt;
+      location.recordAt = recordAt;
+      location.recordEnd = recordEnd;
+      const waiting = this.#options.take(leaf, location, fields);
       if (waiting !== undefined) return waiting.then(() => this.#takeRecords(leaf, id, base, i + 1, count));
     }
     return undefined;

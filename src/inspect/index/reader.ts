@@ -16,8 +16,8 @@ import {
   indexInvalid,
   type IndexSubject,
   isBefore,
-  type PlacedEntry,
-  type PlacedRevision,
+  type LocatedEntry,
+  type LocatedRevision,
 } from './format.ts';
 
 /** Far above etcd's request limit of 1.5 MiB. Keeps a damaged index from exhausting memory. */
@@ -53,11 +53,11 @@ class IndexDirectory implements KeyDirectory {
   async *entries(range: KeyRange, signal: AbortSignal): AsyncGenerator<KeyEntry, void, undefined> {
     const { from, to } = range;
     // The next block may contain more revisions of the last key.
-    let last: PlacedEntry | undefined;
+    let last: LocatedEntry | undefined;
     for (let i = from === undefined ? 0 : this.#blockFor(from); i < this.#blocks.length; i += 1) {
       const { lower, continues } = this.#blocks[i]!;
       if (to !== undefined && Buffer.compare(lower, to) >= 0) break;
-      for (const entry of await this.#entriesOf(i, signal)) {
+      for (const entry of await this.#readEntries(i, signal)) {
         if (from !== undefined && Buffer.compare(entry.key, from) < 0) continue;
         if (to !== undefined && Buffer.compare(entry.key, to) >= 0) break;
         const order = last === undefined ? 1 : Buffer.compare(entry.key, last.key);
@@ -77,7 +77,7 @@ class IndexDirectory implements KeyDirectory {
 
   async value(entry: KeyEntry, revision: KeyRevision, signal: AbortSignal): Promise<Buffer> {
     const { snapshot, subject } = this.#options;
-    if (!isPlaced(revision)) throw new Error('the revision belongs to a different key directory');
+    if (!isLocated(revision)) throw new Error('the revision belongs to a different key directory');
     if (revision.tombstone) return Buffer.alloc(0);
     if (revision.recordBytes > MAX_RECORD_LENGTH) throw indexInvalid(`it contains a record of ${revision.recordBytes} bytes`, subject.id);
     const name = encodeRevision(revision);
@@ -105,7 +105,7 @@ class IndexDirectory implements KeyDirectory {
     return block;
   }
 
-  async #entriesOf(index: number, signal: AbortSignal): Promise<Iterable<PlacedEntry>> {
+  async #readEntries(index: number, signal: AbortSignal): Promise<Iterable<LocatedEntry>> {
     const { index: file, subject } = this.#options;
     const block = this.#blocks[index]!;
     const bytes = await file.read(block.offset, block.length, signal);
@@ -115,7 +115,7 @@ class IndexDirectory implements KeyDirectory {
     return decodeBlock(bytes, subject);
   }
 
-  #joined(last: PlacedEntry, next: PlacedEntry, expected: boolean): PlacedEntry {
+  #joined(last: LocatedEntry, next: LocatedEntry, expected: boolean): LocatedEntry {
     if (!expected || !isBefore(last.revisions.at(-1)!, next.revisions[0]!))
       throw indexInvalid('its blocks are out of order', this.#options.subject.id);
     return { key: last.key, revisions: [...last.revisions, ...next.revisions] };
@@ -123,7 +123,7 @@ class IndexDirectory implements KeyDirectory {
 }
 
 /** @returns undefined if the bytes are a different record */
-function recordAt(bytes: Buffer, name: Buffer, key: Buffer, revision: PlacedRevision): Buffer | undefined {
+function recordAt(bytes: Buffer, name: Buffer, key: Buffer, revision: LocatedRevision): Buffer | undefined {
   if (!bytes.subarray(0, name.length).equals(name)) return undefined;
   try {
     const record = parseKeyValue(bytes.subarray(name.length));
@@ -133,6 +133,6 @@ function recordAt(bytes: Buffer, name: Buffer, key: Buffer, revision: PlacedRevi
   }
 }
 
-function isPlaced(revision: KeyRevision): revision is PlacedRevision {
+function isLocated(revision: KeyRevision): revision is LocatedRevision {
   return 'at' in revision && 'recordBytes' in revision;
 }

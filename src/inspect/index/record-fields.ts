@@ -38,13 +38,13 @@ export function readFields(bytes: Buffer, start: number, end: number, into: Reco
   while (at < end) {
     const tag = bytes[at]!;
     // etcd writes the fields in ascending order.
-    if (tag <= before) return readWhole(bytes, start, end, into);
+    if (tag <= before) return readWithFullParser(bytes, start, end, into);
     before = tag;
     // A lease ID has 63 bits, too many for a JavaScript number.
     at += 1;
     if (tag === LEASE_TAG) {
       const leaseEnd = readLease(bytes, at, end, into);
-      if (leaseEnd === 0) return readWhole(bytes, start, end, into);
+      if (leaseEnd === 0) return readWithFullParser(bytes, start, end, into);
       at = leaseEnd;
       continue;
     }
@@ -56,7 +56,7 @@ export function readFields(bytes: Buffer, start: number, end: number, into: Reco
       number += (byte & 0x7f) * unit;
       if (byte < 0x80) break;
       unit *= 128;
-      if (unit > 2 ** 49) return readWhole(bytes, start, end, into);
+      if (unit > 2 ** 49) return readWithFullParser(bytes, start, end, into);
     }
     if (number > Number.MAX_SAFE_INTEGER) return false;
     switch (tag) {
@@ -79,7 +79,7 @@ export function readFields(bytes: Buffer, start: number, end: number, into: Reco
         at += number;
         break;
       default:
-        return readWhole(bytes, start, end, into);
+        return readWithFullParser(bytes, start, end, into);
     }
     if (at > end) return false;
   }
@@ -107,7 +107,7 @@ function readLease(bytes: Buffer, start: number, end: number, into: RecordFields
   return 0;
 }
 
-function readWhole(bytes: Buffer, start: number, end: number, into: RecordFields): boolean {
+function readWithFullParser(bytes: Buffer, start: number, end: number, into: RecordFields): boolean {
   try {
     const { key, createRevision, modRevision, version, value, lease } = parseKeyValue(bytes.subarray(start, end));
     if ([createRevision, modRevision, version].some((number) => number < 0n || number > BigInt(Number.MAX_SAFE_INTEGER))) return false;

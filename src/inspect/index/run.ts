@@ -33,7 +33,7 @@ export function createRun(capacity: number): Run {
 }
 
 /** Offsets of a record in its leaf. */
-export interface ItemPlace {
+export interface ItemLocation {
   /** The key of the record is a revision. */
   keyAt: number;
   recordAt: number;
@@ -45,7 +45,7 @@ export interface ItemPlace {
 }
 
 /** @returns false if the run is full */
-export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, page, base }: ItemPlace, fields: RecordFields): boolean {
+export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, page, base }: ItemLocation, fields: RecordFields): boolean {
   const tombstone = recordAt - keyAt > SUB_AT + 8;
   const history = !tombstone && (fields.version !== 1 || fields.createRevision !== fields.modRevision);
   const lease = fields.leaseLow !== 0 || fields.leaseHigh !== 0;

@@ -10,7 +10,7 @@ const NUMBER_BITS = 24;
 const MAX_ITEMS = 2 ** NUMBER_BITS;
 
 /** Groups up to this size use insertion sort. */
-const FEW = 24;
+const INSERTION_SORT_THRESHOLD = 24;
 
 export interface Sorter {
   /** @returns the numbers of the items in order, valid until the next call */
@@ -29,7 +29,7 @@ export function createSorter(capacity: number): Sorter {
   let starts: Uint32Array = order;
 
   function sortGroup(from: number, to: number, depth: number): void {
-    if (to - from <= FEW) {
+    if (to - from <= INSERTION_SORT_THRESHOLD) {
       insertionSort(from, to);
       return;
     }
@@ -70,12 +70,12 @@ export function createSorter(capacity: number): Sorter {
     for (let i = from + 1; i < to; i += 1) {
       const item = order[i]!;
       const at = starts[item]!;
-      let place = i;
-      while (place > from && compareItems(bytes, starts[order[place - 1]!]!, bytes, at) > 0) {
-        order[place] = order[place - 1]!;
-        place -= 1;
+      let position = i;
+      while (position > from && compareItems(bytes, starts[order[position - 1]!]!, bytes, at) > 0) {
+        order[position] = order[position - 1]!;
+        position -= 1;
       }
-      order[place] = item;
+      order[position] = item;
     }
   }
 

@@ -66,7 +66,7 @@ export class IndexWriter {
     const shared = this.#sharedWith(item, keyAt, keyLength);
     const sameKey = shared === keyLength && this.#previousLength === keyLength;
     if (sameKey && !this.#isLater(item, keyAt + keyLength)) throw historyBroken('two records have the same revision');
-    const full = this.#used >= BLOCK_LENGTH ? this.#cut() : undefined;
+    const full = this.#used >= BLOCK_LENGTH ? this.#flushBlock() : undefined;
     this.#reserve(keyLength + MAX_ENTRY_OVERHEAD);
     if (this.#used === 0) {
       this.#continues = sameKey;
@@ -77,13 +77,13 @@ export class IndexWriter {
     else this.#writeKey(item, keyAt, keyLength, shared);
     if (!sameKey) this.#keys += 1;
     this.#writeRevision(item, keyAt, keyLength);
-    this.#remember(item, keyAt, keyLength);
+    this.#setPrevious(item, keyAt, keyLength);
     return full;
   }
 
   /** Writes the list and the footer. */
   async finish(): Promise<IndexCounts> {
-    if (this.#used > 0) await this.#cut();
+    if (this.#used > 0) await this.#flushBlock();
     const listOffset = this.#bytes;
     const list = this.#list.subarray(0, this.#listUsed);
     await this.#sink.write(list);
@@ -130,7 +130,7 @@ export class IndexWriter {
     this.#revisions += 1;
   }
 
-  #cut(): void | Promise<void> {
+  #flushBlock(): void | Promise<void> {
     this.#listBlock();
     const block = this.#block.subarray(0, this.#used);
     this.#bytes += this.#used;
@@ -169,7 +169,7 @@ export class IndexWriter {
     return item.compare(this.#previous, at, at + REVISION_BYTES, revisionAt, revisionAt + REVISION_BYTES) > 0;
   }
 
-  #remember(item: Buffer, keyAt: number, keyLength: number): void {
+  #setPrevious(item: Buffer, keyAt: number, keyLength: number): void {
     if (keyLength + REVISION_BYTES > this.#previous.length) this.#previous = Buffer.allocUnsafeSlow(2 * (keyLength + REVISION_BYTES));
     item.copy(this.#previous, 0, keyAt, keyAt + keyLength + REVISION_BYTES);
     this.#previousLength = keyLength;

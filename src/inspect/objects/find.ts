@@ -7,7 +7,7 @@ import { command } from '../../quote.ts';
 import type { DiffSide } from '../diff.ts';
 import { displayKey, safeLine } from '../display/text.ts';
 import { onlyKey, prefixRange } from '../range.ts';
-import { kindsNamed } from './kinds.ts';
+import { findKinds } from './kinds.ts';
 import { DEFAULT_NAMESPACE, type ObjectSelection } from './selection.ts';
 
 export interface FoundObject {
@@ -23,7 +23,7 @@ export async function findObject(
   signal: AbortSignal,
 ): Promise<FoundObject | undefined> {
   let first: FoundObject | undefined;
-  for await (const resource of kindsNamed(kind, side, signal)) {
+  for await (const resource of findKinds(kind, side, signal)) {
     const key = keyOf(resource, namespace, name);
     if (await hasKey(side, key, signal)) return { resource, key, exists: true };
     first ??= { resource, key, exists: false };
@@ -40,7 +40,7 @@ const MAX_NAMESPACES = 5;
 const MAX_COMPARED = 1000;
 
 /** @param source the name of the backup, the file or the cluster */
-export async function objectMissing(
+export async function objectMissingError(
   { resource }: FoundObject,
   { name = '', namespace = DEFAULT_NAMESPACE }: ObjectSelection,
   source: string,
@@ -51,10 +51,10 @@ export async function objectMissing(
   const elsewhere: string[] = [];
   const names: string[] = [];
   for await (const { key } of side.keys(prefixRange(prefixOf(resource)), signal)) {
-    const [place = '', own] = key.toString('utf8', prefix).split('/');
-    if (own === name) elsewhere.push(place);
+    const [firstSegment = '', objectName] = key.toString('utf8', prefix).split('/');
+    if (objectName === name) elsewhere.push(firstSegment);
     if (elsewhere.length > MAX_NAMESPACES) break;
-    if ((own === undefined || place === namespace) && names.length < MAX_COMPARED) names.push(own ?? place);
+    if ((objectName === undefined || firstSegment === namespace) && names.length < MAX_COMPARED) names.push(objectName ?? firstSegment);
   }
   const similar = closest(name, names);
   const where = resource.namespaced ? ` in namespace ${safeLine(namespace)}` : '';

@@ -5,11 +5,11 @@ import type { DiffSide } from '../diff.ts';
 import { onlyKey, prefixRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
 import { unknownKind } from './find.ts';
-import { allPaths, kindsNamed } from './kinds.ts';
-import { registriesOf } from './registry.ts';
+import { listStoredPaths, findKinds } from './kinds.ts';
+import { detectRegistries } from './registry.ts';
 import type { ObjectSelection } from './selection.ts';
 
-export interface Folder {
+export interface ResourceRange {
   /** Undefined for custom resources. */
   readonly kind: string | undefined;
   readonly range: KeyRange;
@@ -19,17 +19,22 @@ export interface Folder {
  * Returns the ranges in key order.
  * @throws WardenError `nothing-found` for an unknown kind, and for data without Kubernetes objects
  */
-export async function foldersOf(selection: ObjectSelection, side: DiffSide, source: string, signal: AbortSignal): Promise<Folder[]> {
+export async function findResourceRanges(
+  selection: ObjectSelection,
+  side: DiffSide,
+  source: string,
+  signal: AbortSignal,
+): Promise<ResourceRange[]> {
   await requireKubernetes(side, source, signal);
   const { kinds, namespace } = selection;
-  const folders = kinds.length === 0 ? await foldersOfAll(side, namespace, signal) : [];
-  for (const text of kinds) folders.push(await folderOfKind(text, side, namespace, source, signal));
-  return folders.toSorted((a, b) => Buffer.compare(a.range.from!, b.range.from!));
+  const ranges = kinds.length === 0 ? await findAllRanges(side, namespace, signal) : [];
+  for (const text of kinds) ranges.push(await findRangeOfKind(text, side, namespace, source, signal));
+  return ranges.toSorted((a, b) => Buffer.compare(a.range.from!, b.range.from!));
 }
 
-async function foldersOfAll(side: DiffSide, namespace: string | undefined, signal: AbortSignal): Promise<Folder[]> {
-  const paths = await allPaths(side, signal);
-  return paths.flatMap(({ registry, path, kind, namespaced }): Folder[] => {
+async function findAllRanges(side: DiffSide, namespace: string | undefined, signal: AbortSignal): Promise<ResourceRange[]> {
+  const paths = await listStoredPaths(side, signal);
+  return paths.flatMap(({ registry, path, kind, namespaced }): ResourceRange[] => {
     if (namespace === undefined) return [{ kind, range: within(registry, path) }];
     // The namespace must exist before the objects in it.
     if (kind === 'Namespace') return [{ kind, range: onlyKey(Buffer.from(`${registry}/${path}/${namespace}`)) }];
@@ -38,18 +43,18 @@ async function foldersOfAll(side: DiffSide, namespace: string | undefined, signa
 }
 
 /** If several kinds have this name, chooses the first kind that has objects. */
-async function folderOfKind(
+async function findRangeOfKind(
   text: string,
   side: DiffSide,
   namespace: string | undefined,
   source: string,
   signal: AbortSignal,
-): Promise<Folder> {
-  let first: Folder | undefined;
-  for await (const { registry = REGISTRY, kind, path, namespaced } of kindsNamed(text, side, signal)) {
-    const folder = { kind, range: within(registry, namespaced && namespace !== undefined ? `${path}/${namespace}` : path) };
-    if (await hasKeys(side, folder.range, signal)) return folder;
-    first ??= folder;
+): Promise<ResourceRange> {
+  let first: ResourceRange | undefined;
+  for await (const { registry = REGISTRY, kind, path, namespaced } of findKinds(text, side, signal)) {
+    const candidate = { kind, range: within(registry, namespaced && namespace !== undefined ? `${path}/${namespace}` : path) };
+    if (await hasKeys(side, candidate.range, signal)) return candidate;
+    first ??= candidate;
   }
   if (first === undefined) throw unknownKind(text, source);
   return first;
@@ -61,7 +66,7 @@ function within(registry: string, path: string): KeyRange {
 
 /** @throws WardenError `nothing-found` */
 export async function requireKubernetes(side: DiffSide, source: string, signal: AbortSignal): Promise<void> {
-  const { kubernetes, openshift } = await registriesOf(side, signal);
+  const { kubernetes, openshift } = await detectRegistries(side, signal);
   if (kubernetes !== undefined || openshift) return;
   throw new WardenError('nothing-found', `${source} has no Kubernetes objects`, {
     hint: 'list the keys with `etcd-warden keys latest`',

@@ -3,7 +3,7 @@ import { findResources, OPENSHIFT, OPENSHIFT_RESOURCES, prefixOf, REGISTRY, RESO
 import type { Resource, StoredObject } from '../../kubernetes/types.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { prefixRange } from '../range.ts';
-import { registriesOf } from './registry.ts';
+import { detectRegistries } from './registry.ts';
 
 const DEFINITIONS = RESOURCES.find(({ kind }) => kind === 'CustomResourceDefinition')!;
 
@@ -18,8 +18,8 @@ interface Definition {
  * Yields matching kinds, starting with the kind that kubectl would choose. CustomResourceDefinitions can total many
  * megabytes, so they are read only if no built-in kind has this name, most similar first.
  */
-export async function* kindsNamed(text: string, side: DiffSide, signal: AbortSignal): AsyncGenerator<Resource, void, undefined> {
-  const { kubernetes: registry = REGISTRY, openshift } = await registriesOf(side, signal);
+export async function* findKinds(text: string, side: DiffSide, signal: AbortSignal): AsyncGenerator<Resource, void, undefined> {
+  const { kubernetes: registry = REGISTRY, openshift } = await detectRegistries(side, signal);
   const builtIn = findResources(text, openshift ? [...RESOURCES, ...OPENSHIFT_RESOURCES] : RESOURCES);
   yield* builtIn.map((resource) => ({ registry, ...resource }));
   if (builtIn.length > 0) return;
@@ -28,7 +28,7 @@ export async function* kindsNamed(text: string, side: DiffSide, signal: AbortSig
     import('../../kubernetes/resources.ts'),
   ]);
   const name = text.trim().toLowerCase();
-  const definitions = (await definitionsOf(side, registry, signal)).map((each) => ({ ...each, shared: sharedLength(name, each.plural) }));
+  const definitions = (await listDefinitions(side, registry, signal)).map((each) => ({ ...each, shared: sharedLength(name, each.plural) }));
   for (const { key } of definitions.toSorted((a, b) => b.shared - a.shared)) {
     const stored = decodeStored(await key.value(signal));
     if (stored === undefined || stored.sealed !== undefined) continue;
@@ -37,11 +37,11 @@ export async function* kindsNamed(text: string, side: DiffSide, signal: AbortSig
 }
 
 /** Storage paths of all kinds, such as `deployments` or `cert-manager.io/certificates`. No value is read. */
-export async function allPaths(side: DiffSide, signal: AbortSignal): Promise<readonly StoredPath[]> {
-  const { kubernetes: registry = REGISTRY, openshift } = await registriesOf(side, signal);
+export async function listStoredPaths(side: DiffSide, signal: AbortSignal): Promise<readonly StoredPath[]> {
+  const { kubernetes: registry = REGISTRY, openshift } = await detectRegistries(side, signal);
   const builtIn = new Map(RESOURCES.toReversed().map(({ path, kind, namespaced }) => [path, { registry, path, kind, namespaced }]));
   const ofOpenShift = openshift ? OPENSHIFT_RESOURCES.map((resource) => ({ ...resource, registry: OPENSHIFT })) : [];
-  const definitions = await definitionsOf(side, registry, signal);
+  const definitions = await listDefinitions(side, registry, signal);
   const custom = definitions.map(({ plural, group }) => ({ registry, path: `${group}/${plural}`, kind: undefined }));
   return [...builtIn.values(), ...ofOpenShift, ...custom];
 }
@@ -55,7 +55,7 @@ export interface StoredPath {
   readonly namespaced?: boolean;
 }
 
-async function definitionsOf(side: DiffSide, registry: string, signal: AbortSignal): Promise<Definition[]> {
+async function listDefinitions(side: DiffSide, registry: string, signal: AbortSignal): Promise<Definition[]> {
   const prefix = prefixOf(DEFINITIONS, '', registry);
   const found: Definition[] = [];
   for await (const key of side.keys(prefixRange(prefix), signal)) {

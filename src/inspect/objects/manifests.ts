@@ -8,8 +8,8 @@ import { yamlComment } from '../../kubernetes/yaml.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
 import { displayKey, safeLine } from '../display/text.ts';
-import type { Folder } from './folders.ts';
-import { isMadeAgain, rankOf } from './order.ts';
+import type { ResourceRange } from './folders.ts';
+import { isSkippedOnApply, rankOf } from './order.ts';
 
 export interface ManifestOptions {
   readonly asStored: boolean;
@@ -21,10 +21,10 @@ export interface ManifestOptions {
  * @throws WardenError `refused` for a secret, `nothing-found` for a value that is not a readable object
  */
 export function singleManifest(key: Buffer, value: Buffer, options: ManifestOptions): string {
-  const made = manifestAt(key, value, options);
-  if (made.kind === 'manifest') return toYaml([made.manifest]);
+  const result = manifestAt(key, value, options);
+  if (result.kind === 'manifest') return toYaml([result.manifest]);
   const name = displayKey(key);
-  switch (made.kind) {
+  switch (result.kind) {
     case 'secret':
       throw new WardenError('refused', `${name} is a secret, and a manifest with a masked value would destroy it`, {
         hint: 'add --show-secrets to print it',
@@ -32,7 +32,7 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
     case 'sealed':
       throw new WardenError(
         'nothing-found',
-        `Kubernetes has encrypted ${name} (${safeLine(made.sealed)}), and etcd-warden cannot read it`,
+        `Kubernetes has encrypted ${name} (${safeLine(result.sealed)}), and etcd-warden cannot read it`,
         {
           hint: 'write it back unchanged with --put --kubernetes; the API server needs the same encryption key',
         },
@@ -42,12 +42,12 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
   }
 }
 
-type Made =
+type ManifestResult =
   | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly object: StoredObject }
   | { readonly kind: 'sealed'; readonly sealed: string }
   | { readonly kind: 'secret' | 'foreign' };
 
-function manifestAt(key: Buffer, value: Buffer, { asStored, showSecrets }: ManifestOptions): Made {
+function manifestAt(key: Buffer, value: Buffer, { asStored, showSecrets }: ManifestOptions): ManifestResult {
   const stored = decodeStored(value);
   if (stored === undefined) return { kind: 'foreign' };
   if (stored.sealed !== undefined) return { kind: 'sealed', sealed: stored.sealed };
@@ -57,30 +57,30 @@ function manifestAt(key: Buffer, value: Buffer, { asStored, showSecrets }: Manif
 }
 
 /** Yields the YAML of all objects in these key ranges, in an order in which `kubectl apply` succeeds. */
-export async function* manifestsOf(
-  folders: readonly Folder[],
+export async function* streamManifests(
+  ranges: readonly ResourceRange[],
   side: DiffSide,
   options: ManifestOptions & { readonly onlyNeeded: boolean },
   signal: AbortSignal,
 ): AsyncGenerator<string, void, undefined> {
-  const left = new LeftOut();
+  const omitted = new OmittedObjects();
   let separator = '';
-  for (const { range } of folders.toSorted((a, b) => rankOf(a.kind) - rankOf(b.kind))) {
-    for await (const { key, value } of valuesOf(side.keys(range, signal), signal)) {
-      const made = manifestAt(key, value, options);
-      if (made.kind !== 'manifest') {
-        left.add(made.kind === 'sealed' ? `encrypted by Kubernetes with ${made.sealed}` : REASONS[made.kind], displayKey(key));
+  for (const { range } of ranges.toSorted((a, b) => rankOf(a.kind) - rankOf(b.kind))) {
+    for await (const { key, value } of readValues(side.keys(range, signal), signal)) {
+      const result = manifestAt(key, value, options);
+      if (result.kind !== 'manifest') {
+        omitted.add(result.kind === 'sealed' ? `encrypted by Kubernetes with ${result.sealed}` : REASONS[result.kind], displayKey(key));
         continue;
       }
-      if (options.onlyNeeded && !options.asStored && isMadeAgain(made.object)) {
-        left.count(made.object.kind);
+      if (options.onlyNeeded && !options.asStored && isSkippedOnApply(result.object)) {
+        omitted.count(result.object.kind);
         continue;
       }
-      yield `${separator}${toYaml([made.manifest])}`;
+      yield `${separator}${toYaml([result.manifest])}`;
       separator = '---\n';
     }
   }
-  yield left.text();
+  yield omitted.text();
 }
 
 const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable as a Kubernetes object' } as const;
@@ -89,7 +89,7 @@ const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable 
 const MAX_NAMES = 100;
 
 /** Collects the omitted objects, for a comment at the end of the output. */
-class LeftOut {
+class OmittedObjects {
   readonly #named = new Map<string, { count: number; readonly names: string[] }>();
   readonly #kinds = new Map<string, number>();
 
@@ -124,10 +124,10 @@ const BATCH_BYTES = 8 * 2 ** 20;
  * The number of reads between forced garbage collections. Decoded frames stay cached for a while, so they survive
  * young-generation collections.
  */
-const COLLECT_EVERY = 2000;
+const READS_PER_GC = 2000;
 
 /** Reads values in file order, because each random read decodes an entire frame. Yields them in key order. */
-async function* valuesOf(
+async function* readValues(
   keys: AsyncIterable<SideKey>,
   signal: AbortSignal,
 ): AsyncGenerator<{ readonly key: Buffer; readonly value: Buffer }, void, undefined> {
@@ -140,7 +140,7 @@ async function* valuesOf(
     for (const key of batch.toSorted((a, b) => (a.at ?? 0) - (b.at ?? 0))) {
       values.set(key, Buffer.from(await key.value(signal)));
       reads += 1;
-      if (reads % COLLECT_EVERY === 0) collectGarbage();
+      if (reads % READS_PER_GC === 0) collectGarbage();
     }
     for (const key of batch) yield { key: key.key, value: values.get(key)! };
     batch = [];

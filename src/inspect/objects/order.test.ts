@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
-import { isMadeAgain, rankOf } from './order.ts';
+import { isSkippedOnApply, rankOf } from './order.ts';
 
 test('dependencies come first, and kinds that can reject other objects come last', () => {
   const kinds = [
@@ -44,7 +44,7 @@ describe('objects that Kubernetes recreates or that have finished', () => {
     object('Pod', { status: { phase: 'Succeeded' } }),
     { ...object('ConfigMap'), name: 'kube-root-ca.crt' },
     object('EndpointSlice', { metadata: { labels: { 'endpointslice.kubernetes.io/managed-by': 'endpointslice-controller.k8s.io' } } }),
-  ])('include a $kind', (each) => expect(isMadeAgain(each)).toBe(true));
+  ])('include a $kind', (each) => expect(isSkippedOnApply(each)).toBe(true));
 
   test.each([
     object('Pod', { status: { phase: 'Running' } }),
@@ -53,5 +53,5 @@ describe('objects that Kubernetes recreates or that have finished', () => {
     object('Node', {}, 'longhorn.io/v1beta2'),
     object('EndpointSlice'),
     object('Endpoints'),
-  ])('do not include every $kind', (each) => expect(isMadeAgain(each)).toBe(false));
+  ])('do not include every $kind', (each) => expect(isSkippedOnApply(each)).toBe(false));
 });

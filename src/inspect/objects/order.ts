@@ -60,7 +60,7 @@ export function rankOf(kind: string | undefined): number {
 }
 
 /** Records of past events, and of nodes and addresses that register themselves. */
-const MADE_BY_KUBERNETES: ReadonlySet<string> = new Set([
+const CREATED_BY_KUBERNETES: ReadonlySet<string> = new Set([
   'Event',
   'Lease',
   'LeaseCandidate',
@@ -78,8 +78,8 @@ const MADE_BY_KUBERNETES: ReadonlySet<string> = new Set([
 const CONTROLLERS: ReadonlySet<string> = new Set(['v1', 'apps/v1', 'batch/v1']);
 
 /** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
-export function isMadeAgain({ kind, name, apiVersion, data }: StoredObject): boolean {
-  if (MADE_BY_KUBERNETES.has(kind) && isOfKubernetes(apiVersion)) return true;
+export function isSkippedOnApply({ kind, name, apiVersion, data }: StoredObject): boolean {
+  if (CREATED_BY_KUBERNETES.has(kind) && isBuiltInGroup(apiVersion)) return true;
   const metadata = objectOf(data['metadata']);
   const owners = listOf(metadata['ownerReferences']).map(objectOf);
   if (owners.some(({ controller, apiVersion: version }) => controller === true && CONTROLLERS.has(textOf(version)))) return true;
@@ -93,18 +93,18 @@ export function isMadeAgain({ kind, name, apiVersion, data }: StoredObject): boo
       return textOf(labels['endpointslice.kubernetes.io/managed-by']).endsWith('.k8s.io');
     case 'Job':
     case 'Pod':
-      return hasEnded(objectOf(data['status']));
+      return hasFinished(objectOf(data['status']));
     default:
       return false;
   }
 }
 
 /** A custom resource can share its kind name with a built-in kind, as Longhorn's `Node` does. */
-function isOfKubernetes(apiVersion: string): boolean {
+function isBuiltInGroup(apiVersion: string): boolean {
   return !apiVersion.includes('.') || apiVersion.split('/')[0]!.endsWith('.k8s.io');
 }
 
-function hasEnded({ phase, conditions }: JsonObject): boolean {
+function hasFinished({ phase, conditions }: JsonObject): boolean {
   if (phase === 'Succeeded' || phase === 'Failed') return true;
   return listOf(conditions)
     .map(objectOf)

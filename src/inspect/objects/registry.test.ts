@@ -3,8 +3,8 @@ import { configMapValue } from '../../../test/support/kubernetes.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isInRange } from '../range.ts';
 import { findObject } from './find.ts';
-import { foldersOf } from './folders.ts';
-import { registriesOf } from './registry.ts';
+import { findResourceRanges } from './folders.ts';
+import { detectRegistries } from './registry.ts';
 
 const { signal } = new AbortController();
 const OBJECT = configMapValue('shop', 'x', {});
@@ -48,7 +48,7 @@ describe('the prefix of an API server', () => {
     ],
     ['is not found in an empty database', [], { kubernetes: undefined, openshift: false }],
   ] as const)('%s', async (_, keys, found) => {
-    expect(await registriesOf(sideOf(...keys), signal)).toEqual(found);
+    expect(await detectRegistries(sideOf(...keys), signal)).toEqual(found);
   });
 
   test('is used to find single objects and all objects of a namespace', async () => {
@@ -57,9 +57,9 @@ describe('the prefix of an API server', () => {
       '/kubernetes.io/configmaps/shop/a',
     );
     expect(await findObject({ kinds: ['route'], name: 'web', namespace: 'shop' }, side, signal)).toMatchObject({ exists: true });
-    const folders = await foldersOf({ kinds: [], name: undefined, namespace: 'shop' }, side, 'latest', signal);
+    const ranges = await findResourceRanges({ kinds: [], name: undefined, namespace: 'shop' }, side, 'latest', signal);
     const keys = [];
-    for (const { range } of folders) for await (const { key } of side.keys(range, signal)) keys.push(key.toString());
+    for (const { range } of ranges) for await (const { key } of side.keys(range, signal)) keys.push(key.toString());
     expect(keys).toEqual(['/kubernetes.io/configmaps/shop/a', '/openshift.io/routes/shop/web']);
   });
 });

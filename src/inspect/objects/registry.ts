@@ -3,7 +3,7 @@
  * `/openshift.io` for OpenShift (storagePrefix in its configuration), or any custom `--etcd-prefix`.
  */
 import { OPENSHIFT, OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, RESOURCES } from '../../kubernetes/resources.ts';
-import { isSealed } from '../../mvcc/kubernetes.ts';
+import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isKubernetesProtobuf } from '../display/kubernetes.ts';
 import { afterPrefix, prefixRange } from '../range.ts';
@@ -16,11 +16,11 @@ export interface Registries {
 }
 
 /** The number of top-level prefixes to check. More would slow down the search in non-Kubernetes data. */
-const MAX_FOLDERS = 50;
+const MAX_TOP_LEVEL_PREFIXES = 50;
 
 const known = new WeakMap<DiffSide, Registries>();
 
-export async function registriesOf(side: DiffSide, signal: AbortSignal): Promise<Registries> {
+export async function detectRegistries(side: DiffSide, signal: AbortSignal): Promise<Registries> {
   let found = known.get(side);
   if (found === undefined) {
     const openshift = (await firstKey(side, OPENSHIFT, signal)) !== undefined;
@@ -33,7 +33,7 @@ export async function registriesOf(side: DiffSide, signal: AbortSignal): Promise
 async function findRegistry(side: DiffSide, signal: AbortSignal): Promise<string | undefined> {
   for (const usual of [REGISTRY, OPENSHIFT_KUBERNETES]) if ((await firstKey(side, usual, signal)) !== undefined) return usual;
   let from: Buffer | undefined;
-  for (let folders = 0; folders < MAX_FOLDERS; folders += 1) {
+  for (let checked = 0; checked < MAX_TOP_LEVEL_PREFIXES; checked += 1) {
     let first: SideKey | undefined;
     for await (const key of side.keys(from === undefined ? {} : { from }, signal)) {
       first = key;
@@ -70,10 +70,10 @@ async function registryAbove(first: SideKey, side: DiffSide, signal: AbortSignal
 }
 
 function isStored(value: Buffer): boolean {
-  return isKubernetesProtobuf(value) || isSealed(value);
+  return isKubernetesProtobuf(value) || isEncryptedAtRest(value);
 }
 
-async function firstKey(side: DiffSide, folder: string, signal: AbortSignal): Promise<SideKey | undefined> {
-  for await (const key of side.keys(prefixRange(Buffer.from(`${folder}/`)), signal)) return key;
+async function firstKey(side: DiffSide, prefix: string, signal: AbortSignal): Promise<SideKey | undefined> {
+  for await (const key of side.keys(prefixRange(Buffer.from(`${prefix}/`)), signal)) return key;
   return undefined;
 }

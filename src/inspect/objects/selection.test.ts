@@ -8,8 +8,8 @@ test.each([
   [['deploy,cm'], ['deploy', 'cm'], undefined],
   [['clusterrole/system:node'], ['clusterrole'], 'system:node'],
   [[], [], undefined],
-] as const)('%j is parsed as in kubectl', (words, kinds, name) =>
-  expect(parseSelection(words, 'shop')).toEqual({ kinds, name, namespace: 'shop' }),
+] as const)('%j is parsed as in kubectl', (args, kinds, name) =>
+  expect(parseSelection(args, 'shop')).toEqual({ kinds, name, namespace: 'shop' }),
 );
 
 test.each([
@@ -20,4 +20,4 @@ test.each([
   [['a', 'b', 'c']],
   [['deploy,cm/web']],
   [['']],
-] as const)('%j is not a kubectl-style name', (words) => expect(parseSelection(words, undefined)).toBeUndefined());
+] as const)('%j is not a kubectl-style name', (args) => expect(parseSelection(args, undefined)).toBeUndefined());

@@ -12,8 +12,8 @@ export interface ObjectSelection {
 export const DEFAULT_NAMESPACE = 'default';
 
 /** @returns undefined if the arguments cannot be Kubernetes names, such as `/app/settings` */
-export function parseSelection(words: readonly string[], namespace: string | undefined): ObjectSelection | undefined {
-  const [first, second, ...more] = words.map((word) => word.trim());
+export function parseSelection(args: readonly string[], namespace: string | undefined): ObjectSelection | undefined {
+  const [first, second, ...more] = args.map((arg) => arg.trim());
   if (first === undefined) return { kinds: [], name: undefined, namespace };
   const [kind = '', name = second, ...rest] = first.split('/');
   const isNamedTwice = second !== undefined && first.includes('/');

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { memoryDirectory, memoryKeys, type MemoryKeys } from '../../../test/support/memory-keys.ts';
 import { WardenError } from '../../errors.ts';
-import { executePut, type ExecuteRequest, type Executed } from './execute.ts';
+import { executePut, type ExecuteRequest, type ExecuteResult } from './execute.ts';
 import { planPut } from './plan.ts';
 import type { PutPlan } from './types.ts';
 
@@ -14,11 +14,11 @@ function planFor(live: MemoryKeys): Promise<PutPlan> {
   return planPut({ directory, live, range: {}, at: 1000n, withLease: false, preview: () => '', signal });
 }
 
-async function execute(live: MemoryKeys, { changes }: PutPlan, more: Partial<ExecuteRequest> = {}): Promise<Executed> {
+async function execute(live: MemoryKeys, { changes }: PutPlan, more: Partial<ExecuteRequest> = {}): Promise<ExecuteResult> {
   return executePut({ changes, directory, live, signal, ...more });
 }
 
-function counts({ puts }: Executed): Record<string, number> {
+function counts({ puts }: ExecuteResult): Record<string, number> {
   const counted: Record<string, number> = {};
   for (const { outcome } of puts) counted[outcome] = (counted[outcome] ?? 0) + 1;
   return counted;
@@ -65,9 +65,9 @@ describe('putting keys back', () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     let round = 0;
-    live.before = (_puts, carryOut) => {
+    live.before = (_puts, apply) => {
       if (round++ > 0) return undefined;
-      carryOut();
+      apply();
       return { outcome: 'unclear', error: TIMEOUT };
     };
     expect(counts(await execute(live, plan))).toEqual({ put: 250 });
@@ -89,9 +89,9 @@ describe('putting keys back', () => {
     live.set('/k/1000', 'old');
     const plan = await planFor(live);
     let round = 0;
-    live.before = (_puts, carryOut) => {
+    live.before = (_puts, apply) => {
       if (round++ > 0) return undefined;
-      carryOut();
+      apply();
       live.remove('/k/1000');
       return { outcome: 'unclear', error: TIMEOUT };
     };
@@ -102,13 +102,13 @@ describe('putting keys back', () => {
 
   test('stops when responses keep getting lost, and names keys that may have been put; a rerun puts the rest', async () => {
     const live = memoryKeys();
-    let lostAnswers = true;
-    live.before = () => (lostAnswers && live.transactions.length > 1 ? { outcome: 'unclear', error: TIMEOUT } : undefined);
+    let losesResponses = true;
+    live.before = () => (losesResponses && live.transactions.length > 1 ? { outcome: 'unclear', error: TIMEOUT } : undefined);
     const executed = await execute(live, await planFor(live));
     expect(counts(executed)).toEqual({ put: 100, failed: 100, 'not-tried': 50 });
     expect(executed.stopped).toBe(TIMEOUT);
     expect(executed.puts[100]?.reason).toBe('it may have been put: no response');
-    lostAnswers = false;
+    losesResponses = false;
     const again = await planFor(live);
     expect(again).toMatchObject({ same: 100 });
     expect(counts(await execute(live, again))).toEqual({ put: 150 });
@@ -128,10 +128,10 @@ describe('putting keys back', () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     live.set('/k/1000', 'newer');
-    const silent = new WardenError('no-quorum', 'no leader');
-    const executed = await execute({ ...live, read: () => Promise.reject(silent) }, plan);
+    const noQuorum = new WardenError('no-quorum', 'no leader');
+    const executed = await execute({ ...live, read: () => Promise.reject(noQuorum) }, plan);
     expect(counts(executed)).toEqual({ 'not-tried': 250 });
-    expect(executed.stopped).toBe(silent);
+    expect(executed.stopped).toBe(noQuorum);
   });
 
   test('stops with the reason when etcd rejects the transaction', async () => {
@@ -160,9 +160,9 @@ describe('putting keys back', () => {
     expect(first.stopped).toBe(full);
     const second = await execute({ ...live, put }, await planFor(live));
     expect(counts(second)).toEqual({ failed: 50 });
-    const blind = await execute({ ...live, put, read: () => Promise.reject(new Error('no')) }, await planFor(live));
-    expect(counts(blind)).toEqual({ failed: 50 });
-    expect(blind.puts[0]?.reason).toBe('it may have been put: database space exceeded');
+    const unreadable = await execute({ ...live, put, read: () => Promise.reject(new Error('no')) }, await planFor(live));
+    expect(counts(unreadable)).toEqual({ failed: 50 });
+    expect(unreadable.puts[0]?.reason).toBe('it may have been put: database space exceeded');
   });
 
   test('halves a transaction that is too large for etcd, and reports a key that is too large', async () => {

@@ -4,12 +4,12 @@
  * rerun: the keys that were already written compare as equal.
  */
 import { asError, WardenError } from '../../errors.ts';
-import { keyText, refusedForSize, type ConditionalPut, type KeysClient } from '../../etcd/keys.ts';
+import { keyText, isTooLargeError, type ConditionalPut, type KeysClient } from '../../etcd/keys.ts';
 import type { KeyDirectory } from '../types.ts';
 import type { Change, Put } from './types.ts';
 
 /** The number of times a batch is sent if responses are lost or other clients change its keys. */
-const TRIES = 4;
+const MAX_ATTEMPTS = 4;
 /** etcd accepts 128 operations (--max-txn-ops). Conditions do not count. */
 export const MAX_OPERATIONS = 100;
 /** etcd accepts 1.5 MiB (--max-request-bytes). */
@@ -26,7 +26,7 @@ export interface ExecuteRequest {
   readonly signal: AbortSignal;
 }
 
-export interface Executed {
+export interface ExecuteResult {
   /** One result per change, in the same order. */
   readonly puts: readonly Put[];
   /** The error that stopped execution early. */
@@ -34,7 +34,7 @@ export interface Executed {
 }
 
 /** Never rejects. */
-export async function executePut(request: ExecuteRequest): Promise<Executed> {
+export async function executePut(request: ExecuteRequest): Promise<ExecuteResult> {
   const { changes, signal } = request;
   const execution = new Execution(request);
   let stopped: WardenError | undefined;
@@ -65,35 +65,35 @@ class Execution {
     } catch (error) {
       return wardenError(error);
     }
-    let left = batch;
+    let remaining = batch;
     let failure: WardenError | undefined;
     // After a lost response, keys that are equal may have been written by this run.
     let maybePut = false;
-    for (let attempt = 1; left.length > 0 && attempt <= TRIES; attempt++) {
-      const result = await this.#send(left, puts);
+    for (let attempt = 1; remaining.length > 0 && attempt <= MAX_ATTEMPTS; attempt++) {
+      const result = await this.#send(remaining, puts);
       if (result instanceof WardenError) {
-        if (!refusedForSize(result)) return this.#refused(left, puts, result);
-        if (left.length > 1) {
-          const middle = left.length >> 1;
-          return (await this.run(left.slice(0, middle))) ?? (await this.run(left.slice(middle)));
+        if (!isTooLargeError(result)) return this.#handleRejection(remaining, puts, result);
+        if (remaining.length > 1) {
+          const middle = remaining.length >> 1;
+          return (await this.run(remaining.slice(0, middle))) ?? (await this.run(remaining.slice(middle)));
         }
-        this.#set(left, 'failed', `exceeds etcd's request size limit (--max-request-bytes): ${result.message}`);
+        this.#set(remaining, 'failed', `exceeds etcd's request size limit (--max-request-bytes): ${result.message}`);
         return undefined;
       }
       if (result.outcome === 'put') {
-        this.#set(left, 'put');
+        this.#set(remaining, 'put');
         return undefined;
       }
       failure = result.outcome === 'unclear' ? result.error : undefined;
       maybePut ||= failure !== undefined;
       try {
-        left = await this.#readAgain(left, puts, maybePut);
+        remaining = await this.#reread(remaining, puts, maybePut);
       } catch (error) {
-        return maybePut ? this.#lost(left, failure ?? wardenError(error)) : wardenError(error);
+        return maybePut ? this.#markUncertain(remaining, failure ?? wardenError(error)) : wardenError(error);
       }
     }
-    if (left.length > 0 && failure !== undefined) return this.#lost(left, failure);
-    this.#set(left, 'conflict', 'other clients keep changing it');
+    if (remaining.length > 0 && failure !== undefined) return this.#markUncertain(remaining, failure);
+    this.#set(remaining, 'conflict', 'other clients keep changing it');
     return undefined;
   }
 
@@ -101,18 +101,18 @@ class Execution {
    * After NOSPACE the keys are re-read: the member that exceeds its quota responds with an error, but still applies the
    * transaction (etcd's quotaApplierV3).
    */
-  async #refused(changes: readonly Change[], puts: Puts, refusal: WardenError): Promise<WardenError> {
-    let left = changes;
+  async #handleRejection(changes: readonly Change[], puts: Puts, rejection: WardenError): Promise<WardenError> {
+    let remaining = changes;
     try {
-      if (refusal.code === 'no-space') left = await this.#readAgain(changes, puts, true);
+      if (rejection.code === 'no-space') remaining = await this.#reread(changes, puts, true);
     } catch {
-      return this.#lost(changes, refusal);
+      return this.#markUncertain(changes, rejection);
     }
-    this.#set(left, 'failed', refusal.message);
-    return refusal;
+    this.#set(remaining, 'failed', rejection.message);
+    return rejection;
   }
 
-  #lost(changes: readonly Change[], error: WardenError): WardenError {
+  #markUncertain(changes: readonly Change[], error: WardenError): WardenError {
     this.#set(changes, 'failed', `it may have been put: ${error.message}`);
     return error;
   }
@@ -132,7 +132,7 @@ class Execution {
   }
 
   /** @returns the changes whose live keys are unchanged since planning */
-  async #readAgain(changes: readonly Change[], puts: Puts, maybePut: boolean): Promise<readonly Change[]> {
+  async #reread(changes: readonly Change[], puts: Puts, maybePut: boolean): Promise<readonly Change[]> {
     const keys = changes.map(({ entry }) => entry.key);
     const found = await this.#request.live.read(keys, undefined);
     return changes.filter((change) => {

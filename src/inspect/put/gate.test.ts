@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../../test/support/manifests.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { sightOf } from '../../../test/support/membership.ts';
+import { clusterViewOf } from '../../../test/support/membership.ts';
 import type { Alarm, ClusterView } from '../../etcd/types.ts';
 import { clusterProblem, keysProblem, warningsOf } from './gate.ts';
 import type { Change, PutPlan } from './types.ts';
@@ -11,7 +11,7 @@ const NOTHING = { acceptCluster: false, kubernetes: false };
 const BACKUP = { manifest: sampleManifest({ clusterId: 'abc' }), suspect: undefined } as Backup;
 
 function view(changes: { clusterId?: bigint; quorum?: boolean; alarms?: readonly Alarm[] } = {}): ClusterView {
-  return sightOf([], { clusterId: 0xabcn, quorum: true, ...changes });
+  return clusterViewOf([], { clusterId: 0xabcn, quorum: true, ...changes });
 }
 
 function plan(changes: Partial<PutPlan> = {}): PutPlan {

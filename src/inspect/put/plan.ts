@@ -2,7 +2,7 @@
 import { WardenError } from '../../errors.ts';
 import type { KeysClient, LiveKey } from '../../etcd/keys.ts';
 import { keyText } from '../../etcd/keys.ts';
-import { isSealed } from '../../mvcc/kubernetes.ts';
+import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { isKubernetesKey } from '../display/kubernetes.ts';
 import { liveAt } from '../state.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
@@ -11,11 +11,11 @@ import type { Change, PutPlan } from './types.ts';
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
 /** The number of keys whose values are in memory at a time. */
-const KEYS_AT_A_TIME = 16;
+const COMPARE_BATCH_SIZE = 16;
 
 export interface PlanRequest {
   readonly directory: KeyDirectory;
-  readonly live: Pick<KeysClient, 'read' | 'leaseLives'>;
+  readonly live: Pick<KeysClient, 'read' | 'isLeaseAlive'>;
   readonly range: KeyRange;
   /** The revision whose state is put back. */
   readonly at: bigint;
@@ -48,7 +48,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     if (lease === 0n || !withLease) return false;
     const known = leases.get(lease);
     if (known !== undefined) return known;
-    const lives = await live.leaseLives(lease, signal);
+    const lives = await live.isLeaseAlive(lease, signal);
     leases.set(lease, lives);
     return lives;
   }
@@ -68,7 +68,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     }
     if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'goneLeases' : 'keptOutLeases'] += 1;
     if (isKubernetesKey(entry.key, value)) plan.kubernetes.keys += 1;
-    if (isSealed(value)) plan.kubernetes.encrypted += 1;
+    if (isEncryptedAtRest(value)) plan.kubernetes.encrypted += 1;
     changes.push({ ...change, preview: request.preview(entry.key, value, now?.value) });
   }
 
@@ -94,7 +94,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     }
     // The key directory reuses the buffer for the next value.
     batch.push({ entry, revision, value: Buffer.from(await directory.value(entry, revision, signal)) });
-    if (batch.length >= KEYS_AT_A_TIME) await compareBatch();
+    if (batch.length >= COMPARE_BATCH_SIZE) await compareBatch();
   }
   await compareBatch();
   return plan;

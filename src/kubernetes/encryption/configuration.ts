@@ -21,7 +21,7 @@ export type EncryptionConfiguration = ReadonlyMap<string, readonly Provider[]>;
 const KINDS = ['EncryptionConfiguration', 'EncryptionConfig'];
 
 /** The valid key lengths in bytes. */
-const LENGTHS = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32], secretbox: [32] } as const;
+const KEY_LENGTHS = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32], secretbox: [32] } as const;
 
 /** Whether a file is worth parsing. */
 export function mayBeConfiguration(text: string): boolean {
@@ -91,7 +91,7 @@ function providersOf(provider: unknown, path: string): Provider[] {
     if ((typeof name !== 'string' && typeof name !== 'number') || name === '') throw new Error(`${at} has no name`);
     if (typeof secret !== 'string' || !/^[A-Za-z0-9+/\s]+={0,2}\s*$/.test(secret)) throw new Error(`the secret of ${at} is not base64`);
     const key = Buffer.from(secret, 'base64');
-    const lengths: readonly number[] = LENGTHS[kind];
+    const lengths: readonly number[] = KEY_LENGTHS[kind];
     if (!lengths.includes(key.length)) throw new Error(`the secret of ${at} has ${key.length} bytes, expected ${lengths.join(', ')}`);
     return { kind, name: String(name), key };
   });

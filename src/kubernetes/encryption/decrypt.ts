@@ -8,12 +8,12 @@ import type { Provider } from './configuration.ts';
 
 const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16, 24, 16];
 /** The protobuf magic prefix and the self-described CBOR tag. */
-const BEGINNINGS = [Buffer.from('k8s\0'), Buffer.from([0xd9, 0xd9, 0xf7])];
+const OBJECT_PREFIXES = [Buffer.from('k8s\0'), Buffer.from([0xd9, 0xd9, 0xf7])];
 const BRACE = 0x7b;
 
 /** Whether the API server could have written this plaintext. */
 export function isObject(plain: Buffer): boolean {
-  return plain[0] === BRACE || BEGINNINGS.some((beginning) => startsWith(plain, beginning));
+  return plain[0] === BRACE || OBJECT_PREFIXES.some((prefix) => startsWith(plain, prefix));
 }
 
 /** The prefix of the values that a provider encrypts. */
@@ -56,6 +56,6 @@ const OPEN: Readonly<Record<'aesgcm' | 'aescbc' | 'secretbox', (secret: Buffer, 
   },
 };
 
-export function startsWith(bytes: Buffer, beginning: Buffer): boolean {
-  return bytes.length >= beginning.length && bytes.compare(beginning, 0, beginning.length, 0, beginning.length) === 0;
+export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
+  return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
 }

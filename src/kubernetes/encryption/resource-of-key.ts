@@ -6,11 +6,11 @@ import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, resourceOfUsualKey, RESO
 import type { Resource } from '../types.ts';
 
 /** Results are cached because most key prefixes recur: one per resource and namespace. */
-const REMEMBERED = 10_000;
+const MAX_CACHED_PREFIXES = 10_000;
 const SLASH = 0x2f;
 
 export class ResourceNames {
-  readonly #known = new Map<string, string | undefined>();
+  readonly #cache = new Map<string, string | undefined>();
   /** The known API server prefixes. */
   readonly #registries = new Set([REGISTRY, OPENSHIFT_KUBERNETES]);
 
@@ -19,13 +19,13 @@ export class ResourceNames {
    * @returns undefined for keys that are not API objects, such as IP address ranges
    */
   of(key: Buffer, isOfApiServer: boolean): string | undefined {
-    const folder = key.toString('latin1', 0, Math.max(0, key.lastIndexOf(SLASH)));
-    if (this.#known.has(folder)) return this.#known.get(folder);
+    const parentPrefix = key.toString('latin1', 0, Math.max(0, key.lastIndexOf(SLASH)));
+    if (this.#cache.has(parentPrefix)) return this.#cache.get(parentPrefix);
     const parts = key.toString().split('/');
     const found =
       nameOf(resourceOfUsualKey(key)?.resource) ?? (isOfApiServer ? this.#search(key, parts) : undefined) ?? this.#customResource(parts);
-    if (this.#known.size >= REMEMBERED) this.#known.clear();
-    if (found !== undefined || isOfApiServer) this.#known.set(folder, found);
+    if (this.#cache.size >= MAX_CACHED_PREFIXES) this.#cache.clear();
+    if (found !== undefined || isOfApiServer) this.#cache.set(parentPrefix, found);
     return found;
   }
 

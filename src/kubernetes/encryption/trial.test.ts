@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { configurationText, sealedValue, testKey, type TestKey } from '../../../test/support/encrypted-values.ts';
+import { configurationText, encryptedValue, testKey, type TestKey } from '../../../test/support/encrypted-values.ts';
 import { secretValue } from '../../../test/support/kubernetes.ts';
 import { encode } from '../../../test/support/wire.ts';
 import { parseConfiguration } from './configuration.ts';
@@ -13,7 +13,7 @@ const fixture = (name: string): string => readFileSync(new URL(`../../../test/fi
 
 interface Values {
   /** The key prefix, including the registry prefix. */
-  readonly folder?: string;
+  readonly prefix?: string;
   readonly key?: TestKey;
   readonly count?: number;
   readonly value?: Buffer;
@@ -21,10 +21,10 @@ interface Values {
 
 function needs(configuration: string | undefined, ...all: readonly Values[]) {
   const trial = new KeyTrial(configuration === undefined ? undefined : parseConfiguration(configuration));
-  for (const { folder = '/registry/secrets/default', key, count = 1, value } of all)
+  for (const { prefix = '/registry/secrets/default', key, count = 1, value } of all)
     for (let index = 0; index < count; index += 1) {
-      const name = `${folder}/name-${index}`;
-      trial.take(Buffer.from(name), value ?? (key === undefined ? PLAIN : sealedValue(key, name, PLAIN)));
+      const name = `${prefix}/name-${index}`;
+      trial.take(Buffer.from(name), value ?? (key === undefined ? PLAIN : encryptedValue(key, name, PLAIN)));
     }
   return trial.end();
 }
@@ -79,8 +79,8 @@ describe('the keys of an API server', () => {
   });
 
   test('only count for the resources that they are configured for', () => {
-    const folder = '/registry/configmaps/default';
-    expect(needs(ofSecrets(cbc), { key: cbc, folder })).toMatchObject([{ resource: 'configmaps', fault: 'missing' }]);
+    const prefix = '/registry/configmaps/default';
+    expect(needs(ofSecrets(cbc), { key: cbc, prefix })).toMatchObject([{ resource: 'configmaps', fault: 'missing' }]);
   });
 
   test('can have colons and letters of any language in their names', () => {
@@ -97,12 +97,12 @@ test('unencrypted values need the identity provider', () => {
   expect(needs(ofSecrets(cbc), { count: 2 })).toEqual([{ resource: 'secrets', provider: 'identity', values: 2, tried: 2 }]);
   const custom = configurationText([{ resources: ['discounts.shop.example.com'], keys: [cbc], identity: false }]);
   const value = Buffer.from('{"kind":"Discount"}');
-  expect(needs(custom, { folder: '/registry/shop.example.com/discounts/a', value })).toMatchObject([
+  expect(needs(custom, { prefix: '/registry/shop.example.com/discounts/a', value })).toMatchObject([
     { provider: 'identity', fault: 'missing' },
   ]);
-  expect(needs(custom, { folder: '/other/shop.example.com/discounts/a', value })).toEqual([]);
+  expect(needs(custom, { prefix: '/other/shop.example.com/discounts/a', value })).toEqual([]);
   // Other resources are never encrypted, so there is nothing to report about them.
-  expect(needs(only, { folder: '/registry/pods/default' })).toEqual([]);
+  expect(needs(only, { prefix: '/registry/pods/default' })).toEqual([]);
 });
 
 test.each([
@@ -112,21 +112,21 @@ test.each([
   ['/my/own prefix/secrets/shop', 'secrets'],
   ['/kubernetes.io/secrets/shop', 'secrets'],
   ['/openshift.io/routes/shop', 'routes.route.openshift.io'],
-])('values under %s belong to %s, and aesgcm authenticates their full key', (folder, resource) => {
+])('values under %s belong to %s, and aesgcm authenticates their full key', (prefix, resource) => {
   const configuration = configurationText([{ resources: ['*.*'], keys: [gcm] }]);
-  expect(needs(configuration, { folder, key: gcm })).toMatchObject([{ resource, values: 1, tried: 1 }]);
-  const moved = sealedValue(gcm, `${folder}/elsewhere`, PLAIN);
-  expect(needs(configuration, { folder, value: moved })).toMatchObject([{ resource, fault: 'wrong' }]);
+  expect(needs(configuration, { prefix, key: gcm })).toMatchObject([{ resource, values: 1, tried: 1 }]);
+  const moved = encryptedValue(gcm, `${prefix}/elsewhere`, PLAIN);
+  expect(needs(configuration, { prefix, value: moved })).toMatchObject([{ resource, fault: 'wrong' }]);
 });
 
 test('custom resources under a custom prefix are found once other objects have revealed the prefix', () => {
   const configuration = configurationText([{ resources: ['*.*'], keys: [cbc] }]);
-  const found = needs(configuration, { folder: '/own/secrets/a', key: cbc }, { folder: '/own/shop.example.com/discounts/a', key: cbc });
+  const found = needs(configuration, { prefix: '/own/secrets/a', key: cbc }, { prefix: '/own/shop.example.com/discounts/a', key: cbc });
   expect(found.map(({ resource }) => resource).toSorted()).toEqual(['discounts.shop.example.com', 'secrets']);
 });
 
 describe('KMS', () => {
-  const sealed = (version: string, rest: Buffer): Buffer => Buffer.concat([Buffer.from(`k8s:enc:kms:${version}:vault:`), rest]);
+  const encrypted = (version: string, rest: Buffer): Buffer => Buffer.concat([Buffer.from(`k8s:enc:kms:${version}:vault:`), rest]);
   const kms = (name: string): string =>
     JSON.stringify({
       kind: 'EncryptionConfiguration',
@@ -134,8 +134,8 @@ describe('KMS', () => {
     });
 
   test('reports the plugin and, from v2 on, the key ID', () => {
-    const second = sealed('v2', encode([1, Buffer.alloc(40, 1)], [2, 'projects/a/key/7'], [3, 'x']));
-    expect(needs(undefined, { value: second }, { value: sealed('v1', Buffer.from([0, 1, 9, 9])) })).toEqual([
+    const second = encrypted('v2', encode([1, Buffer.alloc(40, 1)], [2, 'projects/a/key/7'], [3, 'x']));
+    expect(needs(undefined, { value: second }, { value: encrypted('v1', Buffer.from([0, 1, 9, 9])) })).toEqual([
       { resource: 'secrets', provider: 'kms v2', key: 'vault', keyId: 'projects/a/key/7', values: 1 },
       { resource: 'secrets', provider: 'kms v1', key: 'vault', values: 1 },
     ]);
@@ -143,7 +143,7 @@ describe('KMS', () => {
   });
 
   test('is missing if the configuration names a different plugin', () => {
-    const value = sealed('v2', encode([1, 'x'], [2, 'id']));
+    const value = encrypted('v2', encode([1, 'x'], [2, 'id']));
     expect(needs(kms('aws'), { value })).toMatchObject([{ key: 'vault', fault: 'missing' }]);
   });
 });
@@ -156,8 +156,8 @@ test('without a configuration, values are counted by the name of their key', () 
 });
 
 test('in a very long series of values, the oldest, the newest and a sample are tried', () => {
-  const first = sealedValue(cbc, '', PLAIN);
-  const last = sealedValue({ ...cbc, key: Buffer.alloc(32, 'other') }, '', PLAIN);
+  const first = encryptedValue(cbc, '', PLAIN);
+  const last = encryptedValue({ ...cbc, key: Buffer.alloc(32, 'other') }, '', PLAIN);
   const [found] = needs(ofSecrets(cbc), { value: first, count: 60_000 }, { value: last });
   expect(found).toMatchObject({ values: 60_001, unreadable: 1, fault: 'wrong' });
   expect(found!.tried).toBeGreaterThan(10_500);

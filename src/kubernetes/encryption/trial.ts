@@ -3,7 +3,7 @@
  * key name proves nothing, because after a careless rotation a different key can have the same name.
  */
 import type { NeededKey } from '../../format/types.ts';
-import { isSealed } from '../../mvcc/kubernetes.ts';
+import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
 import { decrypt, isObject, prefixOf, startsWith } from './decrypt.ts';
@@ -11,9 +11,9 @@ import { ResourceNames } from './resource-of-key.ts';
 import { Sampler } from './sampler.ts';
 
 /** More groups of encrypted values than any cluster has. Values beyond this limit are only counted. */
-const MOST_GROUPS = 1000;
+const MAX_GROUPS = 1000;
 /** Limits the cached prefixes per resource, because a damaged value can start with any bytes. */
-const MOST_NAMINGS = 20;
+const MAX_PREFIXES_PER_RESOURCE = 20;
 /** Enough bytes to hold the prefix of a value. */
 const HEAD_BYTES = 512;
 /** The field number of the key ID in a KMS v2 value (EncryptedObject in pkg/storage/value/encrypt/envelope/kmsv2/v2/api.proto). */
@@ -74,7 +74,7 @@ class Group {
 }
 
 /** A value prefix, and the providers that the configuration has for it. */
-interface Naming extends Pick<Group, 'keys' | 'current' | 'plugin'> {
+interface KeyReference extends Pick<Group, 'keys' | 'current' | 'plugin'> {
   readonly prefix: Buffer;
   readonly provider: string;
   readonly name: string;
@@ -94,7 +94,7 @@ export class KeyTrial {
   readonly #names = new ResourceNames();
   readonly #groups = new Map<string, Group>();
   /** The known prefixes by resource. */
-  readonly #namings = new Map<string, readonly Naming[]>();
+  readonly #references = new Map<string, readonly KeyReference[]>();
   /** Whether the configuration encrypts anything. Only then do unencrypted values matter. */
   readonly #encrypts: boolean;
 
@@ -109,7 +109,7 @@ export class KeyTrial {
    * @returns the plaintext, or undefined if the value was not decrypted
    */
   take(key: Buffer, value: Buffer): Buffer | undefined {
-    if (isSealed(value)) return this.#takeSealed(key, value);
+    if (isEncryptedAtRest(value)) return this.#takeEncrypted(key, value);
     if (this.#encrypts && isObject(value)) this.#takePlain(key, value);
     return value;
   }
@@ -131,33 +131,33 @@ export class KeyTrial {
     if (!providers.some(({ kind }) => kind === 'identity')) group.unreadable += 1;
   }
 
-  #takeSealed(key: Buffer, value: Buffer): Buffer | undefined {
+  #takeEncrypted(key: Buffer, value: Buffer): Buffer | undefined {
     const resource = this.#names.of(key, true) ?? 'others';
-    const naming = this.#namingOf(resource, value);
-    const sealed = value.subarray(naming.prefix.length);
-    const keyId = naming.provider === 'kms v2' ? keyIdOf(sealed) : undefined;
-    const group = keyId === undefined && naming.group !== undefined ? naming.group : this.#groupNamed(resource, naming, keyId);
-    naming.group = group;
+    const reference = this.#referenceOf(resource, value);
+    const sealed = value.subarray(reference.prefix.length);
+    const keyId = reference.provider === 'kms v2' ? keyIdOf(sealed) : undefined;
+    const group = keyId === undefined && reference.group !== undefined ? reference.group : this.#groupNamed(resource, reference, keyId);
+    reference.group = group;
     group.values += 1;
     return group.canTry && group.sampler.chooses(key, sealed) ? group.read(key, sealed) : undefined;
   }
 
   /** Identifies the encryption key that a value names. Nearly all values of a resource have the same prefix. */
-  #namingOf(resource: string, value: Buffer): Naming {
-    const known = this.#namings.get(resource) ?? [];
-    let naming = known.find(({ prefix }) => startsWith(value, prefix));
-    if (naming === undefined) {
-      naming = this.#nameOf(value.toString('utf8', 0, HEAD_BYTES), this.#providersFor(resource));
+  #referenceOf(resource: string, value: Buffer): KeyReference {
+    const known = this.#references.get(resource) ?? [];
+    let reference = known.find(({ prefix }) => startsWith(value, prefix));
+    if (reference === undefined) {
+      reference = this.#parseReference(value.toString('utf8', 0, HEAD_BYTES), this.#providersFor(resource));
       // The prefix of a damaged value could match other values, so it is not cached.
-      if (naming.name !== '') this.#namings.set(resource, [naming, ...known.slice(0, MOST_NAMINGS)]);
+      if (reference.name !== '') this.#references.set(resource, [reference, ...known.slice(0, MAX_PREFIXES_PER_RESOURCE)]);
     }
-    return naming;
+    return reference;
   }
 
-  #nameOf(head: string, providers: readonly Provider[]): Naming {
-    const fitting = providers.find((provider) => provider.kind !== 'identity' && head.startsWith(prefixOf(provider)));
+  #parseReference(head: string, providers: readonly Provider[]): KeyReference {
+    const matching = providers.find((provider) => provider.kind !== 'identity' && head.startsWith(prefixOf(provider)));
     // A key name can contain colons, so the configuration determines where the name ends.
-    const text = fitting === undefined || fitting.kind === 'identity' ? /^(?:[^:]*:){1,5}/.exec(head)![0] : prefixOf(fitting);
+    const text = matching === undefined || matching.kind === 'identity' ? /^(?:[^:]*:){1,5}/.exec(head)![0] : prefixOf(matching);
     const [, , kind = '', version = '', ...name] = text.slice(0, -1).split(':');
     return {
       prefix: Buffer.from(text),
@@ -165,12 +165,12 @@ export class KeyTrial {
       name: name.join(':'),
       keys: providers.filter((each): each is KeyProvider => 'key' in each && prefixOf(each) === text),
       current: providers[0],
-      plugin: fitting?.kind === 'kms' ? fitting : undefined,
+      plugin: matching?.kind === 'kms' ? matching : undefined,
       group: undefined,
     };
   }
 
-  #groupNamed(resource: string, { prefix, provider, name, ...fields }: Naming, keyId: string | undefined): Group {
+  #groupNamed(resource: string, { prefix, provider, name, ...fields }: KeyReference, keyId: string | undefined): Group {
     return this.#groupOf([resource, String(prefix), keyId].join('\n'), () => ({
       ...fields,
       what: { resource, provider, key: name, ...(keyId === undefined ? {} : { keyId }) },
@@ -183,7 +183,7 @@ export class KeyTrial {
   }
 
   #groupOf(identity: string, describe: () => GroupFields): Group {
-    const isFull = this.#groups.size >= MOST_GROUPS && !this.#groups.has(identity);
+    const isFull = this.#groups.size >= MAX_GROUPS && !this.#groups.has(identity);
     const name = isFull ? 'others' : identity;
     let group = this.#groups.get(name);
     if (group === undefined) {

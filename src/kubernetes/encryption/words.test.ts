@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { NeededKey } from '../../format/types.ts';
-import { faultsInWords, needsInWords, shortened } from './words.ts';
+import { describeFaults, describeNeeds, mergeNeededKeys } from './words.ts';
 
 const configuration = { host: 'cp-1', path: '/etc/kubernetes/enc.yaml', stored: 'yes' } as const;
 const needed = (fields: Partial<NeededKey> = {}): NeededKey => ({
@@ -35,19 +35,19 @@ describe('descriptions of needed keys', () => {
     ],
   ])('%s', (text, fields) => {
     const keys = [needed(fields)];
-    expect(needsInWords({ configuration, keys })).toEqual([text]);
-    expect(faultsInWords({ configuration, keys })).toEqual(fields.fault === undefined ? [] : [text]);
+    expect(describeNeeds({ configuration, keys })).toEqual([text]);
+    expect(describeFaults({ configuration, keys })).toEqual(fields.fault === undefined ? [] : [text]);
   });
 });
 
 test('many resources with the same key become one entry, and missing keys stay first', () => {
   const resources = Array.from({ length: 60 }, (_, index) => needed({ resource: `r${index}`, values: 2, tried: 2 }));
   const missing = needed({ unreadable: 240, fault: 'missing' });
-  expect(shortened([missing, ...resources], 8)).toEqual([missing, needed({ resource: '60 resources', values: 120, tried: 120 })]);
+  expect(mergeNeededKeys([missing, ...resources], 8)).toEqual([missing, needed({ resource: '60 resources', values: 120, tried: 120 })]);
   const keys = Array.from({ length: 30 }, (_, index) => needed({ key: `key${index}`, values: 1, tried: 1 }));
-  const few = shortened([missing, ...keys], 8);
+  const few = mergeNeededKeys([missing, ...keys], 8);
   expect(few).toHaveLength(8);
   expect(few[0]).toBe(missing);
   expect(few.at(-1)).toEqual({ resource: 'others', provider: 'several', values: 24, tried: 24 });
-  expect(needsInWords({ keys: few }).at(-1)).toBe('24 values of other resources need several other keys');
+  expect(describeNeeds({ keys: few }).at(-1)).toBe('24 values of other resources need several other keys');
 });

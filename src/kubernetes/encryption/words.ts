@@ -5,8 +5,8 @@ import type { KubernetesNeeds, NeededKey } from '../../format/types.ts';
  * Merges entries until they fit in a backup manifest.
  * @param keys the most important first
  */
-export function shortened(keys: readonly NeededKey[], most: number): readonly NeededKey[] {
-  if (keys.length <= most) return keys;
+export function mergeNeededKeys(keys: readonly NeededKey[], maxEntries: number): readonly NeededKey[] {
+  if (keys.length <= maxEntries) return keys;
   // With `*.*` in the configuration, each resource needs the same keys.
   const merged = new Map<string, NeededKey[]>();
   for (const key of keys) {
@@ -15,9 +15,9 @@ export function shortened(keys: readonly NeededKey[], most: number): readonly Ne
     merged.set(same, [...(merged.get(same) ?? []), key]);
   }
   const groups = [...merged.values()].map((group) => (group.length === 1 ? group[0]! : sumOf(group, `${group.length} resources`)));
-  if (groups.length <= most) return groups;
-  const { key: _key, keyId: _id, old: _old, places: _places, ...others } = sumOf(groups.slice(most - 1), 'others');
-  return [...groups.slice(0, most - 1), { ...others, provider: 'several' }];
+  if (groups.length <= maxEntries) return groups;
+  const { key: _key, keyId: _id, old: _old, places: _places, ...others } = sumOf(groups.slice(maxEntries - 1), 'others');
+  return [...groups.slice(0, maxEntries - 1), { ...others, provider: 'several' }];
 }
 
 function sumOf(group: readonly NeededKey[], resource: string): NeededKey {
@@ -33,16 +33,16 @@ function sumOf(group: readonly NeededKey[], resource: string): NeededKey {
 }
 
 /** One sentence for each key, such as `240 secrets still need the aescbc key key1: do not remove it`. */
-export function needsInWords({ keys = [], configuration }: KubernetesNeeds): string[] {
-  return keys.map((key) => faultInWords(key, configuration?.path) ?? needInWords(key));
+export function describeNeeds({ keys = [], configuration }: KubernetesNeeds): string[] {
+  return keys.map((key) => describeFault(key, configuration?.path) ?? describeNeed(key));
 }
 
 /** Describes only the keys that are missing or wrong. */
-export function faultsInWords({ keys = [], configuration }: KubernetesNeeds): string[] {
-  return keys.flatMap((key) => faultInWords(key, configuration?.path) ?? []);
+export function describeFaults({ keys = [], configuration }: KubernetesNeeds): string[] {
+  return keys.flatMap((key) => describeFault(key, configuration?.path) ?? []);
 }
 
-function needInWords(key: NeededKey): string {
+function describeNeed(key: NeededKey): string {
   const { resource, provider, values, old, tried } = key;
   const [subject, need] = [counted(values, resource), values === 1 ? 'needs' : 'need'];
   if (provider === 'identity') return `${subject} ${values === 1 ? 'is' : 'are'} not encrypted, and ${need} the identity provider`;
@@ -50,7 +50,7 @@ function needInWords(key: NeededKey): string {
   return `${subject} ${need} ${nameOf(key)}${tried === undefined ? ', which was not tried' : ''}`;
 }
 
-function faultInWords(key: NeededKey, path = 'the encryption configuration'): string | undefined {
+function describeFault(key: NeededKey, path = 'the encryption configuration'): string | undefined {
   const { resource, provider, values, tried = 0, unreadable = 0, fault } = key;
   if (fault === undefined) return undefined;
   // If there are many values, only a sample was tried.

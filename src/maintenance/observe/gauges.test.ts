@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { compactionRuns, gaugesOf, wantsAnother } from './gauges.ts';
+import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
 import type { MetricsReading } from './parse.ts';
 
 const QUIET: MetricsReading = {
@@ -44,11 +44,11 @@ describe('a snapshot stream', () => {
 
   test('needs more readings only if the first ones show an open transaction', () => {
     const open = { ...QUIET, snapshotCalls: undefined, openReads: 2 };
-    expect(wantsAnother([open])).toBe(true);
-    expect(wantsAnother([open, open])).toBe(true);
-    expect(wantsAnother([open, { ...open, openReads: 1 }])).toBe(false);
-    expect(wantsAnother([{ ...open, openReads: undefined }])).toBe(false);
-    expect(wantsAnother([{ ...open, snapshotCalls: 0 }])).toBe(false);
+    expect(needsAnotherReading([open])).toBe(true);
+    expect(needsAnotherReading([open, open])).toBe(true);
+    expect(needsAnotherReading([open, { ...open, openReads: 1 }])).toBe(false);
+    expect(needsAnotherReading([{ ...open, openReads: undefined }])).toBe(false);
+    expect(needsAnotherReading([{ ...open, snapshotCalls: 0 }])).toBe(false);
   });
 });
 
@@ -80,10 +80,10 @@ test("a member's start time is converted to ms", () => {
 });
 
 test('a compaction is running while more have started than finished', () => {
-  expect(compactionRuns(QUIET)).toBe(false);
-  expect(compactionRuns({ ...QUIET, compactionsBegun: 4 })).toBe(true);
-  expect(compactionRuns({ ...QUIET, compactionsEnded: undefined })).toBeUndefined();
-  expect(compactionRuns({ ...QUIET, compactionsBegun: undefined })).toBeUndefined();
+  expect(isCompactionRunning(QUIET)).toBe(false);
+  expect(isCompactionRunning({ ...QUIET, compactionsBegun: 4 })).toBe(true);
+  expect(isCompactionRunning({ ...QUIET, compactionsEnded: undefined })).toBeUndefined();
+  expect(isCompactionRunning({ ...QUIET, compactionsBegun: undefined })).toBeUndefined();
 });
 
 test('at least one reading is required', () => {

@@ -3,7 +3,7 @@ import type { MemberGauges } from '../planner/types.ts';
 import type { MetricsReading } from './parse.ts';
 
 /** etcd always keeps one read transaction open. */
-const OWN_READS = 1;
+const BASELINE_OPEN_READS = 1;
 
 /** @param readings at least one, oldest first, some 250 ms apart */
 export function gaugesOf(readings: readonly MetricsReading[]): MemberGauges {
@@ -14,18 +14,18 @@ export function gaugesOf(readings: readonly MetricsReading[]): MemberGauges {
     snapshotStreams: streamsOf(readings),
     hashCalls,
     // Only the call count includes calls that are queued behind another defragmentation.
-    defragInflight: any(defragInflight, defragmentCalls),
-    raftSnapshotInflight: any(snapshotsApplied, snapshotsSent, snapshotsReceived),
+    defragInflight: anyPositive(defragInflight, defragmentCalls),
+    raftSnapshotInflight: anyPositive(snapshotsApplied, snapshotsSent, snapshotsReceived),
     startedMs: startedSeconds === undefined ? undefined : startedSeconds * 1000,
   };
 }
 
-export function wantsAnother(readings: readonly MetricsReading[]): boolean {
-  return readings.every(({ snapshotCalls, openReads = 0 }) => snapshotCalls === undefined && openReads > OWN_READS);
+export function needsAnotherReading(readings: readonly MetricsReading[]): boolean {
+  return readings.every(({ snapshotCalls, openReads = 0 }) => snapshotCalls === undefined && openReads > BASELINE_OPEN_READS);
 }
 
 /** After a member restarts, both counters start from zero with the next compaction. */
-export function compactionRuns({ compactionsBegun, compactionsEnded }: MetricsReading): boolean | undefined {
+export function isCompactionRunning({ compactionsBegun, compactionsEnded }: MetricsReading): boolean | undefined {
   return compactionsBegun === undefined || compactionsEnded === undefined ? undefined : compactionsBegun > compactionsEnded;
 }
 
@@ -39,10 +39,10 @@ function streamsOf(readings: readonly MetricsReading[]): number | undefined {
   const calls = readings.at(-1)?.snapshotCalls;
   if (calls !== undefined) return calls;
   const open = readings.flatMap(({ openReads }) => openReads ?? []);
-  return open.length === 0 ? undefined : Math.max(0, Math.min(...open) - OWN_READS);
+  return open.length === 0 ? undefined : Math.max(0, Math.min(...open) - BASELINE_OPEN_READS);
 }
 
-function any(...counts: readonly (number | undefined)[]): boolean | undefined {
+function anyPositive(...counts: readonly (number | undefined)[]): boolean | undefined {
   const known = counts.filter((one) => one !== undefined);
   return known.length === 0 ? undefined : known.some((one) => one > 0);
 }

@@ -1,30 +1,30 @@
 /** Measures the live keys while NOSPACE is active: their total size, the largest prefixes, and the largest writer. */
-import { QUICK_LOOK, readLiveData } from '../../etcd/live-data.ts';
+import { QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/live-data.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
-import { largestOfLiving, LEVELS } from '../../writers/largest.ts';
-import { LivingTally } from '../../writers/living.ts';
+import { largestOfLiveKeys, LEVELS } from '../../writers/largest.ts';
+import { LiveKeyTally } from '../../writers/living.ts';
 import type { ClusterState } from '../planner/types.ts';
 
 const SHOWN_PREFIXES = 4;
 
 /** NOSPACE recovery works without these measurements, so errors are ignored. */
-export async function liveDataOf(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
+export async function measureLiveData(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
   const endpoint = sourceOf(state);
   if (endpoint === undefined) return undefined;
-  const folderOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);
-  const start = () => ({ prefixes: new Groups({ keys: 0, bytes: 0 }, ({ bytes }) => bytes), writers: new LivingTally(LEVELS) });
+  const keyPrefixOf = (key: Buffer): Buffer => prefixOf(key, LEVELS.depth, LEVELS.separator);
+  const start = () => ({ prefixes: new Groups({ keys: 0, bytes: 0 }, ({ bytes }) => bytes), writers: new LiveKeyTally(LEVELS) });
   let found = start();
   const begin: Parameters<typeof readLiveData>[2]['begin'] = () => {
     const { prefixes, writers } = (found = start());
     return (record, keys) => {
-      prefixes.add(folderOf(record.key).toString('latin1'), { keys, bytes: keys * (record.key.length + record.value.length) });
+      prefixes.add(keyPrefixOf(record.key).toString('latin1'), { keys, bytes: keys * (record.key.length + record.value.length) });
       writers.take(record, keys);
     };
   };
   try {
-    const { missed, ...amount } = await readLiveData(access, endpoint, { prefixOf: folderOf, begin, limits: QUICK_LOOK }, signal);
+    const { missed, ...amount } = await readLiveData(access, endpoint, { prefixOf: keyPrefixOf, begin, limits: QUICK_SCAN_LIMITS }, signal);
     const { groups, total } = found.prefixes.result();
     return {
       ...amount,
@@ -34,7 +34,7 @@ export async function liveDataOf(access: ClusterAccess, state: ClusterState, sig
         keys: Math.round(keys),
         bytes: Math.round(bytes),
       })),
-      writer: largestOfLiving(found.writers),
+      writer: largestOfLiveKeys(found.writers),
     };
   } catch {
     signal.throwIfAborted();

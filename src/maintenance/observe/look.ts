@@ -6,27 +6,27 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/window.ts';
 import { asError } from '../../errors.ts';
 import { interruption } from '../../etcd/call-errors.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withMember } from '../../etcd/member.ts';
 import { type RecordedDifference, unrepaired } from '../../etcd/recorded-difference.ts';
 import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import type { Upkeep } from '../../etcd/upkeep.ts';
-import { remarksOf, statusesOf } from '../../etcd/view.ts';
+import type { MaintenanceClient } from '../../etcd/upkeep.ts';
+import { notesOf, statusesOf } from '../../etcd/view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { AlarmState, ClusterState, Past, RevisionMark } from '../planner/types.ts';
-import type { Sight } from '../types.ts';
-import { lookAtMember, subjectsOf } from './member.ts';
+import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
+import type { Observation } from '../types.ts';
+import { probeMember, probeTargetsOf } from './member.ts';
 import { openMetrics } from './metrics.ts';
 
-export interface LookOptions {
+export interface ObserverOptions {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
-  readonly upkeep: Upkeep;
+  readonly maintenanceClient: MaintenanceClient;
   /** Used for the first probe if the caller has just probed the cluster with reads. */
   readonly first?: ClusterView | undefined;
   /** `past` and `marks` take the cluster ID in hex. */
-  readonly past: (clusterId: string) => Past;
+  readonly past: (clusterId: string) => MaintenanceHistory;
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
   readonly lock: () => ClusterState['lock'];
@@ -34,53 +34,53 @@ export interface LookOptions {
   readonly logger: Logger;
 }
 
-export interface Look {
+export interface Observer {
   /** @throws WardenError when no member responds, or members of several clusters do; `timeout`, `interrupted` */
-  look(signal: AbortSignal): Promise<Sight>;
+  probe(signal: AbortSignal): Promise<Observation>;
   close(): void;
 }
 
 /** The timeout of each call, unless a shorter one is configured. */
-const CALL_MS = 2_000;
+const CALL_TIMEOUT_MS = 2_000;
 /** The timeout of the whole probe, which makes a few calls in sequence. */
-const LOOK_MS = 20_000;
+const PROBE_TIMEOUT_MS = 20_000;
 /** Kubernetes and Calico coordinate their compactions with this key (storage/etcd3/compact.go). */
 const KUBERNETES_KEY = 'compact_rev_key';
 
 /** Cached because each access object authenticates separately, which costs the members a password check. */
-const hasty = new WeakMap<ClusterAccess, ClusterAccess>();
+const shortTimeoutAccesses = new WeakMap<ClusterAccess, ClusterAccess>();
 
-export function openLook(options: LookOptions): Look {
-  const access = hastyAccess(options.access);
+export function openObserver(options: ObserverOptions): Observer {
+  const access = withShortTimeouts(options.access);
   const metrics = openMetrics(access, options.cluster.maintenance.metrics);
   const closed = new AbortController();
   let { first } = options;
 
-  async function look(signal: AbortSignal): Promise<Sight> {
-    const stop = AbortSignal.any([signal, closed.signal, AbortSignal.timeout(LOOK_MS)]);
+  async function probe(signal: AbortSignal): Promise<Observation> {
+    const stop = AbortSignal.any([signal, closed.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
     try {
-      return await lookOnce(stop);
+      return await probeOnce(stop);
     } catch (error) {
       if (stop.aborted) throw interruption(stop, `the probe of ${access.name}`);
       throw error;
     }
   }
 
-  async function lookOnce(signal: AbortSignal): Promise<Sight> {
-    const { cluster, logger, upkeep } = options;
-    const view = first ?? (await lookAtCluster(access, { signal, logger, reads: true }));
+  async function probeOnce(signal: AbortSignal): Promise<Observation> {
+    const { cluster, logger, maintenanceClient } = options;
+    const view = first ?? (await probeCluster(access, { signal, logger, reads: true }));
     first = undefined;
-    const notes = remarksOf(view);
+    const notes = notesOf(view);
     const clusterId = hex(view.clusterId);
     const past = options.past(clusterId);
-    const setting = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
-    const [seen, alarms, compactRevision, kubernetes] = await Promise.all([
-      Promise.all(subjectsOf(view).map((one) => lookAtMember(one, setting, signal))),
-      alarmsOf(access, view, signal),
-      view.quorum ? upkeep.compactRevision(signal) : undefined,
-      view.quorum ? isKubernetes(upkeep, notes, signal) : undefined,
+    const context = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
+    const [observed, alarms, compactRevision, kubernetes] = await Promise.all([
+      Promise.all(probeTargetsOf(view).map((one) => probeMember(one, context, signal))),
+      fetchAlarms(access, view, signal),
+      view.quorum ? maintenanceClient.compactRevision(signal) : undefined,
+      view.quorum ? detectKubernetes(maintenanceClient, notes, signal) : undefined,
     ]);
-    const members = seen.map(({ state }) => state);
+    const members = observed.map(({ state }) => state);
     for (const { name, gaugesError } of members)
       if (gaugesError !== undefined) notes.push(`cannot read the metrics of ${name}: ${gaugesError}`);
     const nowMs = options.now().getTime();
@@ -94,7 +94,7 @@ export function openLook(options: LookOptions): Look {
       alarms,
       revision: newest(members.map(({ revision }) => revision)) ?? 0n,
       // A compaction that one member has applied will reach all members.
-      compactRevision: compactRevision ?? newest(seen.map((one) => one.compactRevision)),
+      compactRevision: compactRevision ?? newest(observed.map((one) => one.compactRevision)),
       kubernetes,
       marks: options.marks(clusterId),
       disagreement: recorded === 'unknown' ? recorded : unrepaired(recorded, view),
@@ -105,21 +105,25 @@ export function openLook(options: LookOptions): Look {
     return { state, notes };
   }
 
-  return { look, close: () => closed.abort() };
+  return { probe, close: () => closed.abort() };
 }
 
-function hastyAccess(access: ClusterAccess): ClusterAccess {
-  let made = hasty.get(access);
-  if (made === undefined) {
+function withShortTimeouts(access: ClusterAccess): ClusterAccess {
+  let cached = shortTimeoutAccesses.get(access);
+  if (cached === undefined) {
     const { requestTimeoutMs, dialTimeoutMs } = access;
-    made = { ...access, requestTimeoutMs: Math.min(requestTimeoutMs, CALL_MS), dialTimeoutMs: Math.min(dialTimeoutMs, CALL_MS) };
-    hasty.set(access, made);
+    cached = {
+      ...access,
+      requestTimeoutMs: Math.min(requestTimeoutMs, CALL_TIMEOUT_MS),
+      dialTimeoutMs: Math.min(dialTimeoutMs, CALL_TIMEOUT_MS),
+    };
+    shortTimeoutAccesses.set(access, cached);
   }
-  return made;
+  return cached;
 }
 
 /** With quorum, reads the alarms from the leader or one other voter. Otherwise takes them from the statuses of all members. */
-async function alarmsOf(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AlarmState[]> {
+async function fetchAlarms(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AlarmState[]> {
   const voters = statusesOf(view)
     .filter(({ role }) => role !== 'learner')
     .sort((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
@@ -137,9 +141,9 @@ function alarmStates(alarms: readonly Alarm[]): AlarmState[] {
   return alarms.map(({ type, memberId }) => ({ type, memberId: hex(memberId) }));
 }
 
-async function isKubernetes(upkeep: Upkeep, notes: string[], signal: AbortSignal): Promise<boolean | undefined> {
+async function detectKubernetes(maintenanceClient: MaintenanceClient, notes: string[], signal: AbortSignal): Promise<boolean | undefined> {
   try {
-    return await upkeep.exists(KUBERNETES_KEY, signal);
+    return await maintenanceClient.exists(KUBERNETES_KEY, signal);
   } catch (error) {
     if (signal.aborted) throw error;
     notes.push(`cannot determine whether Kubernetes compacts this cluster: ${asError(error).message}`);
@@ -148,5 +152,5 @@ async function isKubernetes(upkeep: Upkeep, notes: string[], signal: AbortSignal
 }
 
 function newest(revisions: readonly (bigint | undefined)[]): bigint | undefined {
-  return revisions.reduce((most, one) => (one !== undefined && (most === undefined || one > most) ? one : most), undefined);
+  return revisions.reduce((max, one) => (one !== undefined && (max === undefined || one > max) ? one : max), undefined);
 }

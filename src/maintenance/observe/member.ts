@@ -3,87 +3,87 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withMember } from '../../etcd/member.ts';
-import { listens } from '../../etcd/peers.ts';
+import { isListening } from '../../etcd/peers.ts';
 import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
-import { isLateConnection, isStopped } from '../../etcd/view.ts';
+import { isDialTimeout, isStopped } from '../../etcd/view.ts';
 import { rateOf } from '../planner/rate.ts';
-import type { MemberState, Past } from '../planner/types.ts';
-import { compactionRuns, gaugesOf, wantsAnother } from './gauges.ts';
+import type { MemberState, MaintenanceHistory } from '../planner/types.ts';
+import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
 import type { MetricsReader } from './metrics.ts';
 import type { MetricsReading } from './parse.ts';
 import { quotaOf } from './quota.ts';
 
-export interface MemberSetting {
+export interface MemberProbeContext {
   readonly access: ClusterAccess;
   readonly metrics: MetricsReader;
-  readonly past: Past;
+  readonly past: MaintenanceHistory;
   /** `maintenance.quota`, in bytes. */
   readonly configuredQuota: number | undefined;
 }
 
 /** A listed member or, if there is no member list, an endpoint that does not respond. */
-export interface Subject extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error'> {
+export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error'> {
   readonly id: string;
   readonly name: string;
   readonly voter: boolean;
   readonly neverStarted: boolean;
 }
 
-export function subjectsOf({ members, listed, silent }: ClusterView): Subject[] {
-  const known = members.map(({ id, name, learner, status, askedAt, readMs, error }): Subject => {
+export function probeTargetsOf({ members, listed, silent }: ClusterView): ProbeTarget[] {
+  const known = members.map(({ id, name, learner, status, askedAt, readMs, error }): ProbeTarget => {
     // A member publishes its name when it starts.
     return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt, readMs, error };
   });
   if (listed !== undefined) return known;
   // These endpoints may be voters, so the members that respond may not be the whole cluster.
-  const unknown = silent.map(({ endpoint, error }): Subject => {
+  const unknown = silent.map(({ endpoint, error }): ProbeTarget => {
     const absent = { neverStarted: false, status: undefined, readMs: undefined, error };
     return { id: endpoint, name: endpoint, voter: true, askedAt: endpoint, ...absent };
   });
   return [...known, ...unknown];
 }
 
-export interface SeenMember {
+export interface ObservedMember {
   readonly state: MemberState;
   readonly compactRevision: bigint | undefined;
 }
 
 /** While clients write, etcd commits and updates its metrics at least every 100 ms. */
-const BETWEEN_MS = 250;
+const READING_INTERVAL_MS = 250;
 /** A snapshot outlasts this many readings, and most other reads do not. */
 const MAX_READINGS = 4;
 /**
  * Every commit changes the bytes in use by a few pages. A compaction frees far more: a thousand revisions every 10 ms,
  * each of at least a few hundred bytes.
  */
-const FALLING_BYTES = 256 * 1024;
+const COMPACTION_DROP_BYTES = 256 * 1024;
 
 /** @throws only when the signal aborts */
-export async function lookAtMember(subject: Subject, setting: MemberSetting, signal: AbortSignal): Promise<SeenMember> {
-  const { status } = subject;
+export async function probeMember(target: ProbeTarget, context: MemberProbeContext, signal: AbortSignal): Promise<ObservedMember> {
+  const { status } = target;
   // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
-  const [metrics, silent] = await Promise.all([readingsOf(subject, setting, signal), isSilent(subject, signal)]);
+  const [metrics, silent] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
   const last = metrics.readings.at(-1);
-  const compacting = status !== undefined && (await isCompacting(setting.access, status, last, signal));
+  const compacting = status !== undefined && (await isCompacting(context.access, status, last, signal));
   signal.throwIfAborted();
   // The metric is -1 before the first compaction.
   const compacted = status === undefined ? undefined : last?.compactRevision;
   return {
-    state: stateOf(subject, { ...metrics, compacting, silent }, setting),
+    state: stateOf(target, { ...metrics, compacting, silent }, context),
     compactRevision: compacted === undefined ? undefined : BigInt(Math.max(0, compacted)),
   };
 }
 
-const CONNECT_MS = 2_000;
+const CONNECT_TIMEOUT_MS = 2_000;
 
 /**
  * A process that hangs or is blocked by defragmentation still holds its port. The resulting error depends on the
  * timeouts. A proxy also accepts connections for a dead member, but then closes them.
  */
-async function isSilent({ status, askedAt, error }: Subject, signal: AbortSignal): Promise<boolean> {
+async function isUnresponsive({ status, askedAt, error }: ProbeTarget, signal: AbortSignal): Promise<boolean> {
   if (status !== undefined || error === undefined) return false;
   if (error.code === 'timeout') return true;
-  return askedAt !== undefined && isLateConnection(error) && listens(askedAt, { signal, patienceMs: CONNECT_MS });
+  return askedAt !== undefined && isDialTimeout(error) && isListening(askedAt, { signal, timeoutMs: CONNECT_TIMEOUT_MS });
 }
 
 interface Readings {
@@ -91,15 +91,19 @@ interface Readings {
   readonly gaugesError: string | undefined;
 }
 
-async function readingsOf({ id, askedAt, status }: Subject, { metrics }: MemberSetting, signal: AbortSignal): Promise<Readings> {
+async function fetchReadings(
+  { id, askedAt, status }: ProbeTarget,
+  { metrics }: MemberProbeContext,
+  signal: AbortSignal,
+): Promise<Readings> {
   const readings: MetricsReading[] = [];
   if (askedAt === undefined) return { readings, gaugesError: undefined };
   const member = { id, isSilent: status === undefined };
   try {
     do {
-      if (readings.length > 0) await sleep(BETWEEN_MS, undefined, { signal });
+      if (readings.length > 0) await sleep(READING_INTERVAL_MS, undefined, { signal });
       readings.push(await metrics.read(askedAt, { signal, member }));
-    } while (wantsAnother(readings) && readings.length < MAX_READINGS);
+    } while (needsAnotherReading(readings) && readings.length < MAX_READINGS);
     return { readings, gaugesError: undefined };
   } catch (error) {
     return { readings, gaugesError: readings.length > 0 ? undefined : asError(error).message };
@@ -116,12 +120,12 @@ async function isCompacting(
   reading: MetricsReading | undefined,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const counted = reading === undefined ? undefined : compactionRuns(reading);
+  const counted = reading === undefined ? undefined : isCompactionRunning(reading);
   if (counted !== undefined) return counted;
   try {
-    await sleep(BETWEEN_MS, undefined, { signal });
+    await sleep(READING_INTERVAL_MS, undefined, { signal });
     const after = await withMember(access, before.endpoint, (client) => client.status(signal));
-    return before.dbSizeInUse - after.dbSizeInUse > FALLING_BYTES;
+    return before.dbSizeInUse - after.dbSizeInUse > COMPACTION_DROP_BYTES;
   } catch {
     // The member responded a moment ago. The next probe will show what is wrong.
     return false;
@@ -129,11 +133,11 @@ async function isCompacting(
 }
 
 function stateOf(
-  { id, name, voter, neverStarted, status, readMs, error }: Subject,
+  { id, name, voter, neverStarted, status, readMs, error }: ProbeTarget,
   { readings, gaugesError, compacting, silent }: Readings & Pick<MemberState, 'compacting' | 'silent'>,
-  { past, configuredQuota }: MemberSetting,
+  { past, configuredQuota }: MemberProbeContext,
 ): MemberState {
-  const { leader, ...told } = status ?? ABSENT;
+  const { leader, ...reported } = status ?? ABSENT;
   return {
     id,
     name,
@@ -143,15 +147,15 @@ function stateOf(
     silent,
     stopped: status === undefined && isStopped(error),
     error: error?.message,
-    endpoint: told.endpoint,
-    version: told.version,
-    storageVersion: told.storageVersion,
-    dbSize: told.dbSize,
-    dbSizeInUse: told.dbSizeInUse,
-    raftIndex: told.raftIndex,
-    raftAppliedIndex: told.raftAppliedIndex,
-    raftTerm: told.raftTerm,
-    revision: told.revision,
+    endpoint: reported.endpoint,
+    version: reported.version,
+    storageVersion: reported.storageVersion,
+    dbSize: reported.dbSize,
+    dbSizeInUse: reported.dbSizeInUse,
+    raftIndex: reported.raftIndex,
+    raftAppliedIndex: reported.raftAppliedIndex,
+    raftTerm: reported.raftTerm,
+    revision: reported.revision,
     leader: leader === 0n ? '' : hex(leader),
     readMs,
     quota: quotaOf(status, readings.at(-1), configuredQuota),

@@ -135,16 +135,16 @@ describe("fetching a member's metrics", () => {
   });
 
   test('does not follow redirects', async () => {
-    let asked = 0;
+    let requests = 0;
     const { endpoint, reader } = await serve((_, response) => {
-      asked++;
+      requests++;
       response.writeHead(302, { location: '/elsewhere' }).end();
     });
     await expect(reader.read(endpoint)).rejects.toMatchObject({
       code: 'etcd-failed',
       message: `${endpoint}/metrics responded with 302 Found`,
     });
-    expect(asked).toBe(1);
+    expect(requests).toBe(1);
   });
 
   test.each([

@@ -6,7 +6,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { explainCall } from '../../etcd/call-errors.ts';
 import { credentialsOf } from '../../etcd/credentials.ts';
 import { parseEndpoint } from '../../etcd/endpoint.ts';
-import { type MetricsPage, type PageParser, readPage } from '../../etcd/metrics-page.ts';
+import { type MetricsPage, type MetricsParser, fetchMetricsPage } from '../../etcd/metrics-page.ts';
 import { TlsMaterial } from '../../etcd/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { metricsParser, type MetricsReading } from './parse.ts';
@@ -37,7 +37,7 @@ export interface PageReader {
   /** Like `MetricsReader.read`, but for other series. */
   read<T extends { readonly memberId?: string | undefined }>(
     endpoint: string,
-    parser: PageParser<T>,
+    parser: MetricsParser<T>,
     options?: MetricsOptions,
   ): Promise<MetricsPage<T>>;
 }
@@ -77,7 +77,7 @@ export function openPages(access: ClusterAccess, { url: template, ...files }: Ma
       const deadline = AbortSignal.timeout(timeoutMs);
       const stop = signal === undefined ? deadline : AbortSignal.any([signal, deadline]);
       try {
-        const page = await readPage(url, tls, parser, stop);
+        const page = await fetchMetricsPage(url, tls, parser, stop);
         const { memberId } = page.content;
         // The address may be a load balancer, or `maintenance.metricsUrl` may lack {host}.
         if (member !== undefined && memberId !== undefined && memberId !== member.id)

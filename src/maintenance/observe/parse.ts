@@ -3,17 +3,17 @@
  * test/integration/maintenance/sight.test.ts checks which etcd version has which series.
  */
 
-import { type PageParser, pageParser } from '../../etcd/metrics-page.ts';
+import { type MetricsParser, createMetricsParser } from '../../etcd/metrics-page.ts';
 
 /** Each value is the sum over its series, or undefined if the member has no such series. */
-type Figures = Readonly<Record<(typeof FIGURES)[number][1], number | undefined>>;
+type MetricValues = Readonly<Record<(typeof SERIES_FIELDS)[number][1], number | undefined>>;
 
-export interface MetricsReading extends Partial<Figures> {
+export interface MetricsReading extends Partial<MetricValues> {
   /** The member ID in lower-case hex. */
   readonly memberId: string | undefined;
 }
 
-const FIGURES = [
+const SERIES_FIELDS = [
   // The value of --quota-backend-bytes. Negative means no quota; 0 means that the member has not applied its default yet.
   ['etcd_server_quota_backend_bytes', 'quotaBytes'],
   // Sampled at the last commit. etcd itself keeps one open, and each snapshot needs one.
@@ -36,25 +36,25 @@ const FIGURES = [
   ['Hash', 'hashCalls'],
   ['HashKV', 'hashCalls'],
 ] as const;
-const BY_SERIES: ReadonlyMap<string, keyof Figures> = new Map(FIGURES);
+const FIELD_BY_SERIES: ReadonlyMap<string, keyof MetricValues> = new Map(SERIES_FIELDS);
 
-export function metricsParser(): PageParser<MetricsReading> {
-  const sums = new Map<keyof Figures, number>();
+export function metricsParser(): MetricsParser<MetricsReading> {
+  const sums = new Map<keyof MetricValues, number>();
   let memberId: string | undefined;
-  return pageParser({
+  return createMetricsParser({
     wanted: /^(?:etcd_|grpc_server_(?:started|handled)_total|process_start)/,
     series(name, labels, value) {
       if (name === 'etcd_server_id') memberId = serverIdIn(labels);
-      const figure = BY_SERIES.get(name.startsWith('grpc') ? (/grpc_method="(\w+)"/.exec(labels)?.[1] ?? '') : name);
-      if (figure === undefined) return;
+      const field = FIELD_BY_SERIES.get(name.startsWith('grpc') ? (/grpc_method="(\w+)"/.exec(labels)?.[1] ?? '') : name);
+      if (field === undefined) return;
       // etcd counts calls when they start, and again when they finish.
-      sums.set(figure, (sums.get(figure) ?? 0) + value * (name === 'grpc_server_handled_total' ? -1 : 1));
+      sums.set(field, (sums.get(field) ?? 0) + value * (name === 'grpc_server_handled_total' ? -1 : 1));
     },
     end() {
       if (!sums.has('openReads') && !sums.has('quotaBytes')) return undefined;
       // A call may finish between two lines of the page, which can make the sum negative.
-      const figures = Array.from(sums, ([figure, sum]) => [figure, figure.endsWith('Calls') ? Math.max(0, sum) : sum]);
-      return { memberId, ...Object.fromEntries(figures) };
+      const values = Array.from(sums, ([field, sum]) => [field, field.endsWith('Calls') ? Math.max(0, sum) : sum]);
+      return { memberId, ...Object.fromEntries(values) };
     },
   });
 }

@@ -16,8 +16,8 @@ export function quotaOf(
   metrics: Pick<MetricsReading, 'quotaBytes'> | undefined,
   configured: number | undefined,
 ): Quota {
-  const told = status?.dbSizeQuota;
-  if (told !== undefined) return { bytes: bytesOf(told), source: 'status' };
+  const reported = status?.dbSizeQuota;
+  if (reported !== undefined) return { bytes: bytesOf(reported), source: 'status' };
   if (metrics?.quotaBytes !== undefined) return { bytes: bytesOf(metrics.quotaBytes), source: 'metrics' };
   if (configured !== undefined) return { bytes: bytesOf(configured), source: 'configured' };
   return { bytes: DEFAULT_QUOTA, source: 'default' };

@@ -1,18 +1,18 @@
 /** Determines which members should be defragmented, and what prevents that for each of them. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { checkOf, isRefused, refused, type ByHand, type Check } from './check.ts';
+import { checkOf, isRefused, refused, type ManualCommands, type Check } from './check.ts';
 import { forbiddenFor } from './gates-versions.ts';
-import { wayToSpace } from './live-data.ts';
-import { predictedFreezeMs } from './rate.ts';
+import { freeSpaceHint } from './live-data.ts';
+import { predictedPauseMs } from './rate.ts';
 import {
-  armsNext,
+  isAboutToRaiseNoSpace,
   freeBytes,
   isNearQuota,
-  isRelieved,
-  isTooFree,
+  isRelievedByDefrag,
+  isFragmented,
   quotaShareOf,
   shareText,
-  sizesInCure,
+  sizesInRecovery,
   sizesOf,
   wouldFill,
 } from './thresholds.ts';
@@ -55,7 +55,7 @@ export function isSettled({ why, checks }: Candidate): boolean {
 function needOf(member: MemberState, reason: Reason, view: View): string | Check {
   if (isDone(member, view)) return checkOf('done', 'passed', `${member.name} was defragmented in this round`, { member: member.name });
   if (reason === 'asked') return 'requested manually';
-  return reason === 'cure' ? needInCure(member, view) : needByThresholds(member, view);
+  return reason === 'cure' ? needInRecovery(member, view) : needByThresholds(member, view);
 }
 
 function needByThresholds(member: MemberState, { policy }: View): string | Check {
@@ -66,9 +66,9 @@ function needByThresholds(member: MemberState, { policy }: View): string | Check
   const text = near
     ? `${name} uses ${shareText(quotaShareOf(sizes))} of its quota of ${formatBytes(sizes.quotaBytes!)}`
     : `${name} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
-  if (!near && !isTooFree(sizes, policy)) return refused('not-needed', `${text}: no threshold is crossed`, { member: name });
-  if (armsNext(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
-  if (free >= policy.minGain || isRelieved(sizes, policy)) return text;
+  if (!near && !isFragmented(sizes, policy)) return refused('not-needed', `${text}: no threshold is crossed`, { member: name });
+  if (isAboutToRaiseNoSpace(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
+  if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refused('nothing-to-gain', message, {
     member: name,
@@ -77,48 +77,48 @@ function needByThresholds(member: MemberState, { policy }: View): string | Check
 }
 
 /** Members that are not too full can wait until the cluster accepts writes again. */
-function needInCure(member: MemberState, view: View): string | Check {
+function needInRecovery(member: MemberState, view: View): string | Check {
   const { policy } = view;
   const { name, dbSizeInUse } = member;
-  const sizes = sizesInCure(member, view);
+  const sizes = sizesInRecovery(member, view);
   const limit = `${shareText(policy.quotaShare)} of its quota`;
   if (!isNearQuota(sizes, policy)) return refused('not-needed', `${name} is already below ${limit}`, { member: name });
   if (!wouldFill(dbSizeInUse, sizes, policy)) return `NOSPACE is active, and defragmentation will bring ${name} below ${limit}`;
   const inUse = formatBytes(dbSizeInUse);
-  if (!wasTriedInVain(view)) return `NOSPACE is active, and ${name} may have less in use than the ${inUse} that it reports`;
+  if (!hasTrialFailed(view)) return `NOSPACE is active, and ${name} may have less in use than the ${inUse} that it reports`;
   return refused('nothing-to-gain', `${name} has ${inUse} in use: defragmentation will not bring it below ${limit}`, {
     member: name,
-    hint: (byHand) => `${wayToSpace(view, byHand)}, or raise the quota`,
+    hint: (commands) => `${freeSpaceHint(view, commands)}, or raise the quota`,
   });
 }
 
 /** Commits add a few pages to a new file, even if no key is written. */
-const SAME_SIZE_BYTES = 1024 * 1024;
+const SIZE_TOLERANCE_BYTES = 1024 * 1024;
 /** The daemon backs off between attempts, because expiring leases change the revision constantly. */
-const PAUSE_FACTOR = 10;
+const TRIAL_BACKOFF_FACTOR = 10;
 
 /**
  * A member can overreport its bytes in use. One member is therefore defragmented as a trial, and the others only if
  * that helped. The trial is repeated only after the revision, the compacted revision or the file size has changed.
  */
-function wasTriedInVain(view: View): boolean {
+function hasTrialFailed(view: View): boolean {
   const { state, policy, up, request } = view;
   return up.some((member) => {
     const past = state.past.defrags[member.id];
-    if (past === undefined || !isNearQuota(sizesInCure(member, view), policy)) return false;
+    if (past === undefined || !isNearQuota(sizesInRecovery(member, view), policy)) return false;
     const isUnchanged =
       past.revision === String(state.revision) &&
       past.compactRevision === state.compactRevision?.toString() &&
-      Math.abs(member.dbSize - past.afterBytes) < SAME_SIZE_BYTES;
-    const isPausing = request.kind === 'routine' && isWithin(past.atMs, PAUSE_FACTOR * past.tookMs, state.nowMs);
-    return isUnchanged || isPausing || isDone(member, view);
+      Math.abs(member.dbSize - past.afterBytes) < SIZE_TOLERANCE_BYTES;
+    const isBackingOff = request.kind === 'routine' && isWithin(past.atMs, TRIAL_BACKOFF_FACTOR * past.tookMs, state.nowMs);
+    return isUnchanged || isBackingOff || isDone(member, view);
   });
 }
 
 function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
   const forbidden = forbiddenFor(member, view);
-  if (reason === 'cure' || armsNext(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
-  return [...forbidden, ...(reason === 'asked' ? [] : cooldown(member, view)), ...longFreeze(member, view), ...outsideWindow(member, view)];
+  if (reason === 'cure' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
+  return [...forbidden, ...(reason === 'asked' ? [] : cooldown(member, view)), ...longPause(member, view), ...outsideWindow(member, view)];
 }
 
 /** Defragmentation waits for the slowest reader, and the member is blocked until then. */
@@ -142,10 +142,10 @@ function cooldown({ id, name }: MemberState, { state, policy }: View): readonly 
   return [refused('cooldown', message, { member: name, againMs: atMs + policy.cooldownMs })];
 }
 
-function longFreeze(member: MemberState, view: View): readonly Check[] {
+function longPause(member: MemberState, view: View): readonly Check[] {
   const { window } = view.state;
   const { name, dbSizeInUse, rate } = member;
-  const predictedMs = predictedFreezeMs(member);
+  const predictedMs = predictedPauseMs(member);
   if (predictedMs <= view.policy.maxFreezeMs) return [];
   const speed = rate.learned ? 'at its measured speed' : 'at a typical speed';
   const message = `${name} would be blocked for ${formatDurationShort(predictedMs)} (${formatBytes(dbSizeInUse)} ${speed}); maintenance.maxFreeze is ${formatDurationShort(view.policy.maxFreezeMs)}`;
@@ -155,7 +155,7 @@ function longFreeze(member: MemberState, view: View): readonly Check[] {
       ? 'the maintenance window is open'
       : undefined;
   if (override !== undefined) return [checkOf('freeze-too-long', 'overridden', `${message}; ${override}`, { member: name })];
-  const hint = ({ due }: ByHand): string =>
+  const hint = ({ due }: ManualCommands): string =>
     window.configured
       ? `wait for the maintenance window${due === undefined ? '' : `, or run ${due} now`}`
       : `set \`maintenance.window\`, or raise \`maintenance.maxFreeze\`${due === undefined ? '' : `, or use ${due}`}`;

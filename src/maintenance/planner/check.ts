@@ -5,7 +5,7 @@ import type { Action, Gate, Rule } from './types.ts';
 export type Purpose = 'defrag' | 'compaction' | 'disarm' | 'orphans';
 
 /** Commands that would not be refused now, in backticks. A field is undefined if its command would be refused. */
-export interface ByHand {
+export interface ManualCommands {
   /** `defrag --all`, under NOSPACE with all the flags that recovery needs. */
   readonly all: string | undefined;
   /** `defrag`, for the members that cross a threshold. */
@@ -13,7 +13,7 @@ export interface ByHand {
 }
 
 /** A hint that suggests a command is a function, so that it can omit a command that would also be refused. */
-export type Hint = string | ((byHand: ByHand) => string | undefined);
+export type Hint = string | ((commands: ManualCommands) => string | undefined);
 
 export interface Check extends Gate {
   readonly hint?: Hint | undefined;
@@ -31,18 +31,18 @@ export interface Decision {
   readonly complete?: boolean;
 }
 
-type More = Partial<Pick<Check, 'member' | 'hint' | 'againMs'>>;
+type CheckDetails = Partial<Pick<Check, 'member' | 'hint' | 'againMs'>>;
 
-export function checkOf(rule: Rule, verdict: Gate['verdict'], message: string, more: More = {}): Check {
-  return { rule, member: undefined, verdict, message, ...more };
+export function checkOf(rule: Rule, verdict: Gate['verdict'], message: string, details: CheckDetails = {}): Check {
+  return { rule, member: undefined, verdict, message, ...details };
 }
 
 export function passed(rule: Rule, message: string): Check {
   return checkOf(rule, 'passed', message);
 }
 
-export function refused(rule: Rule, message: string, more: More = {}): Check {
-  return checkOf(rule, 'refused', message, more);
+export function refused(rule: Rule, message: string, details: CheckDetails = {}): Check {
+  return checkOf(rule, 'refused', message, details);
 }
 
 export function isRefused({ verdict }: Check): boolean {
@@ -50,7 +50,7 @@ export function isRefused({ verdict }: Check): boolean {
 }
 
 /** Downgrades a refusal to a warning, for steps that it does not stop. */
-export function warnedInstead(check: Check): Check {
+export function asWarning(check: Check): Check {
   return isRefused(check) ? { ...check, verdict: 'warned' } : check;
 }
 
@@ -65,6 +65,6 @@ export function unlessRefused(action: Action, checks: readonly Check[]): Decisio
 }
 
 /** Returns all of `first`, plus those of `others` whose rule is not in `first`. */
-export function joined(first: readonly Check[], others: readonly Check[]): readonly Check[] {
+export function mergeChecks(first: readonly Check[], others: readonly Check[]): readonly Check[] {
   return [...first, ...others.filter(({ rule }) => !first.some((each) => each.rule === rule))];
 }

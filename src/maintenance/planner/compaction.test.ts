@@ -3,7 +3,7 @@ import {
   clusterOf,
   compactRequest,
   HOUR_MS,
-  inShort,
+  actionText,
   MINUTE_MS,
   POLICY,
   ROUTINE,
@@ -20,13 +20,13 @@ describe('manual compaction', () => {
   const request = compactRequest({ revisions: 50 });
 
   test('goes as far as requested, and waits until every member has finished', () => {
-    expect(inShort(plan(clusterOf(3), POLICY, request))).toBe('compact 4950');
+    expect(actionText(plan(clusterOf(3), POLICY, request))).toBe('compact 4950');
     const compacted = (each: () => Partial<MemberState>): ClusterState => {
       const state = clusterOf(3, { compactRevision: 4950n, each });
       return { ...state, past: { ...state.past, compaction: { atMs: NOW_MS, revision: 4950n } } };
     };
     expect(
-      inShort(
+      actionText(
         plan(
           compacted(() => ({ compacting: true })),
           POLICY,
@@ -64,7 +64,7 @@ describe('manual compaction', () => {
       refusals: [{ rule: 'kubernetes-compacts', hint: expect.stringContaining('--yes') }],
     });
     expect(verdictOf(plan(state, POLICY, request), 'kubernetes-compacts')).toBe('overridden');
-    expect(inShort(plan(state, POLICY, request))).toBe('compact 4950');
+    expect(actionText(plan(state, POLICY, request))).toBe('compact 4950');
   });
 });
 
@@ -78,7 +78,7 @@ describe('routine compaction', () => {
   });
 
   test('keeps the configured history, and runs before defragmentation', () => {
-    expect(inShort(plan(long(), KEEP, ROUTINE))).toBe('compact 30000');
+    expect(actionText(plan(long(), KEEP, ROUTINE))).toBe('compact 30000');
     expect(stepsOf(plan({ ...long(), members: clusterOf(3).members }, KEEP, ROUTINE))).toEqual([
       'compact 30000',
       'defrag 2a',
@@ -87,15 +87,15 @@ describe('routine compaction', () => {
       'defrag 1a',
     ]);
     const marks = [{ timeMs: NOW_MS - 61 * MINUTE_MS, revision: 12_345n }];
-    expect(inShort(plan(long({ marks }), POLICY, ROUTINE))).toBe('compact 12345');
+    expect(actionText(plan(long({ marks }), POLICY, ROUTINE))).toBe('compact 12345');
   });
 
   test('runs only for at least a thousand revisions and a tenth of the kept history', () => {
     const of = (changes: Partial<ClusterState>, keep: number): ReturnType<typeof plan> =>
       plan(long(changes), { ...POLICY, keep: { revisions: keep } }, ROUTINE);
-    expect(inShort(of(ours(28_000n), 20_000))).toBe('compact 30000');
+    expect(actionText(of(ours(28_000n), 20_000))).toBe('compact 30000');
     expect(rulesOf(of(ours(28_001n), 20_000))).toContain('not-needed');
-    expect(inShort(of(ours(48_900n), 100))).toBe('compact 49900');
+    expect(actionText(of(ours(48_900n), 100))).toBe('compact 49900');
     expect(of(ours(48_901n), 100)).toMatchObject({ action: undefined, complete: true });
   });
 
@@ -103,7 +103,7 @@ describe('routine compaction', () => {
     const state = { ...long(), past: { ...long().past, compaction: { atMs: NOW_MS, revision: 30_000n } }, compactRevision: 30_000n };
     expect(plan(state, KEEP, ROUTINE)).toMatchObject({ action: undefined, complete: true });
     const busy = { ...state, members: state.members.map((member) => ({ ...member, compacting: true })) };
-    expect(inShort(plan(busy, KEEP, ROUTINE))).toBe('await 1a 2a 3a');
+    expect(actionText(plan(busy, KEEP, ROUTINE))).toBe('await 1a 2a 3a');
   });
 
   test('is left to Kubernetes, unless maintenance.compaction is on', () => {
@@ -111,14 +111,14 @@ describe('routine compaction', () => {
     expect(plan(long({ kubernetes: undefined }), KEEP, ROUTINE).refusals).toContainEqual(
       expect.objectContaining({ rule: 'kubernetes-compacts', message: expect.stringContaining('could not be read') as string }),
     );
-    expect(inShort(plan(long({ kubernetes: true }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
+    expect(actionText(plan(long({ kubernetes: true }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
   });
 
   test('is left to etcd if another client has compacted further within a day', () => {
     const other = { ...ours(4000n), compactRevision: 4001n };
-    const made = plan(long(other), KEEP, ROUTINE);
-    expect(made).toMatchObject({ action: undefined, complete: true });
-    expect(made.refusals.map(({ rule }) => rule)).toContain('etcd-compacts');
+    const result = plan(long(other), KEEP, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: true });
+    expect(result.refusals.map(({ rule }) => rule)).toContain('etcd-compacts');
     const passedBy = (hours: number): Partial<ClusterState> => ({
       ...other,
       marks: [{ timeMs: NOW_MS - hours * HOUR_MS, revision: 4001n }],
@@ -126,22 +126,22 @@ describe('routine compaction', () => {
     expect(plan(long(passedBy(23)), KEEP, ROUTINE).action).toBeUndefined();
     // This mark is from before a restore.
     expect(plan(long({ ...other, marks: [{ timeMs: NOW_MS - 48 * HOUR_MS, revision: 50_001n }] }), KEEP, ROUTINE).action).toBeUndefined();
-    expect(inShort(plan(long(passedBy(24)), KEEP, ROUTINE))).toBe('compact 30000');
-    expect(inShort(plan(long(other), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
+    expect(actionText(plan(long(passedBy(24)), KEEP, ROUTINE))).toBe('compact 30000');
+    expect(actionText(plan(long(other), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
   });
 
   test('does not happen if it is off, or if times or the compacted revision are unknown', () => {
     expect(rulesOf(plan(long(), { ...KEEP, compaction: 'off' }, ROUTINE))).toContain('compaction-off');
     expect(rulesOf(plan(long(), POLICY, ROUTINE))).toContain('no-time-known');
     expect(rulesOf(plan(long({ compactRevision: undefined }), KEEP, ROUTINE))).toContain('compact-revision-unknown');
-    expect(inShort(plan(long({ compactRevision: undefined }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
+    expect(actionText(plan(long({ compactRevision: undefined }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
   });
 
   test('does not happen if a rule refuses it, and the refusal appears once', () => {
     const lock = { state: 'elsewhere', detail: undefined, elected: false } as const;
-    const made = plan(long({ lock }), KEEP, ROUTINE);
-    expect(made).toMatchObject({ action: undefined, complete: false });
-    expect(made.refusals.filter(({ rule }) => rule === 'lock-elsewhere')).toHaveLength(1);
+    const result = plan(long({ lock }), KEEP, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: false });
+    expect(result.refusals.filter(({ rule }) => rule === 'lock-elsewhere')).toHaveLength(1);
     const both = plan({ ...long({ lock }), members: clusterOf(3).members }, KEEP, ROUTINE);
     expect(both.refusals.filter(({ rule }) => rule === 'lock-elsewhere')).toHaveLength(1);
   });

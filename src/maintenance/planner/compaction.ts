@@ -4,17 +4,17 @@ import { checkOf, isRefused, refused, unlessRefused, type Check, type Decision }
 import { awaitCompaction, compacting } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { newestRevisionWarnings } from './gates-versions.ts';
-import { sameRevision, saved } from './gates-without.ts';
+import { sameRevision, backedUp } from './gates-without.ts';
 import { compactTo } from './keep.ts';
-import { sizesInCure, wouldFill } from './thresholds.ts';
+import { sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, Keep } from './types.ts';
 import { isCompacted, type View } from './view.ts';
 
 /** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
-const WORTH_REVISIONS = 1000n;
-const WORTH_PART = 10n;
+const MIN_REVISIONS = 1000n;
+const MIN_FRACTION_DIVISOR = 10n;
 /** etcd's auto-compaction runs every few minutes or hours, so an older compaction was a manual one. */
-const STALE_MS = 24 * 3_600_000;
+const MANUAL_COMPACTION_AGE_MS = 24 * 3_600_000;
 
 export function routineCompaction(view: View): Decision {
   const { policy, state } = view;
@@ -26,9 +26,9 @@ export function routineCompaction(view: View): Decision {
   const settled = (check: Check): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
   if (target.rule !== undefined) return settled(refused(target.rule, target.message, { hint: target.hint }));
   const gain = target.revision - (state.compactRevision ?? 0n);
-  const part = (state.revision - target.revision) / WORTH_PART;
-  const worth = part > WORTH_REVISIONS ? part : WORTH_REVISIONS;
-  if (gain < worth) return settled(refused('not-needed', `only ${gain} revisions could be compacted, and the minimum is ${worth}`));
+  const part = (state.revision - target.revision) / MIN_FRACTION_DIVISOR;
+  const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
+  if (gain < minimum) return settled(refused('not-needed', `only ${gain} revisions could be compacted, and the minimum is ${minimum}`));
   return compact(target.revision, `${gain} revisions are older than ${keepText(policy.keep)}`, gates);
 }
 
@@ -70,35 +70,35 @@ export function emergencyCompaction(view: View): Decision | undefined {
       return compact(target, why, gatesFor('compaction', view));
     }
   }
-  return binding.emergencyKeep ? undefined : wholeCompaction(view);
+  return binding.emergencyKeep ? undefined : fullCompaction(view);
 }
 
 /** Compacts to the newest revision, at most once per round and only if a member would otherwise remain too full. */
-function wholeCompaction(view: View): Decision | undefined {
+function fullCompaction(view: View): Decision | undefined {
   const { state, down, degraded } = view;
-  if (!isHistoryTooMuch(view)) return undefined;
+  if (!needsFullCompaction(view)) return undefined;
   // The revision of a member that is down is unknown.
   if (down.some(({ neverStarted }) => !neverStarted) && !degraded) return undefined;
   const gates = gatesFor('compaction', view);
   // The running compaction may free enough.
   if (isRefused(compacting(view))) return afterCompaction(view, gates);
-  const gone = state.revision - (state.compactRevision ?? 0n);
-  const why = `too little space is free, so all history is removed: ${gone} revision${gone === 1n ? '' : 's'}. Watches and paginated lists that are behind must restart`;
+  const removed = state.revision - (state.compactRevision ?? 0n);
+  const why = `too little space is free, so all history is removed: ${removed} revision${removed === 1n ? '' : 's'}. Watches and paginated lists that are behind must restart`;
   const isDaemonAlone = down.length > 0 && degraded && view.request.kind === 'routine';
-  const own = [...newestRevisionWarnings(view), sameRevision(view), ...(isDaemonAlone ? [saved(view)] : [])];
+  const own = [...newestRevisionWarnings(view), sameRevision(view), ...(isDaemonAlone ? [backedUp(view)] : [])];
   return compact(state.revision, why, [...gates, ...own], true);
 }
 
-function isHistoryTooMuch(view: View): boolean {
+function needsFullCompaction(view: View): boolean {
   const { state, policy, up } = view;
-  const isWhole = isCompacted(view) && state.past.compaction?.newest === true;
+  const isFullyCompacted = isCompacted(view) && state.past.compaction?.newest === true;
   const hasHistory = state.revision > (state.compactRevision ?? 0n);
-  return hasHistory && !isWhole && up.some((member) => wouldFill(member.dbSizeInUse, sizesInCure(member, view), policy));
+  return hasHistory && !isFullyCompacted && up.some((member) => wouldFill(member.dbSizeInUse, sizesInRecovery(member, view), policy));
 }
 
 export function configuredHistory(view: View): readonly Check[] {
   const { state, policy } = view;
-  if (!policy.binding.emergencyKeep || !isHistoryTooMuch(view)) return [];
+  if (!policy.binding.emergencyKeep || !needsFullCompaction(view)) return [];
   const { revisions, ms } = policy.emergencyKeep;
   const message = `maintenance.emergencyKeep (${formatDurationShort(ms)}) and maintenance.emergencyKeepRevisions (${revisions}) are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
   return [
@@ -118,8 +118,8 @@ function afterCompaction(view: View, gates: readonly Check[]): Decision {
   const running = compacting(view);
   const checks = [...gates, running];
   if (!isRefused(running)) return { checks, reasons: [refused('done', 'the history was compacted in this round')], complete: true };
-  const shut = gates.filter(isRefused);
-  return { ...(shut.length > 0 ? {} : { action: awaitCompaction(view) }), checks, reasons: [...shut, running] };
+  const refusals = gates.filter(isRefused);
+  return { ...(refusals.length > 0 ? {} : { action: awaitCompaction(view) }), checks, reasons: [...refusals, running] };
 }
 
 /** Returns undefined if it is certain that Kubernetes does not compact this cluster. */
@@ -142,7 +142,9 @@ function leftToOthers({ policy, state }: View): Check | undefined {
     return refused('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
   }
   const ours = past.compaction?.revision ?? 0n;
-  const isStale = marks.some(({ timeMs, revision }) => revision >= compactRevision && revision <= newest && nowMs - timeMs >= STALE_MS);
+  const isStale = marks.some(
+    ({ timeMs, revision }) => revision >= compactRevision && revision <= newest && nowMs - timeMs >= MANUAL_COMPACTION_AGE_MS,
+  );
   if (compactRevision <= ours || isStale) return undefined;
   const message = `etcd or another client compacts this cluster: the compacted revision is ${compactRevision}, and etcd-warden compacted up to ${ours}`;
   return refused('etcd-compacts', message, { hint });

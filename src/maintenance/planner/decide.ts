@@ -1,28 +1,28 @@
 /** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
-import { isRefused, joined, refused, type Check, type Decision } from './check.ts';
+import { isRefused, mergeChecks, refused, type Check, type Decision } from './check.ts';
 import { candidatesAmong } from './candidates.ts';
 import { requestedCompaction, routineCompaction } from './compaction.ts';
-import { cure, disarming, orphanDisarming } from './cure.ts';
+import { planRecovery, planDisarm, planOrphanDisarm } from './cure.ts';
 import { defragmentation } from './defragmentation.ts';
-import { after } from './foresight.ts';
+import { simulateStep } from './foresight.ts';
 import { fullOfLiveData } from './live-data.ts';
 import { gatesFor } from './gates.ts';
 import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
-import { isCure, mayBeFrozen, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
+import { isRecoveryRequest, mayBeDefragmenting, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
 
 /** This is enough for a nine-member cluster, which needs 22 steps. */
-const MOST_STEPS = 40;
+const MAX_STEPS = 40;
 
-export interface Decided extends Omit<Plan, 'refusals' | 'gates'> {
+export interface DraftPlan extends Omit<Plan, 'refusals' | 'gates'> {
   readonly refusals: readonly Check[];
   readonly gates: readonly Check[];
 }
 
-export function decided(state: ClusterState, policy: Policy, request: RoundRequest): Decided {
+export function draftPlan(state: ClusterState, policy: Policy, request: RoundRequest): DraftPlan {
   const view = viewOf(state, policy, withClockSetBack(request, state));
   const found = decide(view);
-  const obstacles = whyNospaceStays(view, found);
-  const { action, checks, reasons, complete = false } = obstacles === undefined ? found : withoutFreeze(found, obstacles);
+  const obstacles = recoveryObstacles(view, found);
+  const { action, checks, reasons, complete = false } = obstacles === undefined ? found : harmlessOnly(found, obstacles);
   const refusals = reasons.filter(isRefused);
   const times = refusals.flatMap(({ againMs }) => againMs ?? []);
   return {
@@ -31,9 +31,9 @@ export function decided(state: ClusterState, policy: Policy, request: RoundReque
     complete,
     noSpace: view.noSpace.length > 0,
     gates: checks,
-    steps: obstacles === undefined ? foresee(view, action).steps : action === undefined ? [] : [stepOf(action)],
+    steps: obstacles === undefined ? simulateRound(view, action).steps : action === undefined ? [] : [stepOf(action)],
     ...(obstacles === undefined ? {} : { cannotEndNospace: true }),
-    ...(isFrozenElsewhere(view) ? { frozenElsewhere: true } : {}),
+    ...(isDefragmentingElsewhere(view) ? { frozenElsewhere: true } : {}),
     againMs: times.length === 0 ? undefined : Math.min(...times),
   };
 }
@@ -42,9 +42,9 @@ export function decided(state: ClusterState, policy: Policy, request: RoundReque
  * A member still serves its metrics during defragmentation. Only if no metrics can be read does an unresponsive member
  * count as defragmenting.
  */
-function isFrozenElsewhere({ members, down, noSpace }: View): boolean {
+function isDefragmentingElsewhere({ members, down, noSpace }: View): boolean {
   if (members.some(({ gauges }) => gauges !== undefined)) return members.some(({ gauges }) => gauges?.defragInflight === true);
-  return noSpace.length > 0 && down.some(mayBeFrozen);
+  return noSpace.length > 0 && down.some(mayBeDefragmenting);
 }
 
 function decide(view: View): Decision {
@@ -53,11 +53,11 @@ function decide(view: View): Decision {
     case 'compact':
       return requestedCompaction(request.keep ?? view.policy.keep, request.yes, view);
     case 'disarm':
-      return orphanDisarming(view) ?? (noSpace.length > 0 ? disarming(view) : nothingArmed(view));
+      return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planDisarm(view) : noActiveAlarm(view));
     case 'routine':
-      return orphanDisarming(view) ?? (noSpace.length > 0 ? cure(view) : routine(view));
+      return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planRecovery(view) : routine(view));
     case 'defrag':
-      return byHand(view, request);
+      return manualDefragmentation(view, request);
   }
 }
 
@@ -66,21 +66,21 @@ function routine(view: View): Decision {
   const compaction = routineCompaction(view);
   // The size of a member that is down is unknown.
   const rolling = defragmentation(view.up, 'routine', view);
-  if (compaction.action !== undefined) return { ...compaction, checks: joined(compaction.checks, rolling.checks) };
+  if (compaction.action !== undefined) return { ...compaction, checks: mergeChecks(compaction.checks, rolling.checks) };
   const isNew = ({ rule, member }: Check): boolean => !rolling.reasons.some((each) => each.rule === rule && each.member === member);
   return {
     ...rolling,
-    checks: joined(rolling.checks, compaction.checks),
+    checks: mergeChecks(rolling.checks, compaction.checks),
     reasons: [...rolling.reasons, ...compaction.reasons.filter(isNew)],
     complete: rolling.complete === true && compaction.complete === true,
   };
 }
 
-function byHand(view: View, request: RoundRequest & { kind: 'defrag' }): Decision {
-  if (isCure(request)) {
-    const orphans = orphanDisarming(view);
+function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defrag' }): Decision {
+  if (isRecoveryRequest(request)) {
+    const orphans = planOrphanDisarm(view);
     if (orphans !== undefined) return orphans;
-    if (view.noSpace.length > 0) return cure(view);
+    if (view.noSpace.length > 0) return planRecovery(view);
     if (request.unarmed !== true && wasInRound(view.state.past.disarmedMs, view)) {
       const others = candidatesAmong(view.up, 'cure', view).flatMap(({ checks }) => checks.filter(isRefused));
       const { reasons, ...end } = finished('NOSPACE recovery finished in this round');
@@ -88,8 +88,8 @@ function byHand(view: View, request: RoundRequest & { kind: 'defrag' }): Decisio
     }
   }
   const { members, worthwhile } = request;
-  const unfit = members === 'all' ? [] : unfitAmong(members, view);
-  if (unfit.length > 0) return { checks: unfit, reasons: unfit };
+  const ineligible = members === 'all' ? [] : ineligibleAmong(members, view);
+  if (ineligible.length > 0) return { checks: ineligible, reasons: ineligible };
   const all = worthwhile ? view.up : view.voters;
   const chosen = members === 'all' ? all : view.members.filter(({ id }) => members.includes(id));
   const found = defragmentation(chosen, worthwhile ? 'worthwhile' : 'asked', view);
@@ -99,7 +99,7 @@ function byHand(view: View, request: RoundRequest & { kind: 'defrag' }): Decisio
 }
 
 /** Invalid members are refused before any member is defragmented. */
-function unfitAmong(ids: readonly string[], { members }: View): readonly Check[] {
+function ineligibleAmong(ids: readonly string[], { members }: View): readonly Check[] {
   return [...new Set(ids)].sort().flatMap((id) => {
     const member = members.find((each) => each.id === id);
     if (member === undefined) {
@@ -113,7 +113,7 @@ function unfitAmong(ids: readonly string[], { members }: View): readonly Check[]
   });
 }
 
-function nothingArmed(view: View): Decision {
+function noActiveAlarm(view: View): Decision {
   if (wasInRound(view.state.past.disarmedMs, view)) return finished('NOSPACE was disarmed in this round');
   const check = refused('not-armed', 'NOSPACE is not active');
   // The user may have meant CORRUPT.
@@ -126,16 +126,16 @@ function finished(message: string, checks: readonly Check[] = []): Decision {
 }
 
 /** Simulates the whole round, assuming that every step succeeds. `reasons` explain why it ends. */
-function foresee(
+function simulateRound(
   { state, policy, request }: View,
   first: Action | undefined,
 ): { readonly steps: readonly PlannedStep[]; readonly reasons: readonly Check[] } {
   const steps: PlannedStep[] = [];
   let now = state;
   let next: Pick<Decision, 'reasons'> & { readonly action?: Action | undefined } = { action: first, reasons: [] };
-  while (next.action !== undefined && steps.length < MOST_STEPS) {
+  while (next.action !== undefined && steps.length < MAX_STEPS) {
     steps.push(stepOf(next.action));
-    now = after(next.action, now, policy);
+    now = simulateStep(next.action, now, policy);
     next = decide(viewOf(now, policy, request));
   }
   return { steps, reasons: next.reasons };
@@ -149,20 +149,20 @@ function stepOf(action: Action): PlannedStep {
  * Returns why recovery cannot clear NOSPACE even if every step succeeds. In that case no member is defragmented. The
  * daemon stops only for live keys, because other obstacles may clear while it works.
  */
-function whyNospaceStays(view: View, { action }: Decision): readonly Check[] | undefined {
+function recoveryObstacles(view: View, { action }: Decision): readonly Check[] | undefined {
   const { request, noSpace } = view;
-  if (noSpace.length === 0 || !isCure(request)) return undefined;
+  if (noSpace.length === 0 || !isRecoveryRequest(request)) return undefined;
   const full = fullOfLiveData(view);
   if (full !== undefined) return [full];
   if (action === undefined || request.kind !== 'defrag') return undefined;
   // Obstacles that --yes overrides do not count.
-  const { steps, reasons } = foresee({ ...view, request: { ...request, yes: true } }, action);
-  return steps.length === MOST_STEPS || steps.some((step) => step.action.kind === 'disarm') ? undefined : reasons;
+  const { steps, reasons } = simulateRound({ ...view, request: { ...request, yes: true } }, action);
+  return steps.length === MAX_STEPS || steps.some((step) => step.action.kind === 'disarm') ? undefined : reasons;
 }
 
 /** Keeps only harmless steps, such as a compaction that retains some history. */
-function withoutFreeze({ action, checks }: Decision, reasons: readonly Check[]): Decision {
+function harmlessOnly({ action, checks }: Decision, reasons: readonly Check[]): Decision {
   const isHarmless = action?.kind.startsWith('await-') === true || (action?.kind === 'compact' && action.newest !== true);
   const isUseful = isHarmless && !reasons.some(({ rule }) => rule === 'live-data');
-  return { ...(isUseful ? { action } : {}), checks: joined(checks, reasons), reasons };
+  return { ...(isUseful ? { action } : {}), checks: mergeChecks(checks, reasons), reasons };
 }

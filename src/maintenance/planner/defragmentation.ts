@@ -10,13 +10,13 @@ import { SLOW_READ_MS, successorAmong } from '../../etcd/voters.ts';
 import { candidatesAmong, isReady, isSettled, type Candidate, type Reason } from './candidates.ts';
 import { isRefused, passed, refused, type Check, type Decision } from './check.ts';
 import { gatesFor } from './gates.ts';
-import { predictedFreezeMs } from './rate.ts';
+import { predictedPauseMs } from './rate.ts';
 import { freeBytes } from './thresholds.ts';
 import type { Action, MemberState, Rule } from './types.ts';
 import { lagOf, namesOf, type View } from './view.ts';
 
 /** An operator must see these refusals even if there is nothing to defragment. */
-export const GRAVE: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum']);
+export const CRITICAL_RULES: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum']);
 
 export function defragmentation(members: readonly MemberState[], reason: Reason, view: View): Decision {
   const gates = gatesFor('defrag', view);
@@ -24,19 +24,19 @@ export function defragmentation(members: readonly MemberState[], reason: Reason,
   const own = candidates.flatMap(({ checks }) => checks);
   const running = compacting(view);
   const checks = [...gates, running, ...own];
-  const left = own.filter(isRefused);
-  const shut = gates.filter(isRefused);
+  const memberRefusals = own.filter(isRefused);
+  const gateRefusals = gates.filter(isRefused);
   if (candidates.every(isSettled)) {
-    const grave = shut.filter(({ rule }) => GRAVE.has(rule));
-    return { checks, reasons: [...grave, ...left], complete: grave.length === 0 };
+    const critical = gateRefusals.filter(({ rule }) => CRITICAL_RULES.has(rule));
+    return { checks, reasons: [...critical, ...memberRefusals], complete: critical.length === 0 };
   }
-  if (shut.length > 0) return { checks, reasons: [...shut, ...left] };
+  if (gateRefusals.length > 0) return { checks, reasons: [...gateRefusals, ...memberRefusals] };
   // A defragmentation would copy pages that the compaction is about to free.
-  if (isRefused(running)) return { action: awaitCompaction(view), checks, reasons: [running, ...left] };
+  if (isRefused(running)) return { action: awaitCompaction(view), checks, reasons: [running, ...memberRefusals] };
   const next = nextAmong(candidates, view);
-  if (next === undefined) return { checks, reasons: left };
-  if ('rule' in next) return { checks: [...checks, next], reasons: [next, ...left] };
-  return { action: next, checks, reasons: left };
+  if (next === undefined) return { checks, reasons: memberRefusals };
+  if ('rule' in next) return { checks: [...checks, next], reasons: [next, ...memberRefusals] };
+  return { action: next, checks, reasons: memberRefusals };
 }
 
 export function awaitCompaction({ members }: View): Action {
@@ -86,5 +86,5 @@ function gainRank(member: MemberState): number {
 }
 
 function defragment({ member, why }: Candidate, leads: boolean): Action {
-  return { kind: 'defrag', member: member.id, why: why!, predictedMs: predictedFreezeMs(member), gainBytes: freeBytes(member), leads };
+  return { kind: 'defrag', member: member.id, why: why!, predictedMs: predictedPauseMs(member), gainBytes: freeBytes(member), leads };
 }

@@ -23,24 +23,24 @@ const MIN_SAMPLES = 6;
 /** Bounds the work, because a slope is computed for every pair of samples. */
 const MAX_SAMPLES = 150;
 /** A later time could exceed the range of Date. */
-const FAR_MS = 100 * 365 * DAY_MS;
+const MAX_HORIZON_MS = 100 * 365 * DAY_MS;
 
 /**
  * Forecasts both the file size, which grows until the next defragmentation, and the bytes in use, which defragmentation
  * does not reduce. Whichever reaches the quota first is returned.
  * @param sizes samples of one member, in any order
- * @param overMs only samples from the last `overMs` are used
+ * @param windowMs only samples from the last `windowMs` are used
  * @returns undefined if there are too few samples
  */
 export function forecast(
   sizes: readonly SizeSample[],
   quota: number | undefined,
   nowMs: number,
-  overMs: number = DAY_MS,
+  windowMs: number = DAY_MS,
 ): Forecast | undefined {
-  const lately = sizes.filter(({ timeMs }) => timeMs <= nowMs && timeMs > nowMs - overMs).sort((a, b) => a.timeMs - b.timeMs);
-  const inUse = lately.flatMap(({ timeMs, dbSizeInUse }) => (dbSizeInUse === undefined ? [] : [{ timeMs, bytes: dbSizeInUse }]));
-  const file = sinceDrop(lately.map(({ timeMs, dbSize }) => ({ timeMs, bytes: dbSize })));
+  const recent = sizes.filter(({ timeMs }) => timeMs <= nowMs && timeMs > nowMs - windowMs).sort((a, b) => a.timeMs - b.timeMs);
+  const inUse = recent.flatMap(({ timeMs, dbSizeInUse }) => (dbSizeInUse === undefined ? [] : [{ timeMs, bytes: dbSizeInUse }]));
+  const file = sinceDrop(recent.map(({ timeMs, dbSize }) => ({ timeMs, bytes: dbSize })));
   const trends = [trendOf(file, quota, nowMs), trendOf(inUse, quota, nowMs)].flatMap((each) => each ?? []);
   return soonest(trends);
 }
@@ -71,7 +71,11 @@ function trendOf(points: readonly Point[], quota: number | undefined, nowMs: num
   if (quota === undefined) return { bytesPerDay, reachedMs: undefined, spanMs };
   if (last.bytes >= quota) return { bytesPerDay, reachedMs: nowMs, spanMs };
   const inMs = (quota - last.bytes) / perMs;
-  return { bytesPerDay, reachedMs: perMs > 0 && inMs < FAR_MS ? Math.max(nowMs, Math.round(last.timeMs + inMs)) : undefined, spanMs };
+  return {
+    bytesPerDay,
+    reachedMs: perMs > 0 && inMs < MAX_HORIZON_MS ? Math.max(nowMs, Math.round(last.timeMs + inMs)) : undefined,
+    spanMs,
+  };
 }
 
 /** The median of the slopes of all pairs (Theil–Sen). Individual compactions barely affect it. */

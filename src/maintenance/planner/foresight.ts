@@ -1,12 +1,12 @@
 /** Simulates the cluster state after a step, for dry runs. Real rounds probe the cluster instead. */
-import { predictedFreezeMs } from './rate.ts';
+import { predictedPauseMs } from './rate.ts';
 import { sizesOf, wouldFill } from './thresholds.ts';
-import type { Action, ClusterState, MemberState, Past, Policy } from './types.ts';
+import type { Action, ClusterState, MemberState, MaintenanceHistory, Policy } from './types.ts';
 
 /** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
 const STEP_MS = 1;
 
-export function after(action: Action, before: ClusterState, policy: Policy): ClusterState {
+export function simulateStep(action: Action, before: ClusterState, policy: Policy): ClusterState {
   const atMs = before.nowMs + STEP_MS;
   const { past, alarms } = before;
   const state = { ...before, nowMs: atMs };
@@ -17,7 +17,7 @@ export function after(action: Action, before: ClusterState, policy: Policy): Clu
       const compaction = { atMs, revision, ...(action.newest === true ? { newest: true as const } : {}) };
       const armed = alarms.some(({ type }) => type === 'NOSPACE');
       return {
-        ...withMembers((member) => (armed ? emptied(member, before, policy) : member)),
+        ...withMembers((member) => (armed ? compacted(member, before, policy) : member)),
         compactRevision: revision,
         past: { ...past, compaction },
       };
@@ -32,7 +32,7 @@ export function after(action: Action, before: ClusterState, policy: Policy): Clu
       return {
         ...withMembers((member) => (member.id === action.member ? defragmented(member, before, policy) : member)),
         nowMs: atMs + action.predictedMs,
-        past: { ...past, defrags: { ...past.defrags, ...defragged(action.member, atMs, before.members) } },
+        past: { ...past, defrags: { ...past.defrags, ...defragEntry(action.member, atMs, before.members) } },
       };
     case 'disarm':
       return {
@@ -44,7 +44,7 @@ export function after(action: Action, before: ClusterState, policy: Policy): Clu
 }
 
 /** Assumes that a compaction frees enough space, unless the live keys alone are too large. */
-function emptied(member: MemberState, { live }: ClusterState, policy: Policy): MemberState {
+function compacted(member: MemberState, { live }: ClusterState, policy: Policy): MemberState {
   const { quota, dbSizeInUse } = member;
   if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), policy)) return member;
   return { ...member, dbSizeInUse: Math.max(live?.bytes ?? 0, Math.ceil(quota.bytes * policy.quotaShare) - 1) };
@@ -53,13 +53,13 @@ function emptied(member: MemberState, { live }: ClusterState, policy: Policy): M
 /** Under NOSPACE, a member can overreport its bytes in use, so more space may be reclaimed. */
 function defragmented(member: MemberState, state: ClusterState, policy: Policy): MemberState {
   const armed = state.alarms.some(({ type }) => type === 'NOSPACE');
-  const { dbSizeInUse } = armed ? emptied(member, state, policy) : member;
+  const { dbSizeInUse } = armed ? compacted(member, state, policy) : member;
   return { ...member, dbSize: dbSizeInUse, dbSizeInUse };
 }
 
-function defragged(id: string, atMs: number, members: readonly MemberState[]): Past['defrags'] {
+function defragEntry(id: string, atMs: number, members: readonly MemberState[]): MaintenanceHistory['defrags'] {
   const member = members.find((each) => each.id === id);
   if (member === undefined) return {};
   const { dbSize, dbSizeInUse } = member;
-  return { [id]: { atMs, tookMs: predictedFreezeMs(member), beforeBytes: dbSize, afterBytes: dbSizeInUse, inUseBytes: dbSizeInUse } };
+  return { [id]: { atMs, tookMs: predictedPauseMs(member), beforeBytes: dbSize, afterBytes: dbSizeInUse, inUseBytes: dbSizeInUse } };
 }

@@ -1,8 +1,8 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
 import { MAX_LAG } from '../../etcd/voters.ts';
-import { checkOf, isRefused, passed, refused, warnedInstead, type Check, type Purpose } from './check.ts';
+import { checkOf, isRefused, passed, refused, asWarning, type Check, type Purpose } from './check.ts';
 import type { MemberGauges, MemberState } from './types.ts';
-import { isConfirmed, lagOf, mayBeFrozen, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
+import { isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
 
 interface GaugeRule {
   readonly rule: Check['rule'];
@@ -48,17 +48,17 @@ export function taskGates(purpose: Purpose, view: View): readonly Check[] {
   const snapshots = gaugeRule(FOREIGN_SNAPSHOT, view);
   const hashes = gaugeRule(FOREIGN_HASH, view);
   // A snapshot only delays the reuse of the space that a compaction frees. NOSPACE recovery waits for it to finish (cure.ts).
-  if (purpose === 'compaction') return [...defrag, ...[...snapshots, ...hashes].map(warnedInstead)];
+  if (purpose === 'compaction') return [...defrag, ...[...snapshots, ...hashes].map(asWarning)];
   // NOSPACE recovery skips only the member that is being read (candidates.ts).
-  const known = view.cures ? snapshots.map(warnedInstead) : snapshots;
-  return [...defrag, ...known.map((check) => seenWithoutLock(check, view)), ...hashes];
+  const known = view.recovering ? snapshots.map(asWarning) : snapshots;
+  return [...defrag, ...known.map((check) => requireMetricsWithoutLock(check, view)), ...hashes];
 }
 
 /**
  * Under NOSPACE no process can take the lock, so backups run without it and only metrics show them. The active daemon
  * at least knows about its own backups. Any other process must be able to read the metrics.
  */
-function seenWithoutLock(check: Check, view: View): Check {
+function requireMetricsWithoutLock(check: Check, view: View): Check {
   const { lock } = view.state;
   if (check.verdict !== 'unchecked' || lock.state !== 'without' || lock.elected || view.noSpace.length === 0) return check;
   const message = `${check.message}; under NOSPACE no lock prevents concurrent backups, and this process is not the active daemon`;
@@ -72,10 +72,10 @@ function gaugeRule({ rule, gauge, refusal, pass, hint }: GaugeRule, { members }:
   // A member that is being defragmented appears to be down, but it still serves its metrics.
   const busy = members.filter(({ gauges }) => Number(gauges?.[gauge] ?? 0) > 0);
   if (busy.length > 0) return busy.map(({ name }) => refused(rule, refusal(name), { member: name, hint }));
-  const blind = members.filter(({ reachable, gauges }) => reachable && gauges?.[gauge] === undefined);
-  if (blind.length === 0) return [passed(rule, pass)];
-  const error = blind.find(({ gaugesError }) => gaugesError !== undefined)?.gaugesError;
-  return [checkOf(rule, 'unchecked', `could not be checked on ${namesOf(blind)}: ${error ?? 'their metrics do not show it'}`)];
+  const withoutMetric = members.filter(({ reachable, gauges }) => reachable && gauges?.[gauge] === undefined);
+  if (withoutMetric.length === 0) return [passed(rule, pass)];
+  const error = withoutMetric.find(({ gaugesError }) => gaugesError !== undefined)?.gaugesError;
+  return [checkOf(rule, 'unchecked', `could not be checked on ${namesOf(withoutMetric)}: ${error ?? 'their metrics do not show it'}`)];
 }
 
 /** Checks that there is a leader, and that all members are up, responsive and up to date. */
@@ -84,13 +84,13 @@ export function healthGates(purpose: Purpose, view: View): readonly Check[] {
   if (purpose === 'disarm' || purpose === 'orphans') return always;
   const health = [...eachVoter(view, slow), ...eachVoter(view, lagging)];
   // A lagging member compacts later, when it applies that raft entry.
-  if (purpose === 'compaction') return [...always, ...health.map(warnedInstead)];
+  if (purpose === 'compaction') return [...always, ...health.map(asWarning)];
   return [...always, ...health, ...learners(view), ...gaugeRule(RAFT_SNAPSHOT, view)];
 }
 
 function leader({ up, members, leader: agreed }: View): readonly Check[] {
-  const named = [...new Set(up.map((member) => member.leader))].sort();
-  if (named.every((id) => id === '')) {
+  const reported = [...new Set(up.map((member) => member.leader))].sort();
+  if (reported.every((id) => id === '')) {
     const message = up.length === 0 ? 'no voter responds' : 'no voter reports a leader';
     return [refused('no-quorum', message, { hint: 'start enough members to restore quorum' })];
   }
@@ -98,7 +98,7 @@ function leader({ up, members, leader: agreed }: View): readonly Check[] {
   const terms = [...new Set(up.map(({ raftTerm }) => String(raftTerm)))].sort();
   if (agreed !== undefined && terms.length === 1)
     return [quorum, passed('leader-unclear', `all voters report ${agreed.name} as the leader, in term ${terms[0]}`)];
-  const names = named.map((id) => members.find((member) => member.id === id)?.name ?? (id === '' ? 'none' : id));
+  const names = reported.map((id) => members.find((member) => member.id === id)?.name ?? (id === '' ? 'none' : id));
   const message = `voters report different leaders or terms: leader ${names.join(', ')}; term ${terms.join(', ')}`;
   return [quorum, refused('leader-unclear', message, { hint: 'wait until the election finishes' })];
 }
@@ -110,7 +110,7 @@ function down(purpose: Purpose, view: View): readonly Check[] {
     if (member.neverStarted && !view.degraded) return neverStarted(purpose, name, view);
     const message = `${name} does not respond: ${member.error ?? 'reason unknown'}`;
     if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', message, { member: name });
-    if (view.degraded && mayBeFrozen(member)) {
+    if (view.degraded && mayBeDefragmenting(member)) {
       return refused(
         'member-down',
         `${message}; it accepts connections, so it may be blocked by a defragmentation, and a second one must not start`,
@@ -120,32 +120,33 @@ function down(purpose: Purpose, view: View): readonly Check[] {
         },
       );
     }
-    if (view.degraded && purpose === 'defrag' && hasEndedIn(member, view)) {
+    if (view.degraded && purpose === 'defrag' && exitedDuringDefrag(member, view)) {
       return refused('member-down', `${message}; it exited during defragmentation, and the next member could fail the same way`, {
         member: name,
-        hint: ({ all }) => `check its log for the cause, such as a full disk. Fix that on all members, and ${waysBack(member, view, all)}`,
+        hint: ({ all }) =>
+          `check its log for the cause, such as a full disk. Fix that on all members, and ${memberDownHint(member, view, all)}`,
       });
     }
     if (view.degraded) {
       const unknown = purpose === 'disarm' ? '; its size is unknown, so it may raise NOSPACE again when it returns' : '';
       return checkOf('member-down', 'overridden', `${message}; ${whyDegraded(view)}${unknown}`, { member: name });
     }
-    return refused('member-down', message, { member: name, hint: ({ all }) => waysBack(member, view, all) });
+    return refused('member-down', message, { member: name, hint: ({ all }) => memberDownHint(member, view, all) });
   });
 }
 
 /** If so, defragmentation is the likely cause, and the other members have the same data, etcd version and kind of disk. */
-function hasEndedIn({ id }: MemberState, { state: { past } }: View): boolean {
+function exitedDuringDefrag({ id }: MemberState, { state: { past } }: View): boolean {
   return past.ended?.member === id && past.ended.atMs > (past.defrags[id]?.atMs ?? -Infinity);
 }
 
 /** Replacement is not suggested while another member is down or joining, because it would be refused. */
-function waysBack({ name }: MemberState, view: View, all: string | undefined): string {
+function memberDownHint({ name }: MemberState, view: View, all: string | undefined): string {
   const { members, down, noSpace } = view;
   const isReplaceable = down.length === 1 && members.every(({ voter, neverStarted }) => voter && !neverStarted);
   const replace = isReplaceable ? `, or replace it: ${memberCommand('replace', name, view)}` : '';
-  const cure = `; NOSPACE recovery then continues${all === undefined ? '' : `. Or recover without it, although each defragmentation may pause the cluster: ${all}`}`;
-  return `start ${name}${replace}${noSpace.length > 0 ? cure : ''}`;
+  const recovery = `; NOSPACE recovery then continues${all === undefined ? '' : `. Or recover without it, although each defragmentation may pause the cluster: ${all}`}`;
+  return `start ${name}${replace}${noSpace.length > 0 ? recovery : ''}`;
 }
 
 /** This voter counts toward quorum, but it has no data, so it cannot be too full. */
@@ -191,7 +192,7 @@ function learners(view: View): readonly Check[] {
     const { name, reachable } = member;
     const message = `the learner ${name} ${reachable ? `is ${lagOf(member, view)} raft entries behind` : 'does not respond'}`;
     // The learner may never return, and the cluster rejects writes until recovery finishes.
-    if (view.cures && !reachable) return checkOf('learner-catching-up', 'warned', message, { member: name });
+    if (view.recovering && !reachable) return checkOf('learner-catching-up', 'warned', message, { member: name });
     return refused('learner-catching-up', message, { member: name, hint: 'wait until it has caught up and promote it, or remove it' });
   });
 }

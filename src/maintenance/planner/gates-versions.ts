@@ -8,7 +8,7 @@ import { namesOf, type View } from './view.ts';
 /** Returns warnings about all members. `forbiddenFor` refuses individual members. */
 export function versionGates(purpose: Purpose, view: View): readonly Check[] {
   if (purpose === 'compaction') return warnings(view.members, ['compaction']);
-  return purpose === 'defrag' ? [...databaseOnItsWay(view), ...warnings(view.members, ['defragmentation', 'recovery', 'upgrade'])] : [];
+  return purpose === 'defrag' ? [...raftSnapshotBugGates(view), ...warnings(view.members, ['defragmentation', 'recovery', 'upgrade'])] : [];
 }
 
 /** Warns about bugs that only a compaction to the newest revision triggers. */
@@ -22,8 +22,8 @@ function warnings(members: readonly MemberState[], affected: readonly (keyof Aff
   for (const member of members.filter(({ reachable }) => reachable))
     for (const bug of bugsOf(member.version))
       if (affected.some((one) => bug.affects[one] === 'warn')) found.set(bug, [...(found.get(bug) ?? []), member]);
-  return Array.from(found, ([bug, having]) =>
-    checkOf('version-hazard', 'warned', `${namesOf(having)}: ${bugText(bug, having[0]!.version)}`),
+  return Array.from(found, ([bug, affectedMembers]) =>
+    checkOf('version-hazard', 'warned', `${namesOf(affectedMembers)}: ${bugText(bug, affectedMembers[0]!.version)}`),
   );
 }
 
@@ -41,18 +41,18 @@ export function forbiddenFor({ name, version, reachable }: MemberState, view: Vi
  * With etcd #20271, a member corrupts its database if it receives a raft snapshot from the leader during
  * defragmentation. Metrics show such a transfer, and a member that has just started may still need one.
  */
-function databaseOnItsWay(view: View): readonly Check[] {
+function raftSnapshotBugGates(view: View): readonly Check[] {
   const { restartQuietMs } = view.policy;
   const exposed = exposedMembers(view);
-  const blind = exposed.filter(({ gauges }) => gauges?.raftSnapshotInflight === undefined || gauges.startedMs === undefined);
+  const withoutMetrics = exposed.filter(({ gauges }) => gauges?.raftSnapshotInflight === undefined || gauges.startedMs === undefined);
   // With clock skew, the start time may be in the future. It then counts as a moment ago.
   const started = exposed.filter(({ gauges }) => gauges?.startedMs !== undefined && view.state.nowMs - gauges.startedMs < restartQuietMs);
   const why =
     exposed.length === 0 ? 'no voter is exposed to etcd #20271' : `etcd #20271 affects ${namesOf(exposed)}, and the metrics can be read`;
   return [
-    ...(blind.length === 0 ? [passed('version-unchecked', why)] : []),
-    ...blind.map(({ name, version, gaugesError }) => {
-      const text = `${bugText(bugsOf(version).find(isQuiet)!, version)}; no metrics show whether that can happen now: ${gaugesError ?? 'this version does not expose them'}`;
+    ...(withoutMetrics.length === 0 ? [passed('version-unchecked', why)] : []),
+    ...withoutMetrics.map(({ name, version, gaugesError }) => {
+      const text = `${bugText(bugsOf(version).find(needsQuietPeriod)!, version)}; no metrics show whether that can happen now: ${gaugesError ?? 'this version does not expose them'}`;
       return unlessAllowed('version-unchecked', name, text, 'set `maintenance.metricsUrl`, upgrade etcd, or accept the risk', view);
     }),
     ...(started.length === 0
@@ -75,12 +75,12 @@ function databaseOnItsWay(view: View): readonly Check[] {
  * has applied everything the leader has. For NOSPACE recovery this is enough, because the cluster rejects writes until
  * recovery finishes.
  */
-function exposedMembers({ up, members, cures }: View): readonly MemberState[] {
+function exposedMembers({ up, members, recovering }: View): readonly MemberState[] {
   if (members.length === 1) return [];
-  return up.filter(({ version, readMs }) => bugsOf(version).some(isQuiet) && !(cures && readMs !== undefined));
+  return up.filter(({ version, readMs }) => bugsOf(version).some(needsQuietPeriod) && !(recovering && readMs !== undefined));
 }
 
-function isQuiet({ affects }: EtcdBug): boolean {
+function needsQuietPeriod({ affects }: EtcdBug): boolean {
   return affects.defragmentation === 'quiet';
 }
 

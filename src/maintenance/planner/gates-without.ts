@@ -5,18 +5,18 @@
  */
 import { formatDurationShort } from '../../config/units.ts';
 import { passed, refused, type Check, type Purpose } from './check.ts';
-import { predictedFreezeMs } from './rate.ts';
-import { isNearQuota, sizesInCure } from './thresholds.ts';
+import { predictedPauseMs } from './rate.ts';
+import { isNearQuota, sizesInRecovery } from './thresholds.ts';
 import { isDone, namesOf, type View } from './view.ts';
 
-export function gatesWithoutMember(purpose: Purpose, view: View): readonly Check[] {
+export function degradedGates(purpose: Purpose, view: View): readonly Check[] {
   if (!view.degraded || view.request.kind !== 'routine' || view.down.length === 0) return [];
-  if (purpose === 'disarm') return [saved(view)];
-  return purpose === 'defrag' ? [saved(view), sameRevision(view), shortFreezes(view)] : [];
+  if (purpose === 'disarm') return [backedUp(view)];
+  return purpose === 'defrag' ? [backedUp(view), sameRevision(view), shortPauses(view)] : [];
 }
 
 /** If another disk fails during defragmentation, this backup has all the data. */
-export function saved({ state, down }: View): Check {
+export function backedUp({ state, down }: View): Check {
   const { backup, past, revision } = state;
   const isLater = backup?.noSpace === true && backup.atMs > (past.disarmedMs ?? -Infinity);
   if (backup !== undefined && (isLater || backup.revision === revision))
@@ -32,24 +32,24 @@ export function saved({ state, down }: View): Check {
  * an older revision: it would reject a compaction to the newest revision, and its data would diverge from then on.
  */
 export function sameRevision({ members }: Pick<View, 'members'>): Check {
-  const answering = members.filter(({ reachable }) => reachable);
-  if (new Set(answering.map(({ revision }) => revision)).size <= 1)
+  const responding = members.filter(({ reachable }) => reachable);
+  if (new Set(responding.map(({ revision }) => revision)).size <= 1)
     return passed('revisions-differ', 'all members report the same revision');
-  const reported = answering.map(({ name, revision }) => `${name} ${revision}`).join(', ');
+  const reported = responding.map(({ name, revision }) => `${name} ${revision}`).join(', ');
   return refused('revisions-differ', `members report different revisions (${reported}), so the newest revision is uncertain`, {
     hint: 'if clients are deleting keys, this clears automatically; a member that stays behind has lost data: `etcd-warden member replace`',
   });
 }
 
 /** Checks all members up front, because recovery is pointless if one member cannot be defragmented. */
-function shortFreezes(view: View): Check {
+function shortPauses(view: View): Check {
   const { up, policy, state } = view;
-  const due = up.filter((member) => !isDone(member, view) && isNearQuota(sizesInCure(member, view), policy));
-  const longestMs = Math.max(0, ...due.map(predictedFreezeMs));
+  const due = up.filter((member) => !isDone(member, view) && isNearQuota(sizesInRecovery(member, view), policy));
+  const longestPauseMs = Math.max(0, ...due.map(predictedPauseMs));
   const limit = formatDurationShort(policy.maxFreezeMs);
-  if (longestMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))
+  if (longestPauseMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))
     return passed('freeze-too-long', `no pause exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);
-  const message = `the cluster would pause for ${formatDurationShort(longestMs)}, because ${namesOf(view.down)} is down; maintenance.maxFreeze is ${limit}`;
+  const message = `the cluster would pause for ${formatDurationShort(longestPauseMs)}, because ${namesOf(view.down)} is down; maintenance.maxFreeze is ${limit}`;
   return refused('freeze-too-long', message, {
     hint: ({ all }) =>
       `start ${namesOf(view.down)}, or raise \`maintenance.maxFreeze\`${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,

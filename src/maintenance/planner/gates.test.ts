@@ -6,7 +6,7 @@ import {
   DISARM,
   fullCluster,
   HOUR_MS,
-  inShort,
+  actionText,
   MINUTE_MS,
   POLICY,
   reasonsOf,
@@ -42,18 +42,18 @@ function second(changes: Partial<MemberState>, more: Parameters<typeof clusterOf
 
 describe('rules for the cluster', () => {
   test('let a healthy cluster pass, and are all listed', () => {
-    const made = plan(clusterOf(3), POLICY, ROUTINE);
-    expect(inShort(made)).toBe('defrag 2a');
+    const result = plan(clusterOf(3), POLICY, ROUTINE);
+    expect(actionText(result)).toBe('defrag 2a');
     const rules =
       'corrupt-alarm members-disagree lock-elsewhere backing-off defrag-inflight foreign-snapshot foreign-hash no-quorum leader-unclear member-down member-slow member-lagging learner-catching-up raft-snapshot quorum-at-risk version-unchecked restarted-lately compacting'.split(
         ' ',
       );
-    expect(made.gates.filter(({ verdict }) => verdict === 'passed').map(({ rule }) => rule)).toEqual(rules);
+    expect(result.gates.filter(({ verdict }) => verdict === 'passed').map(({ rule }) => rule)).toEqual(rules);
   });
 
   test('have the same order for every verdict', () => {
-    const dark = second({ reachable: false, readMs: undefined, error: 'refused' }, { kubernetes: true });
-    expect([...new Set(plan(dark, POLICY, ROUTINE).gates.map(({ rule }) => rule))].slice(0, 18)).toEqual(
+    const unreachable = second({ reachable: false, readMs: undefined, error: 'refused' }, { kubernetes: true });
+    expect([...new Set(plan(unreachable, POLICY, ROUTINE).gates.map(({ rule }) => rule))].slice(0, 18)).toEqual(
       plan(clusterOf(3), POLICY, ROUTINE)
         .gates.map(({ rule }) => rule)
         .slice(0, 18),
@@ -67,10 +67,10 @@ describe('rules for the cluster', () => {
         alarms: [...state.alarms, { type: 'CORRUPT', memberId }, { type: 'NOSPACE', memberId: 'dead' }] as const,
       };
       for (const request of REQUESTS) {
-        const made = plan(alarmed, { ...POLICY, allowHazardousVersions: true }, request);
-        expect(made.action).toBeUndefined();
-        expect(made.refusals[0]).toMatchObject({ rule: 'corrupt-alarm', hint: expect.stringContaining('replace') });
-        expect(made.complete).toBe(false);
+        const result = plan(alarmed, { ...POLICY, allowHazardousVersions: true }, request);
+        expect(result.action).toBeUndefined();
+        expect(result.refusals[0]).toMatchObject({ rule: 'corrupt-alarm', hint: expect.stringContaining('replace') });
+        expect(result.complete).toBe(false);
       }
     }
     // The refusal appears even if there is nothing to do.
@@ -80,13 +80,13 @@ describe('rules for the cluster', () => {
 
   test('refuse every request while members disagree, and name the members', () => {
     for (const request of REQUESTS) {
-      const made = plan(
+      const result = plan(
         { ...fullCluster(3), disagreement: { members: ['2a', 'm3', 'gone'], reason: 'twice at revision 5' } },
         POLICY,
         request,
       );
-      expect(made.action).toBeUndefined();
-      expect(made.refusals[0]).toMatchObject({
+      expect(result.action).toBeUndefined();
+      expect(result.refusals[0]).toMatchObject({
         rule: 'members-disagree',
         message: expect.stringMatching(/^gone, m2, m3 have different data: twice/),
       });
@@ -101,9 +101,9 @@ describe('rules for the cluster', () => {
   test('refuse every request while another process holds the lock or is the active daemon', () => {
     for (const detail of [undefined, 'wolf:12 is elected']) {
       for (const request of REQUESTS) {
-        const made = plan({ ...fullCluster(3), lock: { state: 'elsewhere', detail, elected: false } }, POLICY, request);
-        expect(made.action).toBeUndefined();
-        expect(made.refusals[0]).toMatchObject({
+        const result = plan({ ...fullCluster(3), lock: { state: 'elsewhere', detail, elected: false } }, POLICY, request);
+        expect(result.action).toBeUndefined();
+        expect(result.refusals[0]).toMatchObject({
           rule: 'lock-elsewhere',
           message: detail ?? 'another process holds the cluster lock',
         });
@@ -112,9 +112,13 @@ describe('rules for the cluster', () => {
   });
 
   test('allow work without the lock, and give the reason', () => {
-    const made = plan({ ...fullCluster(3), lock: { state: 'without', detail: 'NOSPACE refuses leases', elected: true } }, POLICY, ROUTINE);
-    expect(made.action).toBeDefined();
-    expect(made.gates.find(({ rule }) => rule === 'lock-elsewhere')).toMatchObject({
+    const result = plan(
+      { ...fullCluster(3), lock: { state: 'without', detail: 'NOSPACE refuses leases', elected: true } },
+      POLICY,
+      ROUTINE,
+    );
+    expect(result.action).toBeDefined();
+    expect(result.gates.find(({ rule }) => rule === 'lock-elsewhere')).toMatchObject({
       verdict: 'passed',
       message: 'NOSPACE refuses leases',
     });
@@ -140,19 +144,19 @@ describe('rules for the cluster', () => {
   test('refuse a defragmentation while another client requests a hash, and only warn before a compaction', () => {
     const state = second({ gauges: { ...GAUGES, hashCalls: 1 } });
     for (const request of [ROUTINE, defragRequest({ yes: true })]) {
-      const made = plan(state, POLICY, request);
-      expect(made.action).toBeUndefined();
-      expect(rulesOf(made)).toEqual(['foreign-hash']);
+      const result = plan(state, POLICY, request);
+      expect(result.action).toBeUndefined();
+      expect(rulesOf(result)).toEqual(['foreign-hash']);
     }
     expect(verdictOf(plan(state, POLICY, compactRequest({ revisions: 10 })), 'foreign-hash')).toBe('warned');
   });
 
   test('are unchecked if the metrics cannot be read, and give the reason', () => {
-    const made = plan(second({ gauges: undefined, gaugesError: 'connection refused' }), POLICY, ROUTINE);
-    expect(inShort(made)).toBe('defrag 2a');
+    const result = plan(second({ gauges: undefined, gaugesError: 'connection refused' }), POLICY, ROUTINE);
+    expect(actionText(result)).toBe('defrag 2a');
     for (const rule of ['foreign-snapshot', 'foreign-hash', 'defrag-inflight', 'raft-snapshot'] as const)
-      expect(verdictOf(made, rule)).toBe('unchecked');
-    expect(made.gates.find(({ rule }) => rule === 'foreign-snapshot')?.message).toBe('could not be checked on m2: connection refused');
+      expect(verdictOf(result, rule)).toBe('unchecked');
+    expect(result.gates.find(({ rule }) => rule === 'foreign-snapshot')?.message).toBe('could not be checked on m2: connection refused');
     const old = plan(second({ gauges: { ...GAUGES, defragInflight: undefined } }), POLICY, ROUTINE);
     expect(old.gates.find(({ rule }) => rule === 'defrag-inflight')).toMatchObject({
       verdict: 'unchecked',
@@ -162,29 +166,38 @@ describe('rules for the cluster', () => {
 
   test('refuse every request during a defragmentation by another client', () => {
     for (const request of REQUESTS) {
-      const made = plan(
+      const result = plan(
         { ...second({ gauges: { ...GAUGES, defragInflight: true } }), alarms: [{ type: 'NOSPACE', memberId: '1a' }] },
         POLICY,
         request,
       );
-      expect(made.action).toBeUndefined();
-      expect(rulesOf(made)[0]).toBe('defrag-inflight');
+      expect(result.action).toBeUndefined();
+      expect(rulesOf(result)[0]).toBe('defrag-inflight');
     }
   });
 
   test('refuse every request, even --degraded, if an unresponsive member is being defragmented', () => {
-    const frozen = second({ reachable: false, readMs: undefined, error: 'no response', gauges: { ...GAUGES, defragInflight: true } });
-    const made = plan({ ...frozen, alarms: [{ type: 'NOSPACE', memberId: '1a' }] }, POLICY, defragRequest({ degraded: true, yes: true }));
-    expect(made.action).toBeUndefined();
-    expect(rulesOf(made)[0]).toBe('defrag-inflight');
+    const defragmenting = second({
+      reachable: false,
+      readMs: undefined,
+      error: 'no response',
+      gauges: { ...GAUGES, defragInflight: true },
+    });
+    const result = plan(
+      { ...defragmenting, alarms: [{ type: 'NOSPACE', memberId: '1a' }] },
+      POLICY,
+      defragRequest({ degraded: true, yes: true }),
+    );
+    expect(result.action).toBeUndefined();
+    expect(rulesOf(result)[0]).toBe('defrag-inflight');
   });
 
   test('refuse every request without a leader, or if no voter responds', () => {
     const leaderless = clusterOf(3, { each: () => ({ leader: '' }) });
-    const dark = clusterOf(3, { each: () => ({ reachable: false, readMs: undefined }) });
+    const unreachable = clusterOf(3, { each: () => ({ reachable: false, readMs: undefined }) });
     for (const request of REQUESTS.slice(0, 4)) {
       expect(plan(leaderless, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter reports a leader' });
-      expect(plan(dark, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter responds' });
+      expect(plan(unreachable, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter responds' });
     }
   });
 
@@ -203,8 +216,8 @@ describe('rules for the cluster', () => {
   test('require that every voter serves linearizable reads and is up to date', () => {
     expect(rulesOf(plan(second({ reachable: false, readMs: undefined }), POLICY, ROUTINE))).toEqual(['member-down', 'quorum-at-risk']);
     // The version of a member that is down is unknown, so no bug is reported for it.
-    const asked = plan(second({ reachable: false, readMs: undefined, version: '' }), POLICY, defragRequest({ yes: true }));
-    expect(rulesOf(asked)).toEqual(['member-down', 'quorum-at-risk']);
+    const requested = plan(second({ reachable: false, readMs: undefined, version: '' }), POLICY, defragRequest({ yes: true }));
+    expect(rulesOf(requested)).toEqual(['member-down', 'quorum-at-risk']);
     expect(plan(second({ readMs: undefined }), POLICY, ROUTINE).refusals[0]).toMatchObject({
       rule: 'member-slow',
       message: expect.stringContaining('timed out'),
@@ -226,9 +239,9 @@ describe('rules for the cluster', () => {
       [{ readMs: undefined }, 'member-slow'],
       [{ raftAppliedIndex: 0n, raftIndex: 5000n }, 'member-lagging'],
     ] as const) {
-      const made = plan(second(changes), POLICY, compactRequest({ revisions: 10 }));
-      expect(inShort(made)).toBe('compact 4990');
-      expect(verdictOf(made, rule)).toBe('warned');
+      const result = plan(second(changes), POLICY, compactRequest({ revisions: 10 }));
+      expect(actionText(result)).toBe('compact 4990');
+      expect(verdictOf(result, rule)).toBe('warned');
     }
   });
 
@@ -252,8 +265,8 @@ describe('rules for the cluster', () => {
     expect(plan(five, POLICY, ROUTINE).refusals).toContainEqual(
       expect.objectContaining({ rule: 'quorum-at-risk', message: expect.stringContaining('2 of 5') }),
     );
-    const dark = clusterOf(3, { each: () => ({ readMs: undefined }) });
-    expect(plan(dark, POLICY, ROUTINE).refusals.find(({ rule }) => rule === 'quorum-at-risk')?.message).toContain('0 of 3');
+    const unreachable = clusterOf(3, { each: () => ({ readMs: undefined }) });
+    expect(plan(unreachable, POLICY, ROUTINE).refusals.find(({ rule }) => rule === 'quorum-at-risk')?.message).toContain('0 of 3');
   });
 
   test.each([1, 2])('refuse a defragmentation with %i voters, unless it is allowed or confirmed with --yes', (count) => {
@@ -264,11 +277,11 @@ describe('rules for the cluster', () => {
       [{ ...POLICY, allowSingleMember: true }, ROUTINE],
       [POLICY, defragRequest({ yes: true })],
     ] as const) {
-      const made = plan(state, policy, request);
-      expect(inShort(made)).toBe(count === 1 ? 'defrag 1a leading' : 'defrag 2a');
-      expect(verdictOf(made, 'single-member')).toBe('overridden');
+      const result = plan(state, policy, request);
+      expect(actionText(result)).toBe(count === 1 ? 'defrag 1a leading' : 'defrag 2a');
+      expect(verdictOf(result, 'single-member')).toBe('overridden');
       // A dry run plans as if an operator had confirmed. No check may claim that this happened.
-      expect(made.gates.filter(({ message }) => /yes was/.test(message))).toEqual([]);
+      expect(result.gates.filter(({ message }) => /yes was/.test(message))).toEqual([]);
     }
   });
 
@@ -284,30 +297,30 @@ describe('rules for etcd versions', () => {
     clusterOf(3, { each: () => ({ version, ...changes }) });
 
   test.each(['3.4.3', '3.5.0', '3.5.5'])('refuse to defragment etcd %s, unless that is allowed', (version) => {
-    const made = plan(release(version), POLICY, ROUTINE);
-    expect(made.action).toBeUndefined();
-    expect(rulesOf(made)).toEqual(['version-hazard']);
-    expect(made.complete).toBe(false);
+    const result = plan(release(version), POLICY, ROUTINE);
+    expect(result.action).toBeUndefined();
+    expect(rulesOf(result)).toEqual(['version-hazard']);
+    expect(result.complete).toBe(false);
     const overridden = plan(release(version), { ...POLICY, allowHazardousVersions: true }, ROUTINE);
-    expect(inShort(overridden)).toBe('defrag 2a');
+    expect(actionText(overridden)).toBe('defrag 2a');
     expect(overridden.gates).toContainEqual(expect.objectContaining({ rule: 'version-hazard', verdict: 'overridden', member: 'm2' }));
   });
 
   test('refuse only members that run the affected version', () => {
-    const made = plan(second({ version: '3.5.4' }), POLICY, ROUTINE);
-    expect(inShort(made)).toBe('defrag 3a');
-    expect(reasonsOf(made)).toEqual([
+    const result = plan(second({ version: '3.5.4' }), POLICY, ROUTINE);
+    expect(actionText(result)).toBe('defrag 3a');
+    expect(reasonsOf(result)).toEqual([
       expect.objectContaining({ rule: 'version-hazard', member: 'm2', message: expect.stringContaining('#14685') }),
     ]);
   });
 
   test.each(['3.4.37', '3.5.22', '3.6.4'])('defragment etcd %s only if its metrics show that no raft snapshot is in flight', (version) => {
-    expect(inShort(plan(release(version), POLICY, ROUTINE))).toBe('defrag 2a');
+    expect(actionText(plan(release(version), POLICY, ROUTINE))).toBe('defrag 2a');
     for (const gauges of [undefined, { ...GAUGES, raftSnapshotInflight: undefined }, { ...GAUGES, startedMs: undefined }]) {
-      const made = plan(release(version, { gauges }), POLICY, ROUTINE);
-      expect(rulesOf(made)).toEqual(['version-unchecked']);
+      const result = plan(release(version, { gauges }), POLICY, ROUTINE);
+      expect(rulesOf(result)).toEqual(['version-unchecked']);
       const overridden = plan(release(version, { gauges }), { ...POLICY, allowHazardousVersions: true }, ROUTINE);
-      expect(inShort(overridden)).toBe('defrag 2a');
+      expect(actionText(overridden)).toBe('defrag 2a');
       expect(verdictOf(overridden, 'version-unchecked')).toBe('overridden');
     }
     expect(plan(release(version, { gauges: undefined, gaugesError: 'closed' }), POLICY, ROUTINE).refusals[0]?.message).toContain('closed');
@@ -315,8 +328,8 @@ describe('rules for etcd versions', () => {
 
   test('with #20271, refuse a defragmentation for some time after any restart, and report until when', () => {
     const gauges = { ...GAUGES, startedMs: NOW_MS - 4 * MINUTE_MS };
-    const made = plan(second({ gauges }, { each: () => ({ version: '3.5.22' }) }), POLICY, ROUTINE);
-    expect(made).toMatchObject({
+    const result = plan(second({ gauges }, { each: () => ({ version: '3.5.22' }) }), POLICY, ROUTINE);
+    expect(result).toMatchObject({
       action: undefined,
       againMs: NOW_MS + 6 * MINUTE_MS,
       refusals: expect.arrayContaining([expect.objectContaining({ rule: 'restarted-lately', member: 'm2' })]),

@@ -6,7 +6,7 @@ import { formatDurationShort } from '../../config/units.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
-import { gatesWithoutMember } from './gates-without.ts';
+import { degradedGates } from './gates-without.ts';
 import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */
@@ -24,7 +24,7 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
     ...taskGates(purpose, view),
     ...healthGates(purpose, view),
     ...(purpose === 'defrag' ? [view.voters.length <= 2 ? singleMember(view) : quorumAtRisk(view)] : []),
-    ...gatesWithoutMember(purpose, view),
+    ...degradedGates(purpose, view),
     ...versionGates(purpose, view),
   ];
 }
@@ -66,8 +66,8 @@ function lockElsewhere({ state: { lock } }: View): Check {
 function backingOff({ state, request, noSpace }: View): Check {
   const { failure } = state.past;
   if (request.kind !== 'routine' || failure === undefined) return passed('backing-off', 'no backoff from a failed round applies');
-  const { firstMs, longestMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
-  const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), longestMs);
+  const { firstMs, longestMs: maxMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
+  const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), maxMs);
   if (!isWithin(failure.atMs, waitMs, state.nowMs))
     return passed('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
   const rounds = failure.count === 1 ? 'the last round' : `the last ${failure.count} rounds`;
@@ -80,17 +80,17 @@ function backingOff({ state, request, noSpace }: View): Check {
 
 /** With two voters, defragmenting either one also pauses the cluster. */
 function singleMember(view: View): Check {
-  const { voters, policy, cures } = view;
+  const { voters, policy, recovering } = view;
   const message = `the cluster has ${voters.length === 1 ? 'one voter' : `${voters.length} voters`}, so defragmentation pauses the whole cluster`;
   const override = policy.allowSingleMember
     ? 'maintenance.allowSingleMember allows this'
     : isConfirmed(view)
       ? '--yes allows this'
-      : cures && !policy.binding.allowSingleMember
+      : recovering && !policy.binding.allowSingleMember
         ? 'the cluster already rejects writes'
         : undefined;
   if (override !== undefined) return checkOf('single-member', 'overridden', `${message}; ${override}`);
-  const set = cures ? ', and maintenance.allowSingleMember is set to false' : '';
+  const set = recovering ? ', and maintenance.allowSingleMember is set to false' : '';
   return refused('single-member', `${message}${set}`, {
     hint: ({ all }) => `${all === undefined ? '' : `manually: ${all}; `}for the daemon: \`maintenance.allowSingleMember: true\``,
   });

@@ -17,13 +17,13 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
   const found = 'revisions' in keep ? state.revision - BigInt(Math.max(1, Math.ceil(keep.revisions))) : revisionBefore(keep.ms, state);
   if (found === undefined) {
     const oldest = state.marks[0];
-    const watched =
+    const observed =
       oldest === undefined
         ? 'has not observed this cluster yet'
         : `has observed this cluster for ${formatDurationShort(Math.max(0, state.nowMs - oldest.timeMs))}`;
     return {
       rule: 'no-time-known',
-      message: `no history is known to be older than ${formatDurationShort('ms' in keep ? keep.ms : 0)}, so nothing is compacted: etcd-warden ${watched}`,
+      message: `no history is known to be older than ${formatDurationShort('ms' in keep ? keep.ms : 0)}, so nothing is compacted: etcd-warden ${observed}`,
       hint: 'let the daemon run longer, or keep a number of revisions (`--keep 10000`, `maintenance.keep: 10000`)',
     };
   }

@@ -1,12 +1,12 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { refused, type ByHand, type Check } from './check.ts';
-import { shareText, sizesInCure, wouldFill } from './thresholds.ts';
+import { refused, type ManualCommands, type Check } from './check.ts';
+import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
 /** Only the live data shows what fills the cluster now. The last backup may predate the burst of writes. */
-function deletion({ live }: ClusterState): string {
+function deletionHint({ live }: ClusterState): string {
   const largest = live?.largest ?? [];
   return `delete unneeded keys (etcd still accepts deletes); ${largest.length > 0 ? `the largest prefixes are now ${largestText(largest)}` : 'a new backup shows the largest keys (`etcd-warden keys latest --summary`)'}`;
 }
@@ -33,24 +33,24 @@ export function probablyFullOfLiveData(view: View): Check | undefined {
 function fullOf(bytes: number, size: string, view: View): Check | undefined {
   const full = filledBy(bytes, view);
   if (full.length === 0) return undefined;
-  const quota = Math.min(...full.map((member) => sizesInCure(member, view).quotaBytes ?? Infinity));
+  const quota = Math.min(...full.map((member) => sizesInRecovery(member, view).quotaBytes ?? Infinity));
   const limit = `${shareText(view.policy.quotaShare)} of the quota of ${namesOf(full)} (${formatBytes(quota)})`;
   const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation can clear NOSPACE`;
   return refused('live-data', message, {
-    hint: `${deletion(view.state)}. Or restart the members with a larger --quota-backend-bytes`,
+    hint: `${deletionHint(view.state)}. Or restart the members with a larger --quota-backend-bytes`,
   });
 }
 
-export function wayToSpace(view: View, { all }: ByHand): string {
+export function freeSpaceHint(view: View, { all }: ManualCommands): string {
   const { live } = view.state;
-  if (live?.whole !== true || filledBy(live.bytes, view).length > 0) return deletion(view.state);
+  if (live?.whole !== true || filledBy(live.bytes, view).length > 0) return deletionHint(view.state);
   return all === undefined
     ? `live keys take only ${sizeOf(live)}, so restart the members one at a time, and check the bytes in use again`
     : `most of the space is taken by history, not live keys: ${all} compacts it`;
 }
 
 function filledBy(bytes: number, view: View): MemberState[] {
-  return view.members.filter((member) => member.reachable && wouldFill(bytes, sizesInCure(member, view), view.policy));
+  return view.members.filter((member) => member.reachable && wouldFill(bytes, sizesInRecovery(member, view), view.policy));
 }
 
 function sizeOf({ bytes, whole }: NonNullable<ClusterState['live']>): string {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { clusterOf, HOUR_MS, MIB, MINUTE_MS, POLICY } from '../../../test/support/planner.ts';
 import { EMPTY_PAST, NOW_MS } from '../../../test/support/plans.ts';
-import { crossed } from './thresholds.ts';
+import { crossedThresholds } from './thresholds.ts';
 import { forecast, type SizeSample } from './forecast.ts';
 import { compactTo } from './keep.ts';
-import { predictedFreezeMs, rateOf, remembered } from './rate.ts';
+import { predictedPauseMs, rateOf, ratesToStore } from './rate.ts';
 import type { PastDefrag } from './types.ts';
 import { isWithin } from './view.ts';
 
@@ -26,13 +26,13 @@ describe('the defragmentation rate', () => {
     let last: PastDefrag | undefined;
     for (const tookMs of [1012, 1012, 10_012, 1012, 1112, 912, 812]) {
       const next = defrag(100e6, tookMs);
-      last = { ...next, rates: remembered(next, last) };
+      last = { ...next, rates: ratesToStore(next, last) };
     }
     expect(last!.rates).toHaveLength(5);
     expect(rateOf(past({ a: last! }), 'a')).toEqual({ bytesPerSecond: 100e6, learned: true });
     const small = defrag(1 * MIB, 5000);
-    expect(remembered(small, last)).toEqual(last!.rates);
-    expect(remembered(small, undefined)).toEqual([]);
+    expect(ratesToStore(small, last)).toEqual(last!.rates);
+    expect(ratesToStore(small, undefined)).toEqual([]);
     expect(rateOf(past({ a: { ...small, rates: [] } }), 'a').learned).toBe(false);
   });
 
@@ -48,19 +48,19 @@ describe('the defragmentation rate', () => {
   });
 
   test('predicts the pause from the bytes in use', () => {
-    expect(predictedFreezeMs({ dbSizeInUse: 300e6, rate: { bytesPerSecond: 200e6, learned: false } })).toBe(1512);
+    expect(predictedPauseMs({ dbSizeInUse: 300e6, rate: { bytesPerSecond: 200e6, learned: false } })).toBe(1512);
   });
 
   test('excludes the fixed overhead of each defragmentation', () => {
     // Measured on 3.6.16: 1 MiB in 12 to 20 ms.
     const { bytesPerSecond } = rateOf(EMPTY_PAST, 'a');
-    expect(predictedFreezeMs({ dbSizeInUse: 1 * MIB, rate: { bytesPerSecond, learned: false } })).toBeGreaterThanOrEqual(15);
-    expect(predictedFreezeMs({ dbSizeInUse: 0, rate: { bytesPerSecond, learned: false } })).toBeGreaterThan(0);
+    expect(predictedPauseMs({ dbSizeInUse: 1 * MIB, rate: { bytesPerSecond, learned: false } })).toBeGreaterThanOrEqual(15);
+    expect(predictedPauseMs({ dbSizeInUse: 0, rate: { bytesPerSecond, learned: false } })).toBeGreaterThan(0);
     // Twice the bytes take twice the time.
     for (const inUseBytes of [8 * MIB, 64 * MIB, 4096 * MIB]) {
       const tookMs = 12 + (inUseBytes / 190e6) * 1000;
       const rate = rateOf(past({ a: defrag(inUseBytes, tookMs) }), 'a');
-      expect(predictedFreezeMs({ dbSizeInUse: inUseBytes, rate })).toBe(Math.ceil(tookMs));
+      expect(predictedPauseMs({ dbSizeInUse: inUseBytes, rate })).toBe(Math.ceil(tookMs));
     }
   });
 });
@@ -214,7 +214,7 @@ describe('crossed thresholds', () => {
     dbSize: number,
     dbSizeInUse: number,
     quotaBytes: number | undefined = 1000,
-  ): Parameters<typeof crossed>[0][number] => ({
+  ): Parameters<typeof crossedThresholds>[0][number] => ({
     id: name,
     name,
     voter: true,
@@ -224,12 +224,12 @@ describe('crossed thresholds', () => {
   });
 
   test('are empty for an unfragmented cluster', () => {
-    expect(crossed([member('m1', 320, 300), member('m2', 320, 300, undefined)], [], POLICY)).toEqual([]);
+    expect(crossedThresholds([member('m1', 320, 300), member('m2', 320, 300, undefined)], [], POLICY)).toEqual([]);
   });
 
   test('start with NOSPACE, then list each member by ID', () => {
     const members = [member('m3', 850, 100), member('m2', 500, 200, undefined), member('m1', 500, 200)];
-    const found = crossed(members, [{ type: 'NOSPACE', memberId: 'x' }], POLICY);
+    const found = crossedThresholds(members, [{ type: 'NOSPACE', memberId: 'x' }], POLICY);
     expect(found.map(({ what, member: name }) => [what, name])).toEqual([
       ['no-space', undefined],
       ['too-free', 'm1'],
@@ -240,7 +240,11 @@ describe('crossed thresholds', () => {
 
   test('ignore members without a gain, and learners', () => {
     expect(
-      crossed([member('m1', 990, 980), { ...member('m2', 900, 100), voter: false }], [{ type: 'CORRUPT', memberId: '0' }], POLICY),
+      crossedThresholds(
+        [member('m1', 990, 980), { ...member('m2', 900, 100), voter: false }],
+        [{ type: 'CORRUPT', memberId: '0' }],
+        POLICY,
+      ),
     ).toEqual([]);
   });
 });

@@ -3,7 +3,7 @@ import {
   clusterOf,
   defragRequest,
   HOUR_MS,
-  inShort,
+  actionText,
   MIB,
   MINUTE_MS,
   POLICY,
@@ -32,9 +32,9 @@ function withDefrags(state: ClusterState, defrags: Record<string, number>): Clus
 
 describe('routine defragmentation', () => {
   test('does nothing to an unfragmented cluster, and gives a reason for each member', () => {
-    const made = plan(clusterOf(3, { each: () => TIDY }), POLICY, ROUTINE);
-    expect(made).toMatchObject({ action: undefined, complete: true, noSpace: false, steps: [], againMs: undefined });
-    expect(reasonsOf(made).map(({ rule, member }) => [rule, member])).toEqual([
+    const result = plan(clusterOf(3, { each: () => TIDY }), POLICY, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: true, noSpace: false, steps: [], againMs: undefined });
+    expect(reasonsOf(result).map(({ rule, member }) => [rule, member])).toEqual([
       ['not-needed', 'm1'],
       ['not-needed', 'm2'],
       ['not-needed', 'm3'],
@@ -43,7 +43,7 @@ describe('routine defragmentation', () => {
 
   test('includes a member with too much free space, by share and by size', () => {
     const of = (dbSize: number, dbSizeInUse: number): string | undefined =>
-      inShort(
+      actionText(
         plan(
           clusterOf(3, { each: (number) => (number === 3 ? { dbSize: dbSize * MIB, dbSizeInUse: dbSizeInUse * MIB } : TIDY) }),
           POLICY,
@@ -61,9 +61,9 @@ describe('routine defragmentation', () => {
     const of = (changes: Partial<MemberState>): ReturnType<typeof plan> =>
       plan(clusterOf(3, { each: (number) => (number === 3 ? changes : TIDY) }), POLICY, ROUTINE);
     const sizes = { dbSize: 500 * MIB, dbSizeInUse: 460 * MIB };
-    expect(inShort(of({ ...sizes, quota: { bytes: 625 * MIB, source: 'metrics' } }))).toBe('defrag 3a');
-    expect(inShort(of({ ...sizes, quota: { bytes: 626 * MIB, source: 'metrics' } }))).toBeUndefined();
-    expect(inShort(of({ ...sizes, quota: { bytes: undefined, source: 'status' } }))).toBeUndefined();
+    expect(actionText(of({ ...sizes, quota: { bytes: 625 * MIB, source: 'metrics' } }))).toBe('defrag 3a');
+    expect(actionText(of({ ...sizes, quota: { bytes: 626 * MIB, source: 'metrics' } }))).toBeUndefined();
+    expect(actionText(of({ ...sizes, quota: { bytes: undefined, source: 'status' } }))).toBeUndefined();
     const full = of({ ...sizes, dbSizeInUse: 469 * MIB, quota: { bytes: 500 * MIB, source: 'metrics' } });
     expect(full).toMatchObject({ action: undefined, complete: true });
     expect(full.refusals).toContainEqual(
@@ -76,19 +76,21 @@ describe('routine defragmentation', () => {
       each: (number) => ({ ...TIDY, ...(number === 2 ? { reachable: false, readMs: undefined, dbSize: 0, dbSizeInUse: 0 } : {}) }),
     });
     for (const request of [ROUTINE, defragRequest({ worthwhile: true })]) {
-      const made = plan(state, POLICY, request);
-      expect(made).toMatchObject({ action: undefined, complete: true });
-      expect(reasonsOf(made).map(({ member }) => member)).toEqual(['m1', 'm3']);
+      const result = plan(state, POLICY, request);
+      expect(result).toMatchObject({ action: undefined, complete: true });
+      expect(reasonsOf(result).map(({ member }) => member)).toEqual(['m1', 'm3']);
     }
   });
 
   test('does nothing for less than minGain', () => {
     const policy: Policy = { ...POLICY, minFree: 1, minGain: 100 * MIB };
-    const made = plan(clusterOf(3, { each: () => ({ dbSize: 150 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE);
-    expect(made.action).toBeUndefined();
-    expect(made.refusals[0]).toMatchObject({ rule: 'nothing-to-gain' });
-    expect(made.refusals[0]?.hint).toBeUndefined();
-    expect(inShort(plan(clusterOf(3, { each: () => ({ dbSize: 160 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE))).toBe('defrag 2a');
+    const result = plan(clusterOf(3, { each: () => ({ dbSize: 150 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE);
+    expect(result.action).toBeUndefined();
+    expect(result.refusals[0]).toMatchObject({ rule: 'nothing-to-gain' });
+    expect(result.refusals[0]?.hint).toBeUndefined();
+    expect(actionText(plan(clusterOf(3, { each: () => ({ dbSize: 160 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE))).toBe(
+      'defrag 2a',
+    );
   });
 
   test('starts with the most fragmented follower, and ends with the leader after a leadership transfer', () => {
@@ -119,9 +121,9 @@ describe('routine defragmentation', () => {
 
   test("waits for a member's cooldown, and reports when it expires", () => {
     const state = withDefrags(clusterOf(3), { '1a': NOW_MS - HOUR_MS, '2a': NOW_MS - 2 * HOUR_MS, '3a': NOW_MS - 7 * HOUR_MS });
-    const made = plan(state, POLICY, ROUTINE);
-    expect(stepsOf(made)).toEqual(['defrag 3a']);
-    expect(made.againMs).toBe(NOW_MS + 4 * HOUR_MS);
+    const result = plan(state, POLICY, ROUTINE);
+    expect(stepsOf(result)).toEqual(['defrag 3a']);
+    expect(result.againMs).toBe(NOW_MS + 4 * HOUR_MS);
     const all = plan(
       withDefrags(clusterOf(3), { '1a': NOW_MS - HOUR_MS, '2a': NOW_MS - HOUR_MS, '3a': NOW_MS - HOUR_MS }),
       POLICY,
@@ -133,7 +135,7 @@ describe('routine defragmentation', () => {
 
   test('never repeats a member in one round, even if the clock is set back', () => {
     const policy = { ...POLICY, cooldownMs: 0 };
-    expect(inShort(plan(withDefrags(clusterOf(3), { '2a': NOW_MS }), policy, { ...ROUTINE, since: NOW_MS - 1 }))).toBe('defrag 3a');
+    expect(actionText(plan(withDefrags(clusterOf(3), { '2a': NOW_MS }), policy, { ...ROUTINE, since: NOW_MS - 1 }))).toBe('defrag 3a');
     const request = { ...defragRequest(), since: NOW_MS + 24 * HOUR_MS };
     const state = withDefrags(clusterOf(3), { '1a': NOW_MS - 1000, '2a': NOW_MS - 2000, '3a': NOW_MS - 25 * HOUR_MS });
     expect(stepsOf(plan(state, policy, request))).toEqual(['defrag 3a']);
@@ -141,10 +143,10 @@ describe('routine defragmentation', () => {
 
   test('waits while any member is compacting, even a learner', () => {
     const state = clusterOf(4, { each: (number) => (number === 4 ? { voter: false, compacting: true } : {}) });
-    const made = plan(state, POLICY, ROUTINE);
-    expect(inShort(made)).toBe('await 4a');
-    expect(made.refusals[0]).toMatchObject({ rule: 'compacting' });
-    expect(stepsOf(made).slice(0, 2)).toEqual(['await 4a', 'defrag 2a']);
+    const result = plan(state, POLICY, ROUTINE);
+    expect(actionText(result)).toBe('await 4a');
+    expect(result.refusals[0]).toMatchObject({ rule: 'compacting' });
+    expect(stepsOf(result).slice(0, 2)).toEqual(['await 4a', 'defrag 2a']);
     expect(plan(clusterOf(3, { each: () => ({ ...TIDY, compacting: true }) }), POLICY, ROUTINE).action).toBeUndefined();
   });
 
@@ -160,45 +162,45 @@ describe('a predicted pause', () => {
   test('above maxFreeze waits for the window, even near the quota', () => {
     const near = { ...long, quota: { bytes: 9100 * MIB, source: 'status' } } as const;
     for (const sizes of [long, near]) {
-      const made = plan(clusterOf(3, { each: () => sizes, window: CLOSED }), POLICY, ROUTINE);
-      expect(made).toMatchObject({ action: undefined, complete: false, againMs: CLOSED.nextMs });
-      expect(rulesOf(made)[0]).toBe('freeze-too-long');
-      expect(inShort(plan(clusterOf(3, { each: () => sizes, window: OPEN }), POLICY, ROUTINE))).toBe('defrag 2a');
+      const result = plan(clusterOf(3, { each: () => sizes, window: CLOSED }), POLICY, ROUTINE);
+      expect(result).toMatchObject({ action: undefined, complete: false, againMs: CLOSED.nextMs });
+      expect(rulesOf(result)[0]).toBe('freeze-too-long');
+      expect(actionText(plan(clusterOf(3, { each: () => sizes, window: OPEN }), POLICY, ROUTINE))).toBe('defrag 2a');
       expect(verdictOf(plan(clusterOf(3, { each: () => sizes, window: OPEN }), POLICY, ROUTINE), 'freeze-too-long')).toBe('overridden');
     }
   });
 
   test('may be exactly maxFreeze', () => {
     const state = clusterOf(3, { each: () => ({ dbSizeInUse: 200 * MIB, rate: { bytesPerSecond: 10 * MIB, learned: true } }) });
-    expect(inShort(plan(state, { ...POLICY, maxFreezeMs: 20_012 }, ROUTINE))).toBe('defrag 2a');
-    expect(inShort(plan(state, { ...POLICY, maxFreezeMs: 20_011 }, ROUTINE))).toBeUndefined();
+    expect(actionText(plan(state, { ...POLICY, maxFreezeMs: 20_012 }, ROUTINE))).toBe('defrag 2a');
+    expect(actionText(plan(state, { ...POLICY, maxFreezeMs: 20_011 }, ROUTINE))).toBeUndefined();
   });
 
   test('above maxFreeze is refused without a window, with a hint', () => {
     const state = clusterOf(3, { each: () => long, window: { configured: false, open: false, nextMs: undefined } });
-    const made = plan(state, POLICY, ROUTINE);
-    expect(made).toMatchObject({ action: undefined, complete: false, againMs: undefined });
-    expect(made.refusals[0]).toMatchObject({ rule: 'freeze-too-long', hint: expect.stringContaining('maintenance.window') });
+    const result = plan(state, POLICY, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: false, againMs: undefined });
+    expect(result.refusals[0]).toMatchObject({ rule: 'freeze-too-long', hint: expect.stringContaining('maintenance.window') });
     expect(rulesOf(plan(state, POLICY, defragRequest()))).toEqual(['freeze-too-long']);
-    expect(inShort(plan(state, POLICY, defragRequest({ yes: true })))).toBe('defrag 2a');
+    expect(actionText(plan(state, POLICY, defragRequest({ yes: true })))).toBe('defrag 2a');
   });
 
   test("depends on the member's speed, and the message shows whether that is an estimate", () => {
     const state = clusterOf(3, { each: (number) => ({ rate: { bytesPerSecond: number === 3 ? 200e6 : 10e6, learned: number === 2 } }) });
-    const made = plan(state, POLICY, ROUTINE);
-    expect(inShort(made)).toBe('defrag 3a');
-    expect(made.refusals[0]?.message).toContain('at a typical speed');
-    expect(made.refusals[1]?.message).toContain('at its measured speed');
+    const result = plan(state, POLICY, ROUTINE);
+    expect(actionText(result)).toBe('defrag 3a');
+    expect(result.refusals[0]?.message).toContain('at a typical speed');
+    expect(result.refusals[1]?.message).toContain('at its measured speed');
   });
 
   test('waits for the window in routine rounds, but not with --yes or near the quota', () => {
-    const made = plan(clusterOf(3, { window: CLOSED }), POLICY, ROUTINE);
-    expect(made).toMatchObject({ action: undefined, complete: false, againMs: CLOSED.nextMs });
-    expect(rulesOf(made)).toEqual(['outside-window']);
-    expect(inShort(plan(clusterOf(3, { window: OPEN }), POLICY, ROUTINE))).toBe('defrag 2a');
+    const result = plan(clusterOf(3, { window: CLOSED }), POLICY, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: false, againMs: CLOSED.nextMs });
+    expect(rulesOf(result)).toEqual(['outside-window']);
+    expect(actionText(plan(clusterOf(3, { window: OPEN }), POLICY, ROUTINE))).toBe('defrag 2a');
     expect(rulesOf(plan(clusterOf(3, { window: CLOSED }), POLICY, defragRequest()))).toEqual(['outside-window']);
-    expect(inShort(plan(clusterOf(3, { window: CLOSED }), POLICY, defragRequest({ yes: true })))).toBe('defrag 2a');
-    expect(inShort(plan(clusterOf(3, { window: CLOSED, each: () => NEAR_QUOTA }), POLICY, ROUTINE))).toBe('defrag 2a');
+    expect(actionText(plan(clusterOf(3, { window: CLOSED }), POLICY, defragRequest({ yes: true })))).toBe('defrag 2a');
+    expect(actionText(plan(clusterOf(3, { window: CLOSED, each: () => NEAR_QUOTA }), POLICY, ROUTINE))).toBe('defrag 2a');
   });
 });
 
@@ -220,7 +222,7 @@ describe('the leader', () => {
 
   test('transfers leadership to the most up-to-date voter', () => {
     expect(
-      inShort(
+      actionText(
         plan(
           onlyLeader((number) => ({ raftAppliedIndex: 990n + BigInt(number) })),
           POLICY,
@@ -229,7 +231,7 @@ describe('the leader', () => {
       ),
     ).toBe('move 1a>3a');
     expect(
-      inShort(
+      actionText(
         plan(
           onlyLeader((number) => ({ raftAppliedIndex: 990n - BigInt(number) })),
           POLICY,
@@ -242,20 +244,20 @@ describe('the leader', () => {
   test('prefers a successor that needs no defragmentation itself', () => {
     // m2 crosses a threshold, but it was defragmented an hour ago.
     const state = withDefrags(clusterOf(3, { each: (number) => (number === 3 ? TIDY : {}) }), { '2a': NOW_MS - HOUR_MS });
-    expect(inShort(plan(state, POLICY, ROUTINE))).toBe('move 1a>3a');
+    expect(actionText(plan(state, POLICY, ROUTINE))).toBe('move 1a>3a');
     const none = withDefrags(clusterOf(3), { '2a': NOW_MS - HOUR_MS, '3a': NOW_MS - HOUR_MS });
-    expect(inShort(plan(none, POLICY, ROUTINE))).toBe('move 1a>2a');
+    expect(actionText(plan(none, POLICY, ROUTINE))).toBe('move 1a>2a');
   });
 
   test('is not defragmented if no other voter is fast enough to take over', () => {
-    const made = plan(
+    const result = plan(
       onlyLeader((number) => ({ readMs: number === 1 ? 2 : 1001 })),
       POLICY,
       ROUTINE,
     );
-    expect(made).toMatchObject({ action: undefined, complete: false });
-    expect(reasonsOf(made)[0]).toMatchObject({ rule: 'leader-stays', member: 'm1' });
-    expect(verdictOf(made, 'leader-stays')).toBe('refused');
+    expect(result).toMatchObject({ action: undefined, complete: false });
+    expect(reasonsOf(result)[0]).toMatchObject({ rule: 'leader-stays', member: 'm1' });
+    expect(verdictOf(result, 'leader-stays')).toBe('refused');
   });
 
   test('transfers leadership again if it regains leadership before its defragmentation', () => {
@@ -283,10 +285,10 @@ describe('manual defragmentation', () => {
 
   test('refuses an unknown member or a learner before the first step', () => {
     const state = clusterOf(4, { each: (number) => ({ voter: number !== 4 }) });
-    const made = plan(state, POLICY, defragRequest({ members: ['beef', '4a', '2a', 'beef'] }));
-    expect(made).toMatchObject({ action: undefined, complete: false });
-    expect(made.refusals.map(({ rule }) => rule)).toEqual(['learner', 'unknown-member']);
-    expect(made.refusals[1]?.hint).toBe('the members are m1, m2, m3, m4');
+    const result = plan(state, POLICY, defragRequest({ members: ['beef', '4a', '2a', 'beef'] }));
+    expect(result).toMatchObject({ action: undefined, complete: false });
+    expect(result.refusals.map(({ rule }) => rule)).toEqual(['learner', 'unknown-member']);
+    expect(result.refusals[1]?.hint).toBe('the members are m1, m2, m3, m4');
   });
 
   test('without --all and --member obeys thresholds and cooldown', () => {

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { brokenLaws } from '../../../test/support/planner-laws.ts';
-import { carriedOut, policies, states, surprised, surprises, requests } from '../../../test/support/planner-worlds.ts';
-import { inShort } from '../../../test/support/planner.ts';
+import { violatedInvariants } from '../../../test/support/planner-laws.ts';
+import { applyAction, policies, states, applyEvent, externalEvents, requests } from '../../../test/support/planner-worlds.ts';
+import { actionText } from '../../../test/support/planner.ts';
 import { plan } from './plan.ts';
 
 // By default, every run checks the same few cases. PLANNER_RUNS=100000 checks more, and different ones each time.
@@ -14,17 +14,17 @@ describe('for random clusters', () => {
     const seen = new Map<string, number>();
     fc.assert(
       fc.property(states, policies, requests, (state, policy, request) => {
-        const made = plan(state, policy, request);
-        seen.set(made.action?.kind ?? 'nothing', (seen.get(made.action?.kind ?? 'nothing') ?? 0) + 1);
-        if (made.action === undefined) {
-          expect(made.refusals).not.toEqual([]);
-          expect(made.steps).toEqual([]);
+        const result = plan(state, policy, request);
+        seen.set(result.action?.kind ?? 'nothing', (seen.get(result.action?.kind ?? 'nothing') ?? 0) + 1);
+        if (result.action === undefined) {
+          expect(result.refusals).not.toEqual([]);
+          expect(result.steps).toEqual([]);
           return;
         }
-        expect(brokenLaws({ state, policy, request, action: made.action })).toEqual([]);
-        expect(made.complete).toBe(false);
-        expect(made.steps[0]?.action).toEqual(made.action);
-        expect(made.againMs ?? Infinity).toBeGreaterThan(state.nowMs);
+        expect(violatedInvariants({ state, policy, request, action: result.action })).toEqual([]);
+        expect(result.complete).toBe(false);
+        expect(result.steps[0]?.action).toEqual(result.action);
+        expect(result.againMs ?? Infinity).toBeGreaterThan(state.nowMs);
       }),
       RUNS,
     );
@@ -36,8 +36,8 @@ describe('for random clusters', () => {
   test('a plan is plain JSON, and does not depend on the order of members and alarms', () => {
     fc.assert(
       fc.property(states, policies, requests, (state, policy, request) => {
-        const made = plan(state, policy, request);
-        expect(JSON.parse(JSON.stringify(made))).toEqual(
+        const result = plan(state, policy, request);
+        expect(JSON.parse(JSON.stringify(result))).toEqual(
           JSON.parse(
             JSON.stringify(plan({ ...state, members: [...state.members].reverse(), alarms: [...state.alarms].reverse() }, policy, request)),
           ),
@@ -48,26 +48,26 @@ describe('for random clusters', () => {
   });
 
   test('every round terminates and violates no invariant, even if the cluster changes', () => {
-    const history = fc.array(fc.record({ surprise: surprises, which: fc.nat() }), { maxLength: 40 });
+    const history = fc.array(fc.record({ surprise: externalEvents, which: fc.nat() }), { maxLength: 40 });
     fc.assert(
-      fc.property(states, policies, requests, history, (start, policy, request, happenings) => {
+      fc.property(states, policies, requests, history, (start, policy, request, events) => {
         let state = start;
-        let troubles = 0;
+        let disruptions = 0;
         const done: string[] = [];
-        for (const { surprise, which } of [...happenings, ...CALM]) {
-          if (surprise !== 'none') troubles += 1;
-          state = surprised(surprise, which, state);
+        for (const { surprise, which } of [...events, ...QUIET_EVENTS]) {
+          if (surprise !== 'none') disruptions += 1;
+          state = applyEvent(surprise, which, state);
           const { action } = plan(state, policy, request);
           // The round has finished. Another one may start after the next event.
           if (action === undefined) continue;
-          done.push(inShort({ action })!);
-          expect([brokenLaws({ state, policy, request, action }), done.join(', ')]).toEqual([[], expect.anything()]);
-          state = carriedOut(action, state);
+          done.push(actionText({ action })!);
+          expect([violatedInvariants({ state, policy, request, action }), done.join(', ')]).toEqual([[], expect.anything()]);
+          state = applyAction(action, state);
         }
         expect(plan(state, policy, request).action, done.join(', ')).toBeUndefined();
         // The bound allows one defragmentation per member, a leadership transfer, a compaction, the alarms, and
         // repeated steps after each event.
-        expect(done.length, done.join(', ')).toBeLessThanOrEqual(2 * state.members.length + 6 + 4 * troubles);
+        expect(done.length, done.join(', ')).toBeLessThanOrEqual(2 * state.members.length + 6 + 4 * disruptions);
         expect(done.filter((each) => each.startsWith('defrag')).length, done.join(', ')).toBeLessThanOrEqual(state.members.length);
       }),
       { ...RUNS, numRuns: Math.ceil(RUNS.numRuns / 6) },
@@ -76,4 +76,4 @@ describe('for random clusters', () => {
 });
 
 /** Enough steps for any round, if no other events happen. */
-const CALM = Array.from({ length: 30 }, () => ({ surprise: 'none', which: 0 }) as const);
+const QUIET_EVENTS = Array.from({ length: 30 }, () => ({ surprise: 'none', which: 0 }) as const);

@@ -1,34 +1,34 @@
 /** Predicts how long a defragmentation blocks a member, from the speed of earlier ones. */
-import type { MemberState, Past, PastDefrag } from './types.ts';
+import type { MemberState, MaintenanceHistory, PastDefrag } from './types.ts';
 
 /**
  * The rate in bytes per second that is assumed before the first measurement. Users report 200 to 270 MB/s for 3.8 to 8
  * GB on good disks (gardener/etcd-backup-restore #1061).
  */
-const REPORTED_RATE = 200e6;
+const DEFAULT_RATE = 200e6;
 /**
  * At any size, etcd creates, syncs, renames and maps a file. Measured on 3.4.23 and 3.6.16, in
  * memory and on ext4: 3 to 8 ms for an empty database, and 12 to 20 ms for 1 MiB, of which the copy
  * takes 5.
  */
-const FIXED_MS = 12;
+const FIXED_OVERHEAD_MS = 12;
 /** A smaller copy measures the opening and syncing of a file, not the speed of copying. */
-export const TELLING_BYTES = 8 * 1024 * 1024;
+export const MIN_MEASURABLE_BYTES = 8 * 1024 * 1024;
 
 /** The median of this many rates is used. Other load on the host can change a single rate by half. */
-const REMEMBERED = 5;
+const MAX_STORED_RATES = 5;
 
 /** Returns the rates to store with this defragmentation, including those of earlier ones. */
-export function remembered(defrag: PastDefrag, before: PastDefrag | undefined): readonly number[] {
-  return [...(rateIn(defrag) === undefined ? [] : [rateIn(defrag)!]), ...ratesOf(before)].slice(0, REMEMBERED);
+export function ratesToStore(defrag: PastDefrag, before: PastDefrag | undefined): readonly number[] {
+  return [...(rateIn(defrag) === undefined ? [] : [rateIn(defrag)!]), ...ratesOf(before)].slice(0, MAX_STORED_RATES);
 }
 
 /** Uses the member's own defragmentations, then those of other members, then the default rate. */
-export function rateOf(past: Past, memberId: string): { bytesPerSecond: number; learned: boolean } {
+export function rateOf(past: MaintenanceHistory, memberId: string): { bytesPerSecond: number; learned: boolean } {
   const own = medianOf(ratesOf(past.defrags[memberId]));
   if (own !== undefined) return { bytesPerSecond: own, learned: true };
   const others = medianOf(Object.values(past.defrags).flatMap((each) => medianOf(ratesOf(each)) ?? []));
-  return others === undefined ? { bytesPerSecond: REPORTED_RATE, learned: false } : { bytesPerSecond: others, learned: true };
+  return others === undefined ? { bytesPerSecond: DEFAULT_RATE, learned: false } : { bytesPerSecond: others, learned: true };
 }
 
 function ratesOf(defrag: PastDefrag | undefined): readonly number[] {
@@ -41,11 +41,11 @@ function medianOf(rates: readonly number[]): number | undefined {
   return sorted[Math.floor((sorted.length - 1) / 2)];
 }
 
-export function predictedFreezeMs(member: Pick<MemberState, 'dbSizeInUse' | 'rate'>): number {
-  return Math.ceil(FIXED_MS + (member.dbSizeInUse / member.rate.bytesPerSecond) * 1000);
+export function predictedPauseMs(member: Pick<MemberState, 'dbSizeInUse' | 'rate'>): number {
+  return Math.ceil(FIXED_OVERHEAD_MS + (member.dbSizeInUse / member.rate.bytesPerSecond) * 1000);
 }
 
 function rateIn(defrag: PastDefrag | undefined): number | undefined {
-  if (defrag === undefined || defrag.inUseBytes < TELLING_BYTES || !(defrag.tookMs > FIXED_MS)) return undefined;
-  return (defrag.inUseBytes / (defrag.tookMs - FIXED_MS)) * 1000;
+  if (defrag === undefined || defrag.inUseBytes < MIN_MEASURABLE_BYTES || !(defrag.tookMs > FIXED_OVERHEAD_MS)) return undefined;
+  return (defrag.inUseBytes / (defrag.tookMs - FIXED_OVERHEAD_MS)) * 1000;
 }

@@ -14,7 +14,7 @@ import {
 } from '../../../test/support/planner.ts';
 import { NOW_MS } from '../../../test/support/plans.ts';
 import { plan } from './plan.ts';
-import { RULES, type ClusterState, type MemberState, type Past, type Policy, type Rule, type RoundRequest } from './types.ts';
+import { RULES, type ClusterState, type MemberState, type MaintenanceHistory, type Policy, type Rule, type RoundRequest } from './types.ts';
 
 type Case = readonly [state: ClusterState, request?: RoundRequest, policy?: Policy];
 
@@ -28,7 +28,7 @@ function last(changes: Partial<MemberState>): ClusterState {
   return clusterOf(3, { each: (number) => (number === 3 ? changes : {}) });
 }
 
-function past(changes: Partial<Past>): Partial<ClusterState> {
+function past(changes: Partial<MaintenanceHistory>): Partial<ClusterState> {
   return { past: { ...clusterOf(1).past, ...changes } };
 }
 
@@ -95,8 +95,8 @@ describe('every rule', () => {
 
   test.each(Object.keys(CASES) as (keyof typeof CASES)[])('%s refuses its case with a well-formed message', (rule) => {
     const [state, request = ROUTINE, policy = POLICY] = CASES[rule];
-    const made = plan(state, policy, request);
-    const refusal = made.refusals.find((each) => each.rule === rule);
+    const result = plan(state, policy, request);
+    const refusal = result.refusals.find((each) => each.rule === rule);
     expect(refusal?.message).toMatch(/^[a-zA-Z0-9#]/);
     expect(refusal?.message).not.toMatch(/undefined|NaN|Infinity|\[object/);
     expect(refusal?.message).not.toMatch(/\.$/);

@@ -33,7 +33,7 @@ export function isNearQuota(sizes: Sizes, { quotaShare }: QuotaLimit): boolean {
 export const ALMOST_FULL = 0.95;
 
 /** Whether defragmentation takes an almost full member out of danger, however few bytes it frees. */
-export function isRelieved(sizes: Sizes, policy: QuotaLimit): boolean {
+export function isRelievedByDefrag(sizes: Sizes, policy: QuotaLimit): boolean {
   return quotaShareOf(sizes) > ALMOST_FULL && !wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
 
@@ -41,7 +41,7 @@ export function isRelieved(sizes: Sizes, policy: QuotaLimit): boolean {
  * Whether the next write raises NOSPACE and defragmentation prevents that. A member that was down during recovery can
  * return in this state.
  */
-export function armsNext(sizes: Sizes, policy: QuotaLimit): boolean {
+export function isAboutToRaiseNoSpace(sizes: Sizes, policy: QuotaLimit): boolean {
   return quotaShareOf(sizes) >= 1 && !wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
 
@@ -50,7 +50,7 @@ export function wouldFill(bytes: number, sizes: Sizes, policy: QuotaLimit): bool
   return isNearQuota({ ...sizes, dbSize: bytes }, policy);
 }
 
-export function isTooFree(sizes: Sizes, { freeShare, minFree }: Pick<Policy, 'freeShare' | 'minFree'>): boolean {
+export function isFragmented(sizes: Sizes, { freeShare, minFree }: Pick<Policy, 'freeShare' | 'minFree'>): boolean {
   const free = freeBytes(sizes);
   return free >= minFree && free / sizes.dbSize >= freeShare;
 }
@@ -64,7 +64,7 @@ export function shareText(share: number): string {
  * Their quota may be smaller than the etcd default. But NOSPACE is active, so the largest file in the cluster has
  * reached it: recovery uses that size as the quota.
  */
-export function sizesInCure(member: MemberState, view: View): Sizes {
+export function sizesInRecovery(member: MemberState, view: View): Sizes {
   const sizes = sizesOf(member);
   return isQuotaKnown(member) ? sizes : { ...sizes, quotaBytes: largestFile(view) };
 }
@@ -96,7 +96,7 @@ export interface CrossedMember extends Sizes {
 }
 
 /** The daemon's cheap check between rounds. */
-export function crossed(
+export function crossedThresholds(
   members: readonly CrossedMember[],
   alarms: readonly AlarmState[],
   policy: Pick<Policy, 'quotaShare' | 'freeShare' | 'minFree' | 'minGain'>,
@@ -107,11 +107,11 @@ export function crossed(
     const { name, dbSize, voter } = member;
     const free = freeBytes(member);
     // etcd does not defragment learners, and a gain below minGain is worthwhile only if it prevents NOSPACE.
-    if (!voter || (free < policy.minGain && !armsNext(member, policy))) continue;
+    if (!voter || (free < policy.minGain && !isAboutToRaiseNoSpace(member, policy))) continue;
     if (isNearQuota(member, policy)) {
       const message = `${name} uses ${shareText(quotaShareOf(member))} of its quota, and defragmentation would free ${formatBytes(free)}`;
       found.push({ what: 'near-quota', member: name, message });
-    } else if (isTooFree(member, policy)) {
+    } else if (isFragmented(member, policy)) {
       found.push({
         what: 'too-free',
         member: name,

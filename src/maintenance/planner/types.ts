@@ -91,7 +91,7 @@ export interface PastCompaction {
 }
 
 /** Earlier maintenance of the cluster, by any process (src/maintenance/record). */
-export interface Past {
+export interface MaintenanceHistory {
   readonly compaction: PastCompaction | undefined;
   readonly defrags: Readonly<Record<string, PastDefrag>>;
   /** When NOSPACE was last disarmed. Alarms of removed members do not count. */
@@ -138,7 +138,7 @@ export interface ClusterState {
     readonly detail: string | undefined;
     readonly elected: boolean;
   };
-  readonly past: Past;
+  readonly past: MaintenanceHistory;
   /** Live keys, counted only while NOSPACE is active. If `whole` is false, the count is incomplete. */
   readonly live?:
     | {

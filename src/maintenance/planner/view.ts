@@ -20,7 +20,7 @@ export interface View {
   readonly noSpace: readonly AlarmState[];
   readonly orphans: readonly AlarmState[];
   /** The round recovers from NOSPACE. The cluster rejects writes until then, so no step waits. */
-  readonly cures: boolean;
+  readonly recovering: boolean;
   /** Recovery continues although a member is down, because an operator has confirmed it or the daemon is allowed to. */
   readonly degraded: boolean;
 }
@@ -29,12 +29,12 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
   const members = [...state.members].sort(byId);
   const voters = members.filter(({ voter }) => voter);
   const up = voters.filter(({ reachable }) => reachable);
-  const named = new Set(up.map(({ leader }) => leader));
+  const reportedLeaders = new Set(up.map(({ leader }) => leader));
   const alarms = state.alarms.filter(({ type }) => type === 'NOSPACE').sort((a, b) => byId({ id: a.memberId }, { id: b.memberId }));
   // Disarming ID 0 would disarm the alarms of all members, so it never counts as an orphan.
-  const orphans = alarms.filter(({ memberId }) => !isNobody(memberId) && !members.some(({ id }) => id === memberId));
+  const orphans = alarms.filter(({ memberId }) => !isZeroId(memberId) && !members.some(({ id }) => id === memberId));
   const noSpace = alarms.filter((alarm) => !orphans.includes(alarm));
-  const cures = isCure(request) && noSpace.length > 0;
+  const recovering = isRecoveryRequest(request) && noSpace.length > 0;
   const down = voters.filter(({ reachable }) => !reachable);
   const quorum = majority(voters.length);
   return {
@@ -46,13 +46,13 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
     up,
     down,
     quorum,
-    leader: named.size === 1 ? voters.find(({ id }) => named.has(id)) : undefined,
+    leader: reportedLeaders.size === 1 ? voters.find(({ id }) => reportedLeaders.has(id)) : undefined,
     noSpace,
     orphans,
-    cures,
+    recovering,
     // The daemon continues without a single member that is certainly not running (gates-without.ts).
     degraded:
-      cures &&
+      recovering &&
       (request.kind === 'defrag'
         ? request.degraded && request.yes
         : down.length === 1 && down.every(({ stopped, neverStarted }) => stopped && !neverStarted) && up.length >= quorum),
@@ -60,7 +60,7 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
 }
 
 /** Whether this request means the full recovery under NOSPACE. */
-export function isCure(request: RoundRequest): boolean {
+export function isRecoveryRequest(request: RoundRequest): boolean {
   return request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all' && !request.worthwhile);
 }
 
@@ -83,11 +83,11 @@ export function whyDegraded({ request }: Pick<View, 'request'>): string {
 }
 
 /** Only metrics distinguish a member that is being defragmented from one that hangs forever. */
-export function mayBeFrozen({ silent, gauges }: MemberState): boolean {
+export function mayBeDefragmenting({ silent, gauges }: MemberState): boolean {
   return silent && gauges?.defragInflight !== false;
 }
 
-export function isNobody(memberId: string): boolean {
+export function isZeroId(memberId: string): boolean {
   return /^0*$/.test(memberId);
 }
 
@@ -97,7 +97,7 @@ export function isStreaming({ gauges }: Pick<MemberState, 'gauges'>): boolean {
 
 /** Counts the raft entries that another member has and this member has not applied. */
 export function lagOf({ raftAppliedIndex }: MemberState, { members }: Pick<View, 'members'>): bigint {
-  const newest = members.reduce((most, { reachable, raftIndex }) => (reachable && raftIndex > most ? raftIndex : most), raftAppliedIndex);
+  const newest = members.reduce((max, { reachable, raftIndex }) => (reachable && raftIndex > max ? raftIndex : max), raftAppliedIndex);
   return newest - raftAppliedIndex;
 }
 
@@ -117,14 +117,14 @@ export function wasInRound(atMs: number | undefined, { request }: Pick<View, 're
   return atMs !== undefined && atMs >= request.since;
 }
 
-const LATELY_MS = 3_600_000;
+const CLOCK_SETBACK_WINDOW_MS = 3_600_000;
 
 /**
  * If the clock was set back during the round, everything from the last hour counts as done in this round. Leaving a
  * step to the next round does less harm than running it twice.
  */
 export function withClockSetBack(request: RoundRequest, { nowMs }: Pick<ClusterState, 'nowMs'>): RoundRequest {
-  return nowMs < request.since ? { ...request, since: nowMs - LATELY_MS } : request;
+  return nowMs < request.since ? { ...request, since: nowMs - CLOCK_SETBACK_WINDOW_MS } : request;
 }
 
 /**

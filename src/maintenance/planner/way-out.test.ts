@@ -4,7 +4,7 @@ import { clusterOf, fullCluster, MIB, POLICY, ROUTINE, TIDY } from '../../../tes
 import { policies, requests, states } from '../../../test/support/planner-worlds.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState } from './types.ts';
-import { type HandWork, refusalsOf, wayOutOfNoSpace } from './way-out.ts';
+import { type ManualWork, refusalsOf, recoveryAdviceOf } from './way-out.ts';
 
 const STOPPED: Partial<MemberState> = {
   reachable: false,
@@ -14,38 +14,38 @@ const STOPPED: Partial<MemberState> = {
   gauges: undefined,
   error: 'refused',
 };
-const CURE: HandWork = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true };
+const RECOVERY: ManualWork = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true };
 
 describe('the command that clears NOSPACE', () => {
-  const wordsFor = (state: ClusterState): string => {
-    const way = wayOutOfNoSpace(state, POLICY);
-    return way.kind === 'command' ? way.words.join(' ') : way.kind === 'decision' ? way.decision : way.kind;
+  const adviceFor = (state: ClusterState): string => {
+    const advice = recoveryAdviceOf(state, POLICY);
+    return advice.kind === 'command' ? advice.args.join(' ') : advice.kind === 'decision' ? advice.decision : advice.kind;
   };
 
   test('also works while a daemon is running, and has --degraded only if a member is down', () => {
-    expect(wordsFor(clusterOf(3))).toBe('not-armed');
-    expect(wordsFor(fullCluster(3))).toBe('defrag --all --yes --no-coordinate');
+    expect(adviceFor(clusterOf(3))).toBe('not-armed');
+    expect(adviceFor(fullCluster(3))).toBe('defrag --all --yes --no-coordinate');
     const one = fullCluster(3, { each: (number) => (number === 3 ? STOPPED : {}) });
-    expect(wordsFor(one)).toBe('defrag --all --yes --degraded --no-coordinate');
-    expect(refusalsOf(CURE, one, POLICY)).toMatchObject([{ rule: 'member-down', member: 'm3' }]);
-    expect(wordsFor(fullCluster(3, { alarms: [{ type: 'NOSPACE', memberId: 'dead' }] }))).toBe('disarm --yes --no-coordinate');
+    expect(adviceFor(one)).toBe('defrag --all --yes --degraded --no-coordinate');
+    expect(refusalsOf(RECOVERY, one, POLICY)).toMatchObject([{ rule: 'member-down', member: 'm3' }]);
+    expect(adviceFor(fullCluster(3, { alarms: [{ type: 'NOSPACE', memberId: 'dead' }] }))).toBe('disarm --yes --no-coordinate');
   });
 
   test('is not printed if samples show that live keys fill the quota, but the daemon still tries it', () => {
     const live = { keys: 900_000, bytes: 64 * MIB, whole: false };
     const full = fullCluster(3, { live: { ...live, estimatedBytes: 1900 * MIB } });
-    expect(wordsFor(full)).toBe('space');
-    expect(wayOutOfNoSpace(full, POLICY)).toMatchObject({ refusals: [{ message: expect.stringContaining('about 1.86 GiB') as string }] });
+    expect(adviceFor(full)).toBe('space');
+    expect(recoveryAdviceOf(full, POLICY)).toMatchObject({ refusals: [{ message: expect.stringContaining('about 1.86 GiB') as string }] });
     expect(plan(full, POLICY, ROUTINE).action).toBeDefined();
-    expect(wordsFor(fullCluster(3, { live: { ...live, estimatedBytes: 100 * MIB } }))).toBe('defrag --all --yes --no-coordinate');
+    expect(adviceFor(fullCluster(3, { live: { ...live, estimatedBytes: 100 * MIB } }))).toBe('defrag --all --yes --no-coordinate');
   });
 
   test('does not exist while an operator must decide something', () => {
-    expect(wordsFor(fullCluster(3, { live: { keys: 9, bytes: 1900 * MIB, whole: true } }))).toBe('space');
-    expect(wordsFor(fullCluster(3, { each: (number) => (number > 1 ? STOPPED : { leader: '', readMs: undefined }) }))).toBe('members');
-    expect(wordsFor(fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }))).toBe('data');
-    expect(wordsFor(fullCluster(3, { each: () => ({ version: '3.5.3' }) }))).toBe('release');
-    expect(wordsFor(fullCluster(3, { each: (number) => ({ ...TIDY, leader: number === 3 ? '3a' : '1a' }) }))).toBe('wait');
+    expect(adviceFor(fullCluster(3, { live: { keys: 9, bytes: 1900 * MIB, whole: true } }))).toBe('space');
+    expect(adviceFor(fullCluster(3, { each: (number) => (number > 1 ? STOPPED : { leader: '', readMs: undefined }) }))).toBe('members');
+    expect(adviceFor(fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }))).toBe('data');
+    expect(adviceFor(fullCluster(3, { each: () => ({ version: '3.5.3' }) }))).toBe('release');
+    expect(adviceFor(fullCluster(3, { each: (number) => ({ ...TIDY, leader: number === 3 ? '3a' : '1a' }) }))).toBe('wait');
   });
 });
 
@@ -55,8 +55,8 @@ test('no hint suggests a maintenance command that would also be refused', () => 
     fc.property(states, policies, requests, (state, policy, request) => {
       for (const { hint = '' } of [...plan(state, policy, request).refusals, ...plan(state, policy, ROUTINE).refusals])
         for (const [, line = ''] of hint.matchAll(/`etcd-warden (defrag[^`]*)`/g)) {
-          const words = line.split(' ');
-          const work: HandWork = { ...CURE, worthwhile: !words.includes('--all'), degraded: words.includes('--degraded') };
+          const args = line.split(' ');
+          const work: ManualWork = { ...RECOVERY, worthwhile: !args.includes('--all'), degraded: args.includes('--degraded') };
           expect([hint, refusalsOf(work, state, policy)]).toEqual([hint, []]);
           named += 1;
         }

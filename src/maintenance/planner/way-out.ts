@@ -3,14 +3,14 @@
  * that no suggested command is refused.
  */
 import { command } from '../../quote.ts';
-import type { ByHand, Check } from './check.ts';
-import { decided } from './decide.ts';
+import type { ManualCommands, Check } from './check.ts';
+import { draftPlan } from './decide.ts';
 import { probablyFullOfLiveData } from './live-data.ts';
 import type { ClusterState, Policy, Refusal, Rule, Work } from './types.ts';
-import { isNobody, viewOf } from './view.ts';
+import { isZeroId, viewOf } from './view.ts';
 
 /** What an operator must resolve before any command can clear NOSPACE. */
-export type Decision =
+export type OperatorDecision =
   /** Delete keys, or raise the quota. */
   | 'space'
   /** Promote or remove a learner: it is too full, and etcd does not defragment learners. */
@@ -26,40 +26,40 @@ export type Decision =
   /** The obstacle clears automatically: check again in a minute. */
   | 'wait';
 
-export type WayOut =
+export type RecoveryAdvice =
   | { readonly kind: 'not-armed' }
   | {
       readonly kind: 'command';
       /** The arguments after `etcd-warden`. */
-      readonly words: readonly string[];
+      readonly args: readonly string[];
       /** A member is down, so each defragmentation may briefly pause the whole cluster. */
       readonly degraded: boolean;
     }
-  | { readonly kind: 'decision'; readonly decision: Decision; readonly refusals: readonly Refusal[] };
+  | { readonly kind: 'decision'; readonly decision: OperatorDecision; readonly refusals: readonly Refusal[] };
 
-export type HandWork = Exclude<Work, { readonly kind: 'routine' }>;
+export type ManualWork = Exclude<Work, { readonly kind: 'routine' }>;
 
-export const CURE = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies HandWork;
+export const RECOVERY = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies ManualWork;
 
 /**
  * Returns the command that would clear NOSPACE now, or what an operator must decide first. The daemon may also act
  * automatically, in which case the plan of a `routine` round has an action.
  */
-export function wayOutOfNoSpace(state: ClusterState, policy: Policy): WayOut {
+export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryAdvice {
   const armed = state.alarms.filter(({ type }) => type === 'NOSPACE');
   if (armed.length === 0) return { kind: 'not-armed' };
-  const isOrphan = (id: string): boolean => !isNobody(id) && !state.members.some((member) => member.id === id);
-  const works: readonly HandWork[] = armed.every(({ memberId }) => isOrphan(memberId))
+  const isOrphan = (id: string): boolean => !isZeroId(id) && !state.members.some((member) => member.id === id);
+  const works: readonly ManualWork[] = armed.every(({ memberId }) => isOrphan(memberId))
     ? [{ kind: 'disarm', yes: true }]
-    : [CURE, { ...CURE, degraded: true }];
+    : [RECOVERY, { ...RECOVERY, degraded: true }];
   const found = works.find((work) => refusalsOf(work, state, policy).length === 0);
   const full = found?.kind === 'defrag' ? probablyFullOfLiveData(viewOf(state, policy, { ...found, since: state.nowMs })) : undefined;
-  if (full !== undefined) return { kind: 'decision', decision: 'space', refusals: [told(full, NO_COMMAND)] };
-  if (found !== undefined) return { kind: 'command', words: wordsOf(found, state), degraded: found.kind === 'defrag' && found.degraded };
+  if (full !== undefined) return { kind: 'decision', decision: 'space', refusals: [refusalOf(full, NO_COMMAND)] };
+  if (found !== undefined) return { kind: 'command', args: argsOf(found, state), degraded: found.kind === 'defrag' && found.degraded };
   const refusals = refusalsOf(works[0]!, state, policy);
   const isOfLearner = ({ member }: Refusal): boolean => state.members.some(({ name, voter }) => name === member && !voter);
   const decision = decisionOf(refusals);
-  const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE.includes(rule)).every(isOfLearner);
+  const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE_RULES.includes(rule)).every(isOfLearner);
   return { kind: 'decision', decision: isLearnerFull ? 'learner' : decision, refusals };
 }
 
@@ -67,20 +67,20 @@ export function wayOutOfNoSpace(state: ClusterState, policy: Policy): WayOut {
  * Returns why a manual command with --yes and no other flags would be refused now. The result is empty if the command
  * would do its work or has nothing to do.
  */
-export function refusalsOf(work: HandWork, state: ClusterState, policy: Policy): readonly Refusal[] {
-  const { refusals, action, complete, cannotEndNospace } = asked(work, state, policy);
+export function refusalsOf(work: ManualWork, state: ClusterState, policy: Policy): readonly Refusal[] {
+  const { refusals, action, complete, cannotEndNospace } = planManualWork(work, state, policy);
   if ((action !== undefined || complete) && cannotEndNospace !== true) return [];
   // The hints of a refused command must not suggest the same command again.
-  return refusals.map((check) => told(check, NO_COMMAND));
+  return refusals.map((check) => refusalOf(check, NO_COMMAND));
 }
 
 /** Whether a manual command would change anything now. */
-export function hasEffect(work: HandWork, state: ClusterState, policy: Policy): boolean {
-  return asked(work, state, policy).action !== undefined && refusalsOf(work, state, policy).length === 0;
+export function hasEffect(work: ManualWork, state: ClusterState, policy: Policy): boolean {
+  return planManualWork(work, state, policy).action !== undefined && refusalsOf(work, state, policy).length === 0;
 }
 
 /** Returns the arguments after `etcd-warden`. Under NOSPACE etcd grants no lock, so only --no-coordinate always works. */
-export function wordsOf(work: HandWork, { alarms, members: all }: Pick<ClusterState, 'alarms' | 'members'>): readonly string[] {
+export function argsOf(work: ManualWork, { alarms, members: all }: Pick<ClusterState, 'alarms' | 'members'>): readonly string[] {
   const nameOf = (id: string): string => {
     const { name = id } = all.find((member) => member.id === id) ?? {};
     return all.filter((member) => member.name === name).length === 1 ? name : id;
@@ -101,52 +101,52 @@ export function wordsOf(work: HandWork, { alarms, members: all }: Pick<ClusterSt
   ];
 }
 
-const NO_COMMAND: ByHand = { all: undefined, due: undefined };
+const NO_COMMAND: ManualCommands = { all: undefined, due: undefined };
 
 /** Provides the commands for hints. Each command is planned only when a hint needs it. */
-export function waysByHand(state: ClusterState, policy: Policy): ByHand {
+export function manualCommandsOf(state: ClusterState, policy: Policy): ManualCommands {
   const isArmed = state.alarms.some(({ type }) => type === 'NOSPACE');
-  const first = (works: readonly HandWork[]): string | undefined => {
+  const first = (works: readonly ManualWork[]): string | undefined => {
     const found = works.find((work) => hasEffect(work, state, policy));
-    return found && `\`${command('etcd-warden', ...wordsOf(found, state))}\``;
+    return found && `\`${command('etcd-warden', ...argsOf(found, state))}\``;
   };
   let all: { readonly text: string | undefined } | undefined;
   let due: typeof all;
   return {
     get all() {
-      all ??= { text: first(isArmed ? [CURE, { ...CURE, degraded: true }] : [CURE]) };
+      all ??= { text: first(isArmed ? [RECOVERY, { ...RECOVERY, degraded: true }] : [RECOVERY]) };
       return all.text;
     },
     get due() {
-      due ??= { text: first([{ ...CURE, worthwhile: true }]) };
+      due ??= { text: first([{ ...RECOVERY, worthwhile: true }]) };
       return due.text;
     },
   };
 }
 
-export function told({ rule, member, message, hint }: Check, byHand: ByHand): Refusal {
-  const text = typeof hint === 'function' ? hint(byHand) : hint;
+export function refusalOf({ rule, member, message, hint }: Check, commands: ManualCommands): Refusal {
+  const text = typeof hint === 'function' ? hint(commands) : hint;
   return { rule, member, message, ...(text === undefined ? {} : { hint: text }) };
 }
 
 /** Plans as a new command would: it ignores configured limits and holds no lock. */
-function asked(work: HandWork, state: ClusterState, policy: Policy): ReturnType<typeof decided> {
+function planManualWork(work: ManualWork, state: ClusterState, policy: Policy): ReturnType<typeof draftPlan> {
   const nowMs = state.nowMs + 1;
   const binding = { emergencyKeep: false, allowSingleMember: false, settle: false };
   const lock = { state: 'without', detail: undefined, elected: false } as const;
-  return decided({ ...state, nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
+  return draftPlan({ ...state, nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
 }
 
-const SPACE: readonly Rule[] = ['live-data', 'above-threshold', 'nothing-to-gain', 'not-armed'];
-const DECISIONS: readonly (readonly [Decision, readonly Rule[]])[] = [
+const SPACE_RULES: readonly Rule[] = ['live-data', 'above-threshold', 'nothing-to-gain', 'not-armed'];
+const DECISIONS: readonly (readonly [OperatorDecision, readonly Rule[]])[] = [
   ['data', ['corrupt-alarm', 'members-disagree']],
   ['members', ['no-quorum', 'member-down', 'learner-catching-up', 'leader-stays', 'quorum-at-risk', 'single-member', 'member-slow']],
-  ['space', SPACE],
+  ['space', SPACE_RULES],
   ['release', ['version-hazard', 'version-unchecked']],
   ['program', ['foreign-snapshot']],
 ];
 
 /** Returns the most serious decision among the refusals. */
-function decisionOf(refusals: readonly Refusal[]): Decision {
+function decisionOf(refusals: readonly Refusal[]): OperatorDecision {
   return DECISIONS.find(([, rules]) => refusals.some(({ rule }) => rules.includes(rule)))?.[0] ?? 'wait';
 }

@@ -10,43 +10,43 @@
  */
 import { asError } from '../../errors.ts';
 import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/shape.ts';
-import type { Past, PastCompaction, PastDefrag } from '../planner/types.ts';
+import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
 
 /** Records with a higher schema version are never overwritten. */
 const RECORD_SCHEMA = 1;
 /** Each member takes a few hundred bytes. */
-export const LONGEST_RECORD = 16 * 1024;
-const LAST_DATE_MS = 8.64e15;
+export const MAX_RECORD_BYTES = 16 * 1024;
+const MAX_DATE_MS = 8.64e15;
 
-const amount: Reader<number> = (value, path) => {
-  if (typeof value === 'number' && value >= 0 && value <= LAST_DATE_MS) return value;
+const nonNegative: Reader<number> = (value, path) => {
+  if (typeof value === 'number' && value >= 0 && value <= MAX_DATE_MS) return value;
   throw invalid(path, 'a non-negative number', value);
 };
 const rate: Reader<number> = (value, path) => {
-  if (amount(value, path) > 0) return value as number;
+  if (nonNegative(value, path) > 0) return value as number;
   throw invalid(path, 'more than 0', value);
 };
-const words: Reader<string> = (value, path) => {
+const anyString: Reader<string> = (value, path) => {
   if (typeof value === 'string') return value;
   throw invalid(path, 'a string', value);
 };
 
 const readDefrag = record<PastDefrag>({
-  atMs: amount,
-  tookMs: amount,
-  beforeBytes: amount,
-  afterBytes: amount,
-  inUseBytes: amount,
+  atMs: nonNegative,
+  tookMs: nonNegative,
+  beforeBytes: nonNegative,
+  afterBytes: nonNegative,
+  inUseBytes: nonNegative,
   revision: optional(decimal),
   compactRevision: optional(decimal),
   rates: optional(list(rate, 100)),
 });
 
-const readRecord = record<Past & { readonly clusterId: string | undefined }>({
+const readRecord = record<MaintenanceHistory & { readonly clusterId: string | undefined }>({
   clusterId: optional(hexId),
   compaction: optional(
     record<PastCompaction>({
-      atMs: amount,
+      atMs: nonNegative,
       revision: (value, path) => BigInt(decimal(value, path)),
       // Written only if it is true.
       newest: optional(() => true),
@@ -56,25 +56,27 @@ const readRecord = record<Past & { readonly clusterId: string | undefined }>({
     if (typeof value !== 'object' || value === null) throw invalid(path, 'an object', value);
     return Object.fromEntries(Object.entries(value).map(([id, defrag]) => [hexId(id, path), readDefrag(defrag, `${path}.${id}`)]));
   },
-  disarmedMs: optional(amount),
-  failure: optional(record<NonNullable<Past['failure']>>({ atMs: amount, count: integer, rule: words, reason: words })),
-  ended: optional(record<NonNullable<Past['ended']>>({ atMs: amount, member: hexId })),
+  disarmedMs: optional(nonNegative),
+  failure: optional(
+    record<NonNullable<MaintenanceHistory['failure']>>({ atMs: nonNegative, count: integer, rule: anyString, reason: anyString }),
+  ),
+  ended: optional(record<NonNullable<MaintenanceHistory['ended']>>({ atMs: nonNegative, member: hexId })),
 });
 
 /** @param clusterId the cluster ID in hex */
-export function encodeRecord({ compaction, ...past }: Past, clusterId?: string): string {
+export function encodeRecord({ compaction, ...past }: MaintenanceHistory, clusterId?: string): string {
   const decimals = compaction && { ...compaction, revision: String(compaction.revision) };
   return JSON.stringify({ schema: RECORD_SCHEMA, clusterId, compaction: decimals, ...past });
 }
 
 export type DecodedRecord =
-  | { readonly past: Past; readonly clusterId: string | undefined }
+  | { readonly past: MaintenanceHistory; readonly clusterId: string | undefined }
   /** Why the text is not a valid record. `newer`: a later version wrote it, so it must not be overwritten. */
   | { readonly reason: string; readonly newer: boolean };
 
 /** Damaged records are ignored. That is safe: maintenance then runs once more than necessary. */
 export function decodeRecord(text: string): DecodedRecord {
-  if (text.length > LONGEST_RECORD) return { reason: `it is longer than ${LONGEST_RECORD} bytes`, newer: false };
+  if (text.length > MAX_RECORD_BYTES) return { reason: `it is longer than ${MAX_RECORD_BYTES} bytes`, newer: false };
   try {
     const value: unknown = JSON.parse(text);
     const schema = schemaOf(value);

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeRecord, encodeRecord, LONGEST_RECORD } from './codec.ts';
-import type { Past } from '../planner/types.ts';
-import { lastOf, merged, NO_PAST, pastOf, without, withChange, type Change } from './entries.ts';
+import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
+import type { MaintenanceHistory } from '../planner/types.ts';
+import { lastDoneOf, merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
 
 const T = Date.UTC(2026, 10, 22);
 const defrag = (atMs: number) => ({ atMs, tookMs: 1500, beforeBytes: 3e8, afterBytes: 1e8, inUseBytes: 9e7 });
 
-function pastAfter(changes: readonly Change[]): Past {
-  return changes.reduce(withChange, NO_PAST);
+function pastAfter(changes: readonly Change[]): MaintenanceHistory {
+  return changes.reduce(withChange, EMPTY_HISTORY);
 }
 
 const everything = pastAfter([
@@ -33,7 +33,7 @@ describe('the maintenance record', () => {
   test('round-trips, including 64-bit revisions', () => {
     expect(decodeRecord(encodeRecord(everything))).toEqual({ past: everything, clusterId: undefined });
     expect(decodeRecord(encodeRecord(everything, 'f00d'))).toEqual({ past: everything, clusterId: 'f00d' });
-    expect(decodeRecord(encodeRecord(NO_PAST))).toEqual({ past: NO_PAST, clusterId: undefined });
+    expect(decodeRecord(encodeRecord(EMPTY_HISTORY))).toEqual({ past: EMPTY_HISTORY, clusterId: undefined });
   });
 
   test('keeps the newest of each entry, in any merge order', () => {
@@ -57,7 +57,7 @@ describe('the maintenance record', () => {
 
   test('contains the revisions of a defragmentation, which earlier versions did not write', () => {
     const defrags = { a: { ...defrag(T), revision: '5000', compactRevision: '4900' }, b: defrag(T) };
-    const past = { ...NO_PAST, defrags, compaction: { atMs: T, revision: 5000n, newest: true as const } };
+    const past = { ...EMPTY_HISTORY, defrags, compaction: { atMs: T, revision: 5000n, newest: true as const } };
     expect(decodeRecord(encodeRecord(past))).toMatchObject({ past });
   });
 
@@ -79,26 +79,26 @@ describe('the maintenance record', () => {
 
   test('reports when each kind of step was last done, on any member', () => {
     const more = pastAfter([{ kind: 'defragmented', member: 'beef', defrag: defrag(T - 9) }]);
-    expect(lastOf(merged(everything, more))).toEqual({ compact: T, defrag: T + 1, disarm: T + 2 });
-    expect(lastOf(NO_PAST)).toEqual({});
+    expect(lastDoneOf(merged(everything, more))).toEqual({ compact: T, defrag: T + 1, disarm: T + 2 });
+    expect(lastDoneOf(EMPTY_HISTORY)).toEqual({});
   });
 
   test('counts consecutive failures until a round succeeds', () => {
     const failed = (atMs: number): Change => ({ kind: 'failed', atMs, rule: 'surprise', reason: 'why' });
     const twice = pastAfter([failed(T), failed(T + 1)]);
-    expect(pastOf(twice).failure).toEqual({ atMs: T + 1, count: 2, rule: 'surprise', reason: 'why' });
+    expect(historyOf(twice).failure).toEqual({ atMs: T + 1, count: 2, rule: 'surprise', reason: 'why' });
     const over = withChange(twice, { kind: 'recovered', atMs: T + 2 });
-    expect(pastOf(over).failure).toBeUndefined();
+    expect(historyOf(over).failure).toBeUndefined();
     // Another copy of the record may still have the failures.
-    expect(pastOf(merged(twice, over)).failure).toBeUndefined();
-    expect(pastOf(withChange(over, failed(T + 3))).failure?.count).toBe(1);
-    expect(withChange(NO_PAST, { kind: 'recovered', atMs: T })).toBe(NO_PAST);
+    expect(historyOf(merged(twice, over)).failure).toBeUndefined();
+    expect(historyOf(withChange(over, failed(T + 3))).failure?.count).toBe(1);
+    expect(withChange(EMPTY_HISTORY, { kind: 'recovered', atMs: T })).toBe(EMPTY_HISTORY);
   });
 
   test('drops entries from the future, because a wrong clock would otherwise extend a cooldown for years', () => {
-    expect(without(everything, T + 4)).toEqual(everything);
-    expect(without(everything, T - 1)).toEqual(NO_PAST);
-    const some = without(everything, T + 1);
+    expect(withoutEntriesAfter(everything, T + 4)).toEqual(everything);
+    expect(withoutEntriesAfter(everything, T - 1)).toEqual(EMPTY_HISTORY);
+    const some = withoutEntriesAfter(everything, T + 1);
     expect(some).toMatchObject({ disarmedMs: undefined, failure: undefined });
     expect(Object.keys(some.defrags)).toEqual(['f00d']);
   });
@@ -111,7 +111,7 @@ describe('the maintenance record', () => {
         member: `ffffffffffff${(0x1000 + member).toString(16)}`,
         defrag: defrag(T + member),
       });
-    expect(encodeRecord(past).length).toBeLessThan(LONGEST_RECORD);
+    expect(encodeRecord(past).length).toBeLessThan(MAX_RECORD_BYTES);
     expect(Object.keys(past.defrags)).toHaveLength(32);
     expect(past.defrags[`ffffffffffff${(0x1000 + 499).toString(16)}`]).toBeDefined();
   });
@@ -131,7 +131,7 @@ describe('the maintenance record', () => {
     ['a defragmentation without any size', '{"schema":1,"defrags":{"a":{"atMs":1,"tookMs":1}}}'],
     ['a failure without a reason', '{"schema":1,"defrags":{},"failure":{"atMs":1,"count":1,"rule":"x"}}'],
     ['an invalid failure', '{"schema":1,"defrags":{},"failure":"x"}'],
-    ['too many bytes', `{"schema":1,"defrags":{},"x":"${'y'.repeat(LONGEST_RECORD)}"}`],
+    ['too many bytes', `{"schema":1,"defrags":{},"x":"${'y'.repeat(MAX_RECORD_BYTES)}"}`],
   ])('is rejected if it has %s', (_, text) => {
     expect(decodeRecord(text)).toEqual({ reason: expect.stringMatching(/expected|its schema|JSON|longer/) as string, newer: false });
   });

@@ -2,8 +2,8 @@
  * Updates and merges maintenance records. Two daemons, and the two copies (in etcd and in a file), can each have
  * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
-import { remembered } from '../planner/rate.ts';
-import type { Past, PastCompaction, PastDefrag } from '../planner/types.ts';
+import { ratesToStore } from '../planner/rate.ts';
+import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
 import type { LastDone } from '../types.ts';
 
 export type Change =
@@ -14,48 +14,48 @@ export type Change =
   | { readonly kind: 'recovered'; readonly atMs: number }
   | { readonly kind: 'ended'; readonly atMs: number; readonly member: string };
 
-export const NO_PAST: Past = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
+export const EMPTY_HISTORY: MaintenanceHistory = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
 
 /** Removed members stay in the record for a while. */
-const MOST_DEFRAGS = 32;
-const LONGEST_REASON = 500;
+const MAX_DEFRAGS = 32;
+const MAX_REASON_LENGTH = 500;
 
-export function withChange(past: Past, change: Change): Past {
+export function withChange(past: MaintenanceHistory, change: Change): MaintenanceHistory {
   switch (change.kind) {
     case 'compacted': {
       const { kind: _, ...compaction } = change;
-      return merged({ ...NO_PAST, compaction }, past);
+      return merged({ ...EMPTY_HISTORY, compaction }, past);
     }
     case 'defragmented':
-      return merged({ ...NO_PAST, defrags: { [change.member]: withRates(change.defrag, past.defrags[change.member]) } }, past);
+      return merged({ ...EMPTY_HISTORY, defrags: { [change.member]: withRates(change.defrag, past.defrags[change.member]) } }, past);
     case 'disarmed':
-      return merged({ ...NO_PAST, disarmedMs: change.atMs }, past);
+      return merged({ ...EMPTY_HISTORY, disarmedMs: change.atMs }, past);
     case 'failed': {
       const { atMs, rule } = change;
       const count = (past.failure?.count ?? 0) + 1;
-      return merged({ ...NO_PAST, failure: { atMs, count, rule, reason: change.reason.slice(0, LONGEST_REASON) } }, past);
+      return merged({ ...EMPTY_HISTORY, failure: { atMs, count, rule, reason: change.reason.slice(0, MAX_REASON_LENGTH) } }, past);
     }
     case 'recovered':
       if (past.failure === undefined) return past;
-      return merged({ ...NO_PAST, failure: { atMs: change.atMs, count: 0, rule: '', reason: '' } }, past);
+      return merged({ ...EMPTY_HISTORY, failure: { atMs: change.atMs, count: 0, rule: '', reason: '' } }, past);
     case 'ended':
-      return merged({ ...NO_PAST, ended: { atMs: change.atMs, member: change.member } }, past);
+      return merged({ ...EMPTY_HISTORY, ended: { atMs: change.atMs, member: change.member } }, past);
   }
 }
 
 /** The same change may be applied again, after another process has changed the record. */
 function withRates(defrag: PastDefrag, before: PastDefrag | undefined): PastDefrag {
-  return before?.atMs === defrag.atMs ? before : { ...defrag, rates: remembered(defrag, before) };
+  return before?.atMs === defrag.atMs ? before : { ...defrag, rates: ratesToStore(defrag, before) };
 }
 
 /** Keeps the newest of each entry. On a tie, the entry from `a` wins. */
-export function merged(a: Past, b: Past): Past {
+export function merged(a: MaintenanceHistory, b: MaintenanceHistory): MaintenanceHistory {
   const defrags = new Map(Object.entries(a.defrags));
   for (const [member, defrag] of Object.entries(b.defrags)) {
     const known = defrags.get(member);
     if (known === undefined || defrag.atMs > known.atMs) defrags.set(member, defrag);
   }
-  const newest = [...defrags].sort(([, x], [, y]) => y.atMs - x.atMs).slice(0, MOST_DEFRAGS);
+  const newest = [...defrags].sort(([, x], [, y]) => y.atMs - x.atMs).slice(0, MAX_DEFRAGS);
   return {
     compaction: newer(a.compaction, b.compaction),
     defrags: Object.fromEntries(newest.sort(([x], [y]) => (x < y ? -1 : 1))),
@@ -66,7 +66,10 @@ export function merged(a: Past, b: Past): Past {
 }
 
 /** Drops entries after `lastMs`: a wrong clock would otherwise extend a cooldown or hide newer entries. */
-export function without({ compaction, defrags, disarmedMs, failure, ended }: Past, lastMs: number): Past {
+export function withoutEntriesAfter(
+  { compaction, defrags, disarmedMs, failure, ended }: MaintenanceHistory,
+  lastMs: number,
+): MaintenanceHistory {
   const isPast = (atMs = Infinity): boolean => atMs <= lastMs;
   return {
     compaction: isPast(compaction?.atMs) ? compaction : undefined,
@@ -78,11 +81,11 @@ export function without({ compaction, defrags, disarmedMs, failure, ended }: Pas
 }
 
 /** Hides the marker that ends a series of failures. Only the stored record needs it, to supersede older entries. */
-export function pastOf(recorded: Past): Past {
+export function historyOf(recorded: MaintenanceHistory): MaintenanceHistory {
   return recorded.failure?.count === 0 ? { ...recorded, failure: undefined } : recorded;
 }
 
-export function lastOf({ compaction, defrags, disarmedMs }: Past): LastDone {
+export function lastDoneOf({ compaction, defrags, disarmedMs }: MaintenanceHistory): LastDone {
   const times = Object.values(defrags).map(({ atMs }) => atMs);
   return {
     ...(compaction === undefined ? {} : { compact: compaction.atMs }),

@@ -12,18 +12,18 @@ const T = Date.UTC(2026, 10, 22);
 const KEY = keyText(Buffer.from('/etcd-warden/maintenance/main'));
 const signal = new AbortController().signal;
 
-let folder: string;
+let directory: string;
 let keys: MemoryKeys;
 let warnings: string[];
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'warden-record-'));
+  directory = mkdtempSync(join(tmpdir(), 'warden-record-'));
   keys = memoryKeys();
   warnings = [];
-  return () => rmSync(folder, { recursive: true, force: true });
+  return () => rmSync(directory, { recursive: true, force: true });
 });
 
-function open(stateDir = folder, through: Pick<MemoryKeys, 'read' | 'put'> & { clusterId?(): bigint } = keys): MaintenanceRecordStore {
+function open(stateDir = directory, through: Pick<MemoryKeys, 'read' | 'put'> & { clusterId?(): bigint } = keys): MaintenanceRecordStore {
   const logger: Logger = { ...silentLogger, warn: (_, message) => warnings.push(message) };
   const access = { name: 'main', endpoints: [], requestTimeoutMs: 1, dialTimeoutMs: 1, streamIdleTimeoutMs: 1, discover: false };
   return openRecord({ name: 'main', stateDir, keyPrefix: '/etcd-warden/', access, logger, now: () => new Date(T), keys: through });
@@ -41,14 +41,14 @@ function inEtcd(): string | undefined {
 
 describe('the maintenance record store', () => {
   test('shares all steps with another daemon that has its own state directory', async () => {
-    const first = open(join(folder, 'one'));
+    const first = open(join(directory, 'one'));
     await first.note(defragmented('a'), signal);
     await first.note({ kind: 'compacted', atMs: T, revision: 7n }, signal);
-    expect(await open(join(folder, 'two')).read(signal)).toEqual(first.current());
+    expect(await open(join(directory, 'two')).read(signal)).toEqual(first.current());
   });
 
   test('loses no entry if two processes write concurrently', async () => {
-    const [a, b] = [open(join(folder, 'one')), open(join(folder, 'two'))];
+    const [a, b] = [open(join(directory, 'one')), open(join(directory, 'two'))];
     let other: Promise<void> | undefined;
     keys.before = () => {
       if (other !== undefined) return undefined;
@@ -60,12 +60,12 @@ describe('the maintenance record store', () => {
     await a.note(defragmented('a'), signal);
     await b.note(defragmented('c'), signal);
     await other;
-    expect(Object.keys((await open(join(folder, 'three')).read(signal)).defrags)).toEqual(['a', 'b', 'c']);
+    expect(Object.keys((await open(join(directory, 'three')).read(signal)).defrags)).toEqual(['a', 'b', 'c']);
   });
 
   test('writes only the file under NOSPACE, and later everything to etcd', async () => {
     const refused = { ...keys, put: async (): Promise<PutOutcome> => Promise.reject(new WardenError('no-space', 'refused')) };
-    await open(folder, refused).note(defragmented('a'), signal);
+    await open(directory, refused).note(defragmented('a'), signal);
     expect(inEtcd()).toBeUndefined();
     const next = open();
     expect(Object.keys((await next.read(signal)).defrags)).toEqual(['a']);
@@ -76,8 +76,8 @@ describe('the maintenance record store', () => {
 
   test('warns once about an unreachable etcd or a read-only state directory, and continues', async () => {
     const dead = async (): Promise<never> => Promise.reject(new WardenError('unreachable', 'no response'));
-    writeFileSync(join(folder, 'file'), '');
-    const record = open(join(folder, 'file'), { read: dead, put: dead });
+    writeFileSync(join(directory, 'file'), '');
+    const record = open(join(directory, 'file'), { read: dead, put: dead });
     await record.read(signal);
     await record.note(defragmented('a'), signal);
     await record.note(defragmented('b'), signal);
@@ -91,9 +91,9 @@ describe('the maintenance record store', () => {
   });
 
   test('re-reads after a lost response, and gives up if the key keeps changing', async () => {
-    keys.before = (_, carryOut) => {
+    keys.before = (_, commit) => {
       keys.before = undefined;
-      carryOut();
+      commit();
       return { outcome: 'unclear', error: new WardenError('timeout', 'lost') };
     };
     await open().note(defragmented('a'), signal);
@@ -113,20 +113,20 @@ describe('the maintenance record store', () => {
     keys.set('/etcd-warden/maintenance/main', '{"schema":2}');
     await record.note(defragmented('b'), signal);
     expect(inEtcd()).toBe('{"schema":2}');
-    expect(readFileSync(join(folder, 'maintenance/main.json'), 'utf8')).toContain('"b"');
+    expect(readFileSync(join(directory, 'maintenance/main.json'), 'utf8')).toContain('"b"');
   });
 
   test('ignores the file of a different cluster with the same name', async () => {
     const other = { ...memoryKeys(), clusterId: () => 2n };
-    await open(folder, { ...keys, clusterId: () => 1n }).note({ kind: 'disarmed', atMs: T }, signal);
-    expect((await open(folder, other).read(signal)).disarmedMs).toBeUndefined();
-    await open(folder, other).note(defragmented('b'), signal);
-    expect(Object.keys((await open(folder, other).read(signal)).defrags)).toEqual(['b']);
+    await open(directory, { ...keys, clusterId: () => 1n }).note({ kind: 'disarmed', atMs: T }, signal);
+    expect((await open(directory, other).read(signal)).disarmedMs).toBeUndefined();
+    await open(directory, other).note(defragmented('b'), signal);
+    expect(Object.keys((await open(directory, other).read(signal)).defrags)).toEqual(['b']);
     // The file now belongs to the other cluster, but etcd still has the record.
-    expect(await open(folder, { ...keys, clusterId: () => 1n }).read(signal)).toMatchObject({ disarmedMs: T, defrags: {} });
+    expect(await open(directory, { ...keys, clusterId: () => 1n }).read(signal)).toMatchObject({ disarmedMs: T, defrags: {} });
     // Without quorum, etcd serves no reads, but the members still report their cluster ID.
-    const silent = { ...keys, read: () => Promise.reject(new WardenError('timeout', 'no quorum')), clusterId: undefined as never };
-    const alone = open(folder, silent);
+    const withoutQuorum = { ...keys, read: () => Promise.reject(new WardenError('timeout', 'no quorum')), clusterId: undefined as never };
+    const alone = open(directory, withoutQuorum);
     await alone.read(signal);
     expect(alone.current('1').defrags).toEqual({});
     expect(Object.keys(alone.current('2').defrags)).toEqual(['b']);
@@ -136,7 +136,7 @@ describe('the maintenance record store', () => {
     const record = open();
     await record.note(defragmented('a'), signal);
     keys.remove('/etcd-warden/maintenance/main');
-    writeFileSync(join(folder, 'maintenance/main.json'), '{"schema":1,"defr');
+    writeFileSync(join(directory, 'maintenance/main.json'), '{"schema":1,"defr');
     expect((await open().read(signal)).defrags).toEqual({});
     expect(warnings).toHaveLength(1);
   });
@@ -156,7 +156,7 @@ describe('the maintenance record store', () => {
         return Promise.reject(new Error('not aborted'));
       },
     };
-    await expect(open(folder, hanging).note(defragmented('a'), stop.signal)).rejects.toThrow('enough');
-    expect(readFileSync(join(folder, 'maintenance/main.json'), 'utf8')).toContain('"a"');
+    await expect(open(directory, hanging).note(defragmented('a'), stop.signal)).rejects.toThrow('enough');
+    expect(readFileSync(join(directory, 'maintenance/main.json'), 'utf8')).toContain('"a"');
   });
 });

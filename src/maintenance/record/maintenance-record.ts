@@ -12,9 +12,9 @@ import { KeysClient, keyText } from '../../etcd/keys.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { replaceSmallFile } from '../../store/local/small-file.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { Past } from '../planner/types.ts';
-import { decodeRecord, encodeRecord, LONGEST_RECORD } from './codec.ts';
-import { merged, NO_PAST, pastOf, without, withChange, type Change } from './entries.ts';
+import type { MaintenanceHistory } from '../planner/types.ts';
+import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './codec.ts';
+import { merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './entries.ts';
 
 export type { Change } from './entries.ts';
 
@@ -31,13 +31,13 @@ export interface RecordOptions {
 
 export interface MaintenanceRecordStore {
   /** Reads and merges both copies. @throws only when the signal aborts */
-  read(signal: AbortSignal): Promise<Past>;
+  read(signal: AbortSignal): Promise<MaintenanceHistory>;
   /**
    * Returns what `read` found, plus the changes recorded since.
    * @param clusterId in hex. If etcd could not be read, the file may belong to a different cluster with this name, and
    *   is then ignored.
    */
-  current(clusterId?: string): Past;
+  current(clusterId?: string): MaintenanceHistory;
   /**
    * Writes to both copies, on a best-effort basis.
    * @throws only when the signal aborts; the file then already has the change
@@ -47,17 +47,17 @@ export interface MaintenanceRecordStore {
 }
 
 /** Clocks on other hosts may be this far ahead. */
-const CLOCK_DIFFERENCE_MS = 10 * 60_000;
+const MAX_CLOCK_SKEW_MS = 10 * 60_000;
 /** Without quorum, a read would otherwise wait for the full request timeout. */
-const PATIENCE_MS = 5_000;
-const MOST_TRIES = 5;
+const ETCD_TIMEOUT_MS = 5_000;
+const MAX_ATTEMPTS = 5;
 
 export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   const { logger, now } = options;
   const keys: NonNullable<RecordOptions['keys']> = options.keys ?? new KeysClient(options.access);
   const key = Buffer.from(`${options.keyPrefix.replace(/\/+$/, '')}/maintenance/${options.name}`);
   const path = join(options.stateDir, 'maintenance', `${options.name}.json`);
-  let past: Past = NO_PAST;
+  let past: MaintenanceHistory = EMPTY_HISTORY;
   /** The cluster ID from the file, until etcd has reported its own. */
   let unconfirmed: string | undefined;
   const warned = new Set<string>();
@@ -68,11 +68,15 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
     logger.warn(fields, message);
   }
 
-  function parse(text: string, where: string): { readonly past: Past; readonly clusterId?: string | undefined; readonly newer: boolean } {
+  function parse(
+    text: string,
+    where: string,
+  ): { readonly past: MaintenanceHistory; readonly clusterId?: string | undefined; readonly newer: boolean } {
     const decoded = decodeRecord(text);
-    if ('past' in decoded) return { ...decoded, past: without(decoded.past, now().getTime() + CLOCK_DIFFERENCE_MS), newer: false };
+    if ('past' in decoded)
+      return { ...decoded, past: withoutEntriesAfter(decoded.past, now().getTime() + MAX_CLOCK_SKEW_MS), newer: false };
     warnOnce({ where, reason: decoded.reason, error: decoded.reason }, 'ignoring an invalid maintenance record');
-    return { past: NO_PAST, newer: decoded.newer };
+    return { past: EMPTY_HISTORY, newer: decoded.newer };
   }
 
   /** Returns undefined until etcd has responded to a read. */
@@ -81,10 +85,10 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
     return id === undefined ? undefined : hex(id);
   }
 
-  async function fromFile(): Promise<Past> {
+  async function readFromFile(): Promise<MaintenanceHistory> {
     try {
       const text = await readRecordFile(path);
-      if (text === undefined) return NO_PAST;
+      if (text === undefined) return EMPTY_HISTORY;
       const found = parse(text, path);
       const [ours, theirs] = [clusterId(), found.clusterId];
       unconfirmed = ours === undefined ? theirs : undefined;
@@ -96,10 +100,10 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
     } catch (error) {
       warnOnce({ err: asError(error), path }, 'cannot read the maintenance record in the state directory');
     }
-    return NO_PAST;
+    return EMPTY_HISTORY;
   }
 
-  async function toFile(): Promise<void> {
+  async function writeToFile(): Promise<void> {
     try {
       await replaceSmallFile(path, encodeRecord(past, clusterId()), { synced: true });
     } catch (error) {
@@ -108,51 +112,52 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   }
 
   /** Merges with the record in etcd, and writes only if no other process has changed it in the meantime. */
-  async function toEtcd(signal: AbortSignal): Promise<void> {
-    for (let tries = 0; tries < MOST_TRIES; tries++) {
+  async function writeToEtcd(signal: AbortSignal): Promise<void> {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const present = (await keys.read([key], signal)).get(keyText(key));
       if (present !== undefined) {
         const text = present.value.toString('utf8');
-        const there = parse(text, key.toString());
-        if (there.newer) return;
-        past = merged(past, there.past);
+        const stored = parse(text, key.toString());
+        if (stored.newer) return;
+        past = merged(past, stored.past);
         if (encodeRecord(past) === text) return;
       }
       const put = { key, value: Buffer.from(encodeRecord(past)), modRevision: present?.modRevision ?? 0n, lease: 0n };
       if ((await keys.put([put], signal)).outcome === 'put') return;
       // The key was changed, or the response was lost. The next read shows which.
     }
-    throw new WardenError('changed-meanwhile', `another process changed ${key.toString()} ${MOST_TRIES} times in a row`);
+    throw new WardenError('changed-meanwhile', `another process changed ${key.toString()} ${MAX_ATTEMPTS} times in a row`);
   }
 
-  async function inEtcd(verb: 'read' | 'write', signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  async function tryInEtcd(operation: 'read' | 'write', signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
     try {
-      await work(AbortSignal.any([signal, AbortSignal.timeout(PATIENCE_MS)]));
+      await work(AbortSignal.any([signal, AbortSignal.timeout(ETCD_TIMEOUT_MS)]));
     } catch (error) {
       signal.throwIfAborted();
       const fields = { err: asError(error), key: key.toString() };
       if (error instanceof WardenError && error.code === 'no-space')
         logger.debug(fields, 'the maintenance record will be written when etcd accepts writes again');
-      else warnOnce(fields, `cannot ${verb} the maintenance record in etcd`);
+      else warnOnce(fields, `cannot ${operation} the maintenance record in etcd`);
     }
   }
 
   return {
     async read(signal) {
       signal.throwIfAborted();
-      let found = NO_PAST;
-      await inEtcd('read', signal, async (inner) => {
+      let found = EMPTY_HISTORY;
+      await tryInEtcd('read', signal, async (inner) => {
         const present = (await keys.read([key], inner)).get(keyText(key));
         if (present !== undefined) found = parse(present.value.toString('utf8'), key.toString()).past;
       });
-      past = merged(past, merged(found, await fromFile()));
-      return pastOf(past);
+      past = merged(past, merged(found, await readFromFile()));
+      return historyOf(past);
     },
-    current: (seen) => pastOf(unconfirmed === undefined || seen === undefined || unconfirmed === seen ? past : NO_PAST),
+    current: (observedClusterId) =>
+      historyOf(unconfirmed === undefined || observedClusterId === undefined || unconfirmed === observedClusterId ? past : EMPTY_HISTORY),
     async note(change, signal) {
       past = withChange(past, change);
-      await toFile();
-      await inEtcd('write', signal, toEtcd);
+      await writeToFile();
+      await tryInEtcd('write', signal, writeToEtcd);
     },
     close: () => keys.close?.(),
   };
@@ -166,7 +171,7 @@ async function readRecordFile(path: string): Promise<string | undefined> {
   });
   if (file === undefined) return undefined;
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(LONGEST_RECORD + 1), 0, LONGEST_RECORD + 1, 0);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_RECORD_BYTES + 1), 0, MAX_RECORD_BYTES + 1, 0);
     return buffer.toString('utf8', 0, bytesRead);
   } finally {
     await file.close();

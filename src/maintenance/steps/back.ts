@@ -4,7 +4,7 @@ import { includesTimeout } from '../../etcd/error-causes.ts';
 import { MAX_LAG } from '../../etcd/voters.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import { lagOf } from '../planner/view.ts';
-import { memberOf, pause, surprise, type StepSetting } from './setting.ts';
+import { memberOf, pause, unexpectedResult, type StepContext } from './setting.ts';
 
 /**
  * Waits until the member serves a linearizable read and has caught up. An unresponsive member may still be
@@ -12,46 +12,46 @@ import { memberOf, pause, surprise, type StepSetting } from './setting.ts';
  * @returns the cluster state at that time
  * @throws WardenError `surprise` when the member is dead or does not catch up
  */
-export async function untilBack(member: MemberState, setting: StepSetting): Promise<ClusterState> {
-  const { pace, signal, events } = setting;
+export async function waitUntilServing(member: MemberState, context: StepContext): Promise<ClusterState> {
+  const { timings, signal, events } = context;
   const { id, name } = member;
-  let lastSilent = performance.now();
-  let lastTold = lastSilent;
+  let lastUnresponsiveAt = performance.now();
+  let lastProgressAt = lastUnresponsiveAt;
   let deadSince: number | undefined;
   for (;;) {
     let failure: Error | undefined;
     // In a single-member cluster, the probe fails during defragmentation.
-    const state = await setting.look(signal).then(
-      (sight) => sight.state,
+    const state = await context.probe(signal).then(
+      (observation) => observation.state,
       (error: unknown) => void (failure = asError(error)),
     );
     signal.throwIfAborted();
     const now = performance.now();
-    const seen = state && memberOf(state, id);
-    const answers = seen?.readMs !== undefined && seen.gauges?.defragInflight !== true;
-    if (state !== undefined && answers && lagOf(seen, state) <= MAX_LAG) return state;
-    if (!answers) lastSilent = now;
-    const isDead = seen === undefined ? failure !== undefined && !includesTimeout(failure) : seemsDead(seen);
+    const observed = state && memberOf(state, id);
+    const responds = observed?.readMs !== undefined && observed.gauges?.defragInflight !== true;
+    if (state !== undefined && responds && lagOf(observed, state) <= MAX_LAG) return state;
+    if (!responds) lastUnresponsiveAt = now;
+    const isDead = observed === undefined ? failure !== undefined && !includesTimeout(failure) : seemsDead(observed);
     deadSince = isDead ? (deadSince ?? now) : undefined;
-    if (deadSince !== undefined && now - deadSince > pace.deadMs) {
-      await setting.note({ kind: 'ended', atMs: setting.now().getTime(), member: id });
-      throw surprise(
-        `${name} is no longer running: ${seen?.error ?? failure?.message}`,
+    if (deadSince !== undefined && now - deadSince > timings.deadMs) {
+      await context.note({ kind: 'ended', atMs: context.now().getTime(), member: id });
+      throw unexpectedResult(
+        `${name} is no longer running: ${observed?.error ?? failure?.message}`,
         'restart the member; the next round will continue',
       );
     }
-    if (now - lastSilent > pace.recoverMs) {
-      const seconds = Math.round(pace.recoverMs / 1000);
-      throw surprise(
+    if (now - lastUnresponsiveAt > timings.recoverMs) {
+      const seconds = Math.round(timings.recoverMs / 1000);
+      throw unexpectedResult(
         `${name} responds again, but has not caught up within ${seconds} s`,
         'check its log, and whether its disk is too slow',
       );
     }
-    if (now - lastTold > pace.tellMs) {
-      lastTold = now;
+    if (now - lastProgressAt > timings.progressIntervalMs) {
+      lastProgressAt = now;
       events.progress({ step: 'defrag', subject: name, message: `waiting for ${name} to respond and catch up` });
     }
-    await pause(pace.pollMs, signal);
+    await pause(timings.pollMs, signal);
   }
 }
 

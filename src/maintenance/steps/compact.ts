@@ -14,13 +14,13 @@ import { crashPoint } from '../../crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, pause, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
+import { memberOf, nameOf, pause, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
 
-const LAST_ONES = 3n;
+const SINGLE_STEP_REVISIONS = 3n;
 /** Used to compute the timeout. etcd sleeps 10 ms after every 1000 keys (--compaction-sleep-interval). */
 const SLOWEST_BYTES_PER_SECOND = 5e6;
 /** etcd commits at least every 100 ms, so falling sizes show within this many probes. */
-const QUIET_LOOKS = 3;
+const QUIET_PROBES = 3;
 /** Pages that are waiting for a read to finish change the size by less than this. */
 const NOISE_BYTES = 1 << 20;
 
@@ -28,42 +28,42 @@ const NOISE_BYTES = 1 << 20;
 export async function compact(
   { revision: text, newest }: Extract<Action, { kind: 'compact' }>,
   state: ClusterState,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<StepOutcome> {
-  const { events } = setting;
+  const { events } = context;
   const revision = BigInt(text);
   const started = performance.now();
-  const limitMs = limitFor(state, setting);
+  const timeoutMs = timeoutFor(state, context);
   events.progress({ step: 'compact', message: `compacting the history before revision ${text}` });
   crashPoint('before-compact');
   const before = state.compactRevision ?? 0n;
   let reached = before;
-  if (revision - LAST_ONES > before) {
-    reached = revision - LAST_ONES;
-    await compactOnce(reached, setting, limitMs);
-    await askEach(reached, state, setting, limitMs);
+  if (revision - SINGLE_STEP_REVISIONS > before) {
+    reached = revision - SINGLE_STEP_REVISIONS;
+    await compactOnce(reached, context, timeoutMs);
+    await confirmOnEachMember(reached, state, context, timeoutMs);
   }
-  while (++reached < revision) await compactOnce(reached, setting, limitMs);
-  const outcome = await compactOnce(revision, setting, limitMs);
+  while (++reached < revision) await compactOnce(reached, context, timeoutMs);
+  const outcome = await compactOnce(revision, context, timeoutMs);
   crashPoint('after-compact');
-  const isOver = await askEach(revision, state, setting, limitMs);
-  const after = await untilQuiet(setting, limitMs, isOver ? 1 : QUIET_LOOKS);
+  const isConfirmed = await confirmOnEachMember(revision, state, context, timeoutMs);
+  const after = await waitUntilQuiet(context, timeoutMs, isConfirmed ? 1 : QUIET_PROBES);
   // The compacted revision, if a member reports it, is more reliable than the response.
   if (after.compactRevision === undefined ? outcome === 'unclear' : after.compactRevision < revision) {
-    throw surprise(
+    throw unexpectedResult(
       `the cluster should be compacted up to revision ${text}, but its compacted revision is ${after.compactRevision ?? 'unknown'}`,
       'check the etcd logs; the next round will retry',
     );
   }
   const tookMs = Math.round(performance.now() - started);
   const freed = freedBytes(state, after);
-  const gone = state.compactRevision === undefined ? undefined : String(revision - before);
+  const removed = state.compactRevision === undefined ? undefined : String(revision - before);
   const message =
     outcome === 'already'
       ? `revision ${text} was already compacted`
-      : `compacted up to ${newest === true ? 'the newest revision, ' : 'revision '}${text}: removed ${goneText(gone)}, and freed ${formatBytes(freed)} on the fullest member`;
-  events.logger.info({ revision: text, newest: newest === true, gone, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
-  await setting.note({ kind: 'compacted', atMs: setting.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
+      : `compacted up to ${newest === true ? 'the newest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} on the fullest member`;
+  events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
+  await context.note({ kind: 'compacted', atMs: context.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
   return { action: 'compact', member: undefined, tookMs, revision: text, message };
 }
 
@@ -71,11 +71,11 @@ export async function compact(
  * `unclear`: the response timed out or was lost, so the compaction may or may not have started.
  * @throws WardenError etcd's own error
  */
-async function compactOnce(revision: bigint, setting: StepSetting, timeoutMs: number): Promise<'compacted' | 'already' | 'unclear'> {
-  const { events, upkeep, signal } = setting;
-  return withReports(setting, 'the compaction is still running', async () => {
+async function compactOnce(revision: bigint, context: StepContext, timeoutMs: number): Promise<'compacted' | 'already' | 'unclear'> {
+  const { events, maintenanceClient, signal } = context;
+  return withProgress(context, 'the compaction is still running', async () => {
     try {
-      return await upkeep.compact(revision, { timeoutMs, signal });
+      return await maintenanceClient.compact(revision, { timeoutMs, signal });
     } catch (error) {
       signal.throwIfAborted();
       const { code, message } = errorDetails(error);
@@ -86,7 +86,7 @@ async function compactOnce(revision: bigint, setting: StepSetting, timeoutMs: nu
   });
 }
 
-function goneText(revisions: string | undefined): string {
+function removedText(revisions: string | undefined): string {
   if (revisions === undefined) return 'the history before it';
   return revisions === '1' ? '1 revision' : `${revisions} revisions`;
 }
@@ -95,14 +95,15 @@ function goneText(revisions: string | undefined): string {
 export async function awaitCompaction(
   action: Extract<Action, { kind: 'await-compaction' }>,
   state: ClusterState,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<StepOutcome> {
   const started = performance.now();
   const names = action.members.map((id) => nameOf(state, id)).join(', ');
-  setting.events.progress({ step: 'compact', message: `still compacting: ${names}` });
-  const limitMs = limitFor(state, setting);
-  if (state.compactRevision !== undefined && state.compactRevision > 0n) await askEach(state.compactRevision, state, setting, limitMs);
-  await untilQuiet(setting, limitMs, QUIET_LOOKS);
+  context.events.progress({ step: 'compact', message: `still compacting: ${names}` });
+  const timeoutMs = timeoutFor(state, context);
+  if (state.compactRevision !== undefined && state.compactRevision > 0n)
+    await confirmOnEachMember(state.compactRevision, state, context, timeoutMs);
+  await waitUntilQuiet(context, timeoutMs, QUIET_PROBES);
   const tookMs = Math.round(performance.now() - started);
   const message = `waited for the compaction on ${names}`;
   return { action: 'await-compaction', member: undefined, tookMs, message };
@@ -112,15 +113,15 @@ export async function awaitCompaction(
 export async function awaitSnapshot(
   { members, atMostMs }: Extract<Action, { kind: 'await-snapshot' }>,
   state: ClusterState,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<StepOutcome> {
-  const { events, pace, signal } = setting;
+  const { events, timings, signal } = context;
   const names = members.map((id) => nameOf(state, id)).join(', ');
   const started = performance.now();
-  let toldMs = -Infinity;
+  let lastProgressMs = -Infinity;
   for (;;) {
     const tookMs = Math.round(performance.now() - started);
-    const { state: now } = await setting.look(signal);
+    const { state: now } = await context.probe(signal);
     const isOpen = now.members.some(({ id, gauges }) => members.includes(id) && (gauges?.snapshotStreams ?? 0) > 0);
     if (!isOpen || tookMs >= atMostMs) {
       const message = isOpen
@@ -128,25 +129,25 @@ export async function awaitSnapshot(
         : `waited for the snapshot readers on ${names} to finish`;
       return { action: 'await-snapshot', member: undefined, tookMs, message };
     }
-    if (tookMs - toldMs >= pace.tellMs) {
-      toldMs = tookMs;
+    if (tookMs - lastProgressMs >= timings.progressIntervalMs) {
+      lastProgressMs = tookMs;
       const seconds = Math.ceil((atMostMs - tookMs) / 1000);
       events.progress({ step: 'await-snapshot', message: `waiting up to ${seconds} s for the snapshot readers on ${names} to finish` });
     }
-    await pause(Math.min(pace.pollMs, atMostMs - tookMs), signal);
+    await pause(Math.min(timings.pollMs, atMostMs - tookMs), signal);
   }
 }
 
 /** @returns whether every reachable member has confirmed that it is done */
-async function askEach(revision: bigint, state: ClusterState, setting: StepSetting, timeoutMs: number): Promise<boolean> {
-  const { signal, events } = setting;
+async function confirmOnEachMember(revision: bigint, state: ClusterState, context: StepContext, timeoutMs: number): Promise<boolean> {
+  const { signal, events } = context;
   const reachable = state.members.filter((member) => member.reachable);
   // A member without quorum would not respond before the deadline.
   const members = reachable.filter(({ voter, readMs }) => voter && readMs !== undefined);
-  const done = await withReports(setting, 'waiting for every member to finish compacting', () =>
+  const done = await withProgress(context, 'waiting for every member to finish compacting', () =>
     Promise.all(
       members.map((member) =>
-        withMember(setting, member, (client) => client.compact(revision, { timeoutMs, signal })).then(
+        withMember(context, member, (client) => client.compact(revision, { timeoutMs, signal })).then(
           () => true,
           (error: unknown) => {
             signal.throwIfAborted();
@@ -161,24 +162,24 @@ async function askEach(revision: bigint, state: ClusterState, setting: StepSetti
 }
 
 /** Waits until no reachable member is compacting in this many consecutive probes. */
-async function untilQuiet(setting: StepSetting, limitMs: number, looks: number): Promise<ClusterState> {
-  const end = performance.now() + limitMs;
+async function waitUntilQuiet(context: StepContext, timeoutMs: number, probes: number): Promise<ClusterState> {
+  const deadline = performance.now() + timeoutMs;
   let before: ClusterState | undefined;
   for (let quiet = 0; ;) {
-    const { state } = await setting.look(setting.signal);
+    const { state } = await context.probe(context.signal);
     const busy = state.members.filter((member) => member.reachable && (member.compacting || hasShrunk(before, state, member.id)));
     before = state;
     quiet = busy.length === 0 ? quiet + 1 : 0;
-    if (quiet >= looks) return state;
+    if (quiet >= probes) return state;
     const names = busy.map(({ name }) => name).join(', ');
-    if (busy.length > 0) setting.events.progress({ step: 'compact', message: `waiting for ${names} to finish compacting` });
-    if (performance.now() > end) {
-      throw surprise(
-        `${names || 'the members'} had not finished compacting after ${Math.round(limitMs / 1000)} s`,
+    if (busy.length > 0) context.events.progress({ step: 'compact', message: `waiting for ${names} to finish compacting` });
+    if (performance.now() > deadline) {
+      throw unexpectedResult(
+        `${names || 'the members'} had not finished compacting after ${Math.round(timeoutMs / 1000)} s`,
         'an overloaded disk compacts slowly; defragmentation waits until the compaction finishes',
       );
     }
-    await pause(setting.pace.pollMs, setting.signal);
+    await pause(context.timings.pollMs, context.signal);
   }
 }
 
@@ -187,9 +188,9 @@ function hasShrunk(before: ClusterState | undefined, now: ClusterState, id: stri
   return then?.reachable === true && member !== undefined && then.dbSizeInUse - member.dbSizeInUse > NOISE_BYTES;
 }
 
-function limitFor(state: ClusterState, { pace }: StepSetting): number {
+function timeoutFor(state: ClusterState, { timings }: StepContext): number {
   const largest = Math.max(0, ...state.members.map(({ dbSizeInUse }) => dbSizeInUse));
-  return pace.compactMs + Math.round((largest / SLOWEST_BYTES_PER_SECOND) * 1000);
+  return timings.compactMs + Math.round((largest / SLOWEST_BYTES_PER_SECOND) * 1000);
 }
 
 function freedBytes(before: ClusterState, after: ClusterState): number {
@@ -199,8 +200,8 @@ function freedBytes(before: ClusterState, after: ClusterState): number {
   return Math.max(0, now.dbSize - now.dbSizeInUse - (fullest.dbSize - fullest.dbSizeInUse));
 }
 
-async function withReports<T>(setting: StepSetting, message: string, work: () => Promise<T>): Promise<T> {
-  const timer = setInterval(() => setting.events.progress({ step: 'compact', message }), setting.pace.tellMs);
+async function withProgress<T>(context: StepContext, message: string, work: () => Promise<T>): Promise<T> {
+  const timer = setInterval(() => context.events.progress({ step: 'compact', message }), context.timings.progressIntervalMs);
   try {
     return await work();
   } finally {

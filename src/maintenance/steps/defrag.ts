@@ -11,8 +11,8 @@ import type { MemberStatus } from '../../etcd/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
-import { seemsDead, untilBack } from './back.ts';
-import { memberOf, pause, surprise, withMember, type StepClient, type StepOutcome, type StepSetting } from './setting.ts';
+import { seemsDead, waitUntilServing } from './back.ts';
+import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './setting.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 
@@ -21,18 +21,18 @@ const OVERDUE_FACTOR = 3;
 /** The file must shrink by this share of the expected gain. Clients may write in the meantime, and new pages are not filled completely. */
 const EXPECTED_SHARE = 0.25;
 /** For a smaller gain the file need not shrink: a few writes can use it up. */
-const GAIN_THAT_COUNTS = 4 << 20;
+const MIN_VERIFIED_GAIN_BYTES = 4 << 20;
 
 /**
  * @param state the cluster state that the plan was based on
  * @throws WardenError `surprise`, `interrupted` (the member may still be blocked), or etcd's own error
  */
-export async function defragment(action: Defrag, state: ClusterState, setting: StepSetting): Promise<StepOutcome> {
+export async function defragment(action: Defrag, state: ClusterState, context: StepContext): Promise<StepOutcome> {
   const member = memberOf(state, action.member);
   if (member === undefined || !member.reachable) return { stale: `${action.member} no longer responds` };
-  return withMember(setting, member, async (client) => {
-    const status = await client.status(setting.signal).catch((error: unknown) => {
-      setting.signal.throwIfAborted();
+  return withMember(context, member, async (client) => {
+    const status = await client.status(context.signal).catch((error: unknown) => {
+      context.signal.throwIfAborted();
       const { code, message } = errorDetails(error);
       if (code !== 'timeout' && code !== 'unreachable') throw error;
       return message;
@@ -41,7 +41,7 @@ export async function defragment(action: Defrag, state: ClusterState, setting: S
     if (typeof status === 'string') return { stale: `${member.name} no longer responds: ${status}`, elsewhere: true };
     const reason = whyStale(action, member, state, status);
     if (reason !== undefined) return { stale: reason };
-    return await freeze(action, member, state, client, setting);
+    return await runDefragmentation(action, member, state, client, context);
   });
 }
 
@@ -58,14 +58,14 @@ function whyStale(
   return leads ? `${name} is no longer the leader` : `${name} has become the leader`;
 }
 
-async function freeze(
+async function runDefragmentation(
   action: Defrag,
   member: MemberState,
   state: ClusterState,
   client: StepClient,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<ActionResult> {
-  const { events, signal } = setting;
+  const { events, signal } = context;
   const { name } = member;
   const { predictedMs, gainBytes, leads } = action;
   const beforeBytes = member.dbSize;
@@ -81,39 +81,39 @@ async function freeze(
       // Authentication and a check of the member ID come first. They block nothing, so they must not count toward the
       // defragmentation time.
       started = performance.now();
-      setTimeout(() => crashPoint('mid-defrag'), FROZEN_MS).unref();
+      setTimeout(() => crashPoint('mid-defrag'), REQUEST_ARRIVAL_MS).unref();
     },
   });
-  const call = await watchCall(rpc, action, member, setting).finally(() => end.abort());
+  const call = await watchCall(rpc, action, member, context).finally(() => end.abort());
   const tookMs = Math.round(performance.now() - started);
   crashPoint('after-defrag');
-  const after = await untilBack(member, setting);
+  const after = await waitUntilServing(member, context);
   const afterBytes = (memberOf(after, member.id) ?? member).dbSize;
   const sizes = `its database size was ${formatBytes(beforeBytes)} and is now ${formatBytes(afterBytes)}`;
   if (call.outcome === 'failed') {
     if (call.error instanceof WardenError && call.error.code === 'permission-denied') throw call.error;
     const hint = `the member responds again, and ${sizes}; check its log and the free space in its data directory`;
-    throw surprise(`the defragmentation of ${name} failed: ${call.error.message}`, hint, call.error);
+    throw unexpectedResult(`the defragmentation of ${name} failed: ${call.error.message}`, hint, call.error);
   }
   if (call.outcome === 'lost') {
     const hint = `${sizes}; check its log, and any proxy in front of it`;
-    throw surprise(
+    throw unexpectedResult(
       `${name} serves reads again, but never responded to the defragmentation request in ${formatDurationShort(tookMs)}`,
       hint,
     );
   }
   refuseNewCorrupt(state, after);
-  if (gainBytes >= GAIN_THAT_COUNTS && beforeBytes - afterBytes < gainBytes * EXPECTED_SHARE) {
+  if (gainBytes >= MIN_VERIFIED_GAIN_BYTES && beforeBytes - afterBytes < gainBytes * EXPECTED_SHARE) {
     const message = `the defragmentation of ${name} should have freed ${formatBytes(gainBytes)}, but ${sizes}`;
-    throw surprise(message, 'a client may be writing as fast as space is freed; see `etcd-warden status`');
+    throw unexpectedResult(message, 'a client may be writing as fast as space is freed; see `etcd-warden status`');
   }
   events.logger.info({ member: name, predictedMs, tookMs, before: beforeBytes, after: afterBytes }, LOG_MESSAGES.defragFinished);
   const { revision, compactRevision } = after;
-  await setting.note({
+  await context.note({
     kind: 'defragmented',
     member: member.id,
     defrag: {
-      atMs: setting.now().getTime(),
+      atMs: context.now().getTime(),
       tookMs,
       beforeBytes,
       afterBytes,
@@ -135,7 +135,7 @@ async function freeze(
 }
 
 /** The request has arrived this long after it was sent. Even an empty database takes 3 ms to defragment. */
-const FROZEN_MS = 2;
+const REQUEST_ARRIVAL_MS = 2;
 
 type Call =
   | { readonly outcome: 'answered'; readonly overdue: boolean }
@@ -143,16 +143,16 @@ type Call =
   /** The call is overdue, although the member responds to everything else. */
   | { readonly outcome: 'lost' };
 
-async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState, setting: StepSetting): Promise<Call> {
-  const { events, pace } = setting;
+async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState, context: StepContext): Promise<Call> {
+  const { events, timings } = context;
   const { name } = member;
   const started = performance.now();
-  const overdueMs = Math.max(pace.alarmMs, OVERDUE_FACTOR * action.predictedMs);
+  const overdueMs = Math.max(timings.overdueMs, OVERDUE_FACTOR * action.predictedMs);
   const predicted = formatDurationShort(Math.max(1, action.predictedMs));
   const done = new AbortController();
-  const stop = AbortSignal.any([setting.signal, done.signal]);
+  const stop = AbortSignal.any([context.signal, done.signal]);
   let overdue = false;
-  const answer = rpc.then(
+  const response = rpc.then(
     (): Call => ({ outcome: 'answered', overdue }),
     (error: unknown): Call => ({ outcome: 'failed', error: asError(error) }),
   );
@@ -168,13 +168,13 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
     progress(`defragmenting ${name} for ${took}${overdue ? `, much longer than the predicted ${predicted}` : ` of about ${predicted}`}`);
   };
   progress(`defragmenting ${name}, which blocks its requests for about ${predicted}`);
-  const reports = setInterval(report, pace.tellMs);
+  const reports = setInterval(report, timings.progressIntervalMs);
   try {
-    const call = await Promise.race([answer, watchCluster(member, action.leads, () => overdue, setting, stop)]);
-    setting.signal.throwIfAborted();
+    const call = await Promise.race([response, watchCluster(member, action.leads, () => overdue, context, stop)]);
+    context.signal.throwIfAborted();
     return call;
   } catch (error) {
-    if (!setting.signal.aborted) throw error;
+    if (!context.signal.aborted) throw error;
     throw new WardenError('interrupted', `stopped during the defragmentation of ${name}, which continues: etcd cannot cancel it`, {
       hint: `no other step was started; the defragmentation may take ${predicted} or longer, see \`etcd-warden status\``,
       cause: error,
@@ -190,31 +190,31 @@ async function watchCluster(
   { id, name }: MemberState,
   leads: boolean,
   isOverdue: () => boolean,
-  setting: StepSetting,
+  context: StepContext,
   stop: AbortSignal,
 ): Promise<Call> {
-  const { events, pace } = setting;
+  const { events, timings } = context;
   let ledByOther = true;
   let deadSince: number | undefined;
-  for (let well = 0; well < 3;) {
-    await pause(pace.tellMs, stop);
+  for (let healthyProbes = 0; healthyProbes < 3;) {
+    await pause(timings.progressIntervalMs, stop);
     // If no member responds, the next probe may succeed.
-    const state = await setting.look(stop).then(
-      (sight) => sight.state,
+    const state = await context.probe(stop).then(
+      (observation) => observation.state,
       () => undefined,
     );
     stop.throwIfAborted();
-    const frozen = state && memberOf(state, id);
+    const target = state && memberOf(state, id);
     const leader = state?.members.find((one) => one.reachable && one.leader !== '' && one.id !== id)?.leader;
     const isLedByOther = leader !== undefined && leader !== id;
     // etcd cannot cancel the defragmentation, so this can only be logged.
     if (!leads && ledByOther && !isLedByOther)
       events.logger.error({ member: name, leader }, 'the member being defragmented is the leader, or there is no leader');
     ledByOther = isLedByOther;
-    deadSince = seemsDead(frozen) ? (deadSince ?? performance.now()) : undefined;
+    deadSince = seemsDead(target) ? (deadSince ?? performance.now()) : undefined;
     // A proxy can keep the call to a dead member open.
-    if (deadSince !== undefined && isOverdue() && performance.now() - deadSince > pace.deadMs) break;
-    well = isOverdue() && frozen?.readMs !== undefined && frozen.gauges?.defragInflight !== true ? well + 1 : 0;
+    if (deadSince !== undefined && isOverdue() && performance.now() - deadSince > timings.deadMs) break;
+    healthyProbes = isOverdue() && target?.readMs !== undefined && target.gauges?.defragInflight !== true ? healthyProbes + 1 : 0;
   }
   return { outcome: 'lost' };
 }
@@ -222,7 +222,7 @@ async function watchCluster(
 function refuseNewCorrupt(before: ClusterState, after: ClusterState): void {
   const corrupt = (state: ClusterState): number => state.alarms.filter(({ type }) => type === 'CORRUPT').length;
   if (corrupt(after) <= corrupt(before)) return;
-  throw surprise(
+  throw unexpectedResult(
     'etcd raised CORRUPT during the defragmentation of a member',
     'find the corrupt member before you change anything: see https://etcd.io/docs/latest/op-guide/data_corruption/',
   );

@@ -6,37 +6,37 @@ import { crashPoint } from '../../crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
-import { nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
+import { nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
 
 /** @throws WardenError `surprise` when etcd still rejects writes, or etcd's own error */
 export async function disarm(
   { members, orphans }: Extract<Action, { kind: 'disarm' }>,
   state: ClusterState,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<StepOutcome> {
-  const { events, signal } = setting;
-  const through = leaderOrVoter(state);
-  if (through === undefined) return { stale: 'no voter responds' };
+  const { events, signal } = context;
+  const target = leaderOrVoter(state);
+  if (target === undefined) return { stale: 'no voter responds' };
   const ids = members.map((id) => BigInt(`0x${id}`));
   if (ids.length === 0 || ids.includes(0n)) throw new Error('a disarm action must name each member');
   const names = members.map((id) => nameOf(state, id)).join(', ');
   const started = performance.now();
   events.progress({ step: 'disarm', message: `disarming NOSPACE for ${names}` });
   crashPoint('before-disarm');
-  await withMember(setting, through, async (client) => {
+  await withMember(context, target, async (client) => {
     for (const id of ids) await client.disarmNoSpace(id, signal);
   });
   crashPoint('mid-disarm');
   if (!orphans) {
     // Even if the test write fails, the next disarm must wait.
-    await setting.note({ kind: 'disarmed', atMs: setting.now().getTime() });
-    await proveWrite(setting);
+    await context.note({ kind: 'disarmed', atMs: context.now().getTime() });
+    await verifyWrite(context);
   }
-  const { state: after } = await setting.look(signal);
-  const left = after.alarms.filter(({ type, memberId }) => type === 'NOSPACE' && members.includes(memberId));
-  if (left.length > 0) {
-    throw surprise(
-      `etcd raised NOSPACE again for ${left.map(({ memberId }) => nameOf(state, memberId)).join(', ')}`,
+  const { state: after } = await context.probe(signal);
+  const remaining = after.alarms.filter(({ type, memberId }) => type === 'NOSPACE' && members.includes(memberId));
+  if (remaining.length > 0) {
+    throw unexpectedResult(
+      `etcd raised NOSPACE again for ${remaining.map(({ memberId }) => nameOf(state, memberId)).join(', ')}`,
       'clients fill the quota as fast as space is freed: raise --quota-backend-bytes, or delete keys',
     );
   }
@@ -47,14 +47,14 @@ export async function disarm(
   return { action: 'disarm', member: members.length === 1 ? names : undefined, tookMs, message };
 }
 
-async function proveWrite({ upkeep, keyPrefix, signal }: StepSetting): Promise<void> {
+async function verifyWrite({ maintenanceClient, keyPrefix, signal }: StepContext): Promise<void> {
   try {
-    await upkeep.provePut(`${keyPrefix}/probe`, signal);
+    await maintenanceClient.provePut(`${keyPrefix}/probe`, signal);
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof WardenError && error.code === 'permission-denied') throw error;
     const hint = 'see `etcd-warden status`: the alarm may be active again, or the cluster may have lost quorum';
-    throw surprise(`NOSPACE is disarmed, but etcd still rejects writes: ${asError(error).message}`, hint, error);
+    throw unexpectedResult(`NOSPACE is disarmed, but etcd still rejects writes: ${asError(error).message}`, hint, error);
   }
 }
 

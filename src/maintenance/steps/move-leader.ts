@@ -1,10 +1,10 @@
 /** Transfers leadership before the leader is defragmented (see planner/defragmentation.ts). */
 import { crashPoint } from '../../crash-points.ts';
 import { WardenError } from '../../errors.ts';
-import { handOverLeadership } from '../../etcd/hand-over.ts';
+import { transferLeadership } from '../../etcd/hand-over.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
+import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
 
 const HINT = 'the leader was not defragmented; check for an overloaded or partitioned member, and retry';
 
@@ -12,31 +12,31 @@ const HINT = 'the leader was not defragmented; check for an overloaded or partit
 export async function moveLeader(
   action: Extract<Action, { kind: 'move-leader' }>,
   state: ClusterState,
-  setting: StepSetting,
+  context: StepContext,
 ): Promise<StepOutcome> {
-  const { events, signal, pace } = setting;
+  const { events, signal, timings } = context;
   const [from, to] = [memberOf(state, action.from), memberOf(state, action.to)];
   if (from === undefined || to === undefined) return { stale: 'a member has left the cluster' };
   const started = performance.now();
   events.progress({ step: 'move-leader', subject: to.name, message: `transferring leadership from ${from.name} to ${to.name}` });
   crashPoint('before-move-leader');
-  let hadLeft = false;
-  const moved = await handOverLeadership({
-    ask: () =>
-      withMember(setting, from, (client) => client.moveLeader(BigInt(`0x${to.id}`), signal)).catch((error: unknown) => {
-        hadLeft = error instanceof WardenError && error.code === 'refused';
+  let wasNotLeader = false;
+  const moved = await transferLeadership({
+    request: () =>
+      withMember(context, from, (client) => client.moveLeader(BigInt(`0x${to.id}`), signal)).catch((error: unknown) => {
+        wasNotLeader = error instanceof WardenError && error.code === 'refused';
         throw error;
       }),
-    look: () => setting.look(signal),
-    whyNot: ({ state }) => whyNotLeft(from.id, state),
-    patienceMs: pace.leaderMs,
-    pollMs: Math.min(100, pace.pollMs),
+    probe: () => context.probe(signal),
+    pendingReason: ({ state }) => whyNotTransferred(from.id, state),
+    timeoutMs: timings.leaderMs,
+    pollMs: Math.min(100, timings.pollMs),
     signal,
   });
-  if ('reason' in moved) throw surprise(`cannot transfer leadership to ${to.name}: ${moved.reason}`, HINT);
+  if ('reason' in moved) throw unexpectedResult(`cannot transfer leadership to ${to.name}: ${moved.reason}`, HINT);
   // An election or another process was faster: etcd drops a transfer when it receives a transfer request for a
   // different member (raft.go, MsgTransferLeader). Any other leader will do, and the next plan decides.
-  if (hadLeft || memberOf(moved.view.state, to.id)?.leader !== to.id)
+  if (wasNotLeader || memberOf(moved.view.state, to.id)?.leader !== to.id)
     return { stale: `${from.name} is no longer the leader, but not because of the transfer to ${to.name}`, elsewhere: true };
   crashPoint('after-move-leader');
   const tookMs = Math.round(performance.now() - started);
@@ -46,11 +46,11 @@ export async function moveLeader(
 }
 
 /** Every voter that responds must be in the same term and take part in the quorum. */
-function whyNotLeft(old: string, state: ClusterState): string | undefined {
+function whyNotTransferred(oldLeader: string, state: ClusterState): string | undefined {
   const voters = state.members.filter((member) => member.voter && member.reachable);
   const [only = '', ...others] = new Set(voters.map(({ leader }) => leader));
   if (only === '' || others.length > 0) return 'the members report different leaders';
-  if (only === old) return `${nameOf(state, only)} is still the leader`;
+  if (only === oldLeader) return `${nameOf(state, only)} is still the leader`;
   const terms = new Set(voters.map(({ raftTerm }) => raftTerm));
   return terms.size === 1 && voters.every(({ readMs }) => readMs !== undefined)
     ? undefined

@@ -2,34 +2,34 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../../context.ts';
 import type { MemberClient } from '../../etcd/member.ts';
-import type { Upkeep } from '../../etcd/upkeep.ts';
+import type { MaintenanceClient } from '../../etcd/upkeep.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import type { Change } from '../record/maintenance-record.ts';
-import type { ActionResult, Sight } from '../types.ts';
+import type { ActionResult, Observation } from '../types.ts';
 
 export type StepClient = Pick<MemberClient, 'status' | 'compact' | 'defragment' | 'moveLeader' | 'disarmNoSpace' | 'close'>;
 
-export interface StepSetting {
-  readonly look: (signal: AbortSignal) => Promise<Sight>;
+export interface StepContext {
+  readonly probe: (signal: AbortSignal) => Promise<Observation>;
   readonly open: (endpoint: string) => StepClient;
-  readonly upkeep: Pick<Upkeep, 'compact' | 'provePut'>;
+  readonly maintenanceClient: Pick<MaintenanceClient, 'compact' | 'provePut'>;
   /** The prefix of etcd-warden's own keys in etcd, without a trailing slash. */
   readonly keyPrefix: string;
   readonly note: (change: Change) => Promise<void>;
   readonly events: Pick<JobContext, 'logger' | 'progress'>;
   readonly signal: AbortSignal;
   readonly now: () => Date;
-  readonly pace: Pace;
+  readonly timings: StepTimings;
 }
 
 /** Intervals and timeouts, all in ms. */
-export interface Pace {
+export interface StepTimings {
   readonly pollMs: number;
   /** The interval between progress messages, and between probes of the other members during a defragmentation. */
-  readonly tellMs: number;
+  readonly progressIntervalMs: number;
   /** A defragmentation is overdue when it has exceeded both this time and three times its predicted time. */
-  readonly alarmMs: number;
+  readonly overdueMs: number;
   /** A member that responds again must catch up within this time. */
   readonly recoverMs: number;
   /** A member that refuses connections for this long is dead, not blocked. */
@@ -38,18 +38,18 @@ export interface Pace {
   readonly leaderMs: number;
   /** The base timeout for a compaction on all members. A time that depends on their sizes is added. */
   readonly compactMs: number;
-  readonly patienceMs: number;
+  readonly obstacleTimeoutMs: number;
 }
 
-export const PACE: Pace = {
+export const DEFAULT_TIMINGS: StepTimings = {
   pollMs: 500,
-  tellMs: 5_000,
-  alarmMs: 60_000,
+  progressIntervalMs: 5_000,
+  overdueMs: 60_000,
   recoverMs: 60_000,
   deadMs: 60_000,
   leaderMs: 60_000,
   compactMs: 120_000,
-  patienceMs: 15_000,
+  obstacleTimeoutMs: 15_000,
 };
 
 /**
@@ -59,8 +59,8 @@ export const PACE: Pace = {
 export type StepOutcome = ActionResult | { readonly stale: string; readonly elsewhere?: boolean };
 
 /** Creates the error for an unexpected result, which ends the round. */
-export function surprise(sentence: string, hint: string, cause?: unknown): WardenError {
-  return new WardenError('surprise', sentence, { hint, cause });
+export function unexpectedResult(message: string, hint: string, cause?: unknown): WardenError {
+  return new WardenError('surprise', message, { hint, cause });
 }
 
 export function memberOf(state: ClusterState, id: string): MemberState | undefined {
@@ -72,11 +72,11 @@ export function nameOf(state: ClusterState, id: string): string {
 }
 
 export async function withMember<T>(
-  setting: Pick<StepSetting, 'open'>,
+  context: Pick<StepContext, 'open'>,
   member: MemberState,
   work: (client: StepClient) => Promise<T>,
 ): Promise<T> {
-  const client = setting.open(member.endpoint);
+  const client = context.open(member.endpoint);
   try {
     return await work(client);
   } finally {
@@ -89,12 +89,12 @@ export async function pause(ms: number, signal: AbortSignal): Promise<void> {
 }
 
 /** Waits while reporting progress, because the daemon considers a job without progress stalled. */
-export async function settle(ms: number, what: string, setting: Pick<StepSetting, 'events' | 'signal' | 'pace'>): Promise<void> {
-  const end = performance.now() + ms;
+export async function settle(ms: number, what: string, context: Pick<StepContext, 'events' | 'signal' | 'timings'>): Promise<void> {
+  const deadline = performance.now() + ms;
   for (;;) {
-    const left = end - performance.now();
+    const left = deadline - performance.now();
     if (left <= 0) return;
-    setting.events.progress({ step: 'settle', message: `${what}: ${Math.ceil(left / 1000)} s left` });
-    await pause(Math.min(left, setting.pace.tellMs), setting.signal);
+    context.events.progress({ step: 'settle', message: `${what}: ${Math.ceil(left / 1000)} s left` });
+    await pause(Math.min(left, context.timings.progressIntervalMs), context.signal);
   }
 }

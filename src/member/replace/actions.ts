@@ -11,39 +11,39 @@ import { moveData } from '../../local-data/data-dir.ts';
 import { USUAL_DATA_DIR } from '../../platform/places-in-use.ts';
 import { command } from '../../quote.ts';
 import { addMember, promoteMember, removeMember } from '../change.ts';
-import { handOver } from '../handover.ts';
-import { joinedState, startText, startWith, type StartWith } from '../join.ts';
+import { transferLeadershipFrom } from '../handover.ts';
+import { joinProgress, joinInstructions, joinSettings, type JoinSettings } from '../join.ts';
 import { stopIfRefused } from '../rules.ts';
 import { symptomsOfLog } from './diagnose.ts';
-import { faultsOf } from './manifest/start-config.ts';
-import { nextStep, runs } from './next.ts';
+import { settingsProblems } from './manifest/start-config.ts';
+import { nextStep, isRunning } from './next.ts';
 import { moveCommand, moveDataCommand } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { StepContext } from './step-context.ts';
 import type { ReplaceState, Step } from './types.ts';
 
 /** etcd may briefly report a learner as behind while clients are writing. */
-const PROMOTE_PATIENCE_MS = 120_000;
+const PROMOTION_TIMEOUT_MS = 120_000;
 
 /** A warning is repeated in the result of the replacement. */
-export type Remark = string | { readonly warning: string };
+export type StepNote = string | { readonly warning: string };
 
 /**
  * @returns notes for the operator
  * @throws WardenError
  */
-export async function carryOut(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<Remark[]> {
+export async function executeStep(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
   const name = nameOf(state);
   switch (step.kind) {
     case 'move-leader':
-      await handOver(state.view, step.from, run);
+      await transferLeadershipFrom(state.view, step.from, run);
       return [];
     case 'remove':
       return remove(step.member, state, run);
     case 'stop':
       return stop(step, name, run);
     case 'move-data':
-      return moveAway(step, name, run);
+      return moveDataAside(step, name, run);
     case 'add':
       await changeUnderLock('add', `addition of ${name}`, run, ({ view }) =>
         addMember(view, { peerUrls: step.peerUrls, learner: step.as === 'learner' }, run),
@@ -53,18 +53,18 @@ export async function carryOut(step: Exclude<Step, { kind: 'done' }>, state: Rep
     case 'start':
       return start(step, name, state, run);
     case 'catch-up':
-      return untilChanged(
+      return waitForNextStep(
         step,
         name,
         run,
         ({ view }) =>
-          joinedState(
+          joinProgress(
             name,
             view.members.find(({ id }) => id === step.member.id),
           ).message,
       );
     case 'promote':
-      await run.lock(`promotion of ${name}`, () => promoteMember(state.view, step.member.id, { ...run, patienceMs: PROMOTE_PATIENCE_MS }));
+      await run.lock(`promotion of ${name}`, () => promoteMember(state.view, step.member.id, { ...run, timeoutMs: PROMOTION_TIMEOUT_MS }));
       crashPoint('after-promote');
       return [];
     case 'check':
@@ -80,23 +80,23 @@ async function changeUnderLock(
   change: (state: ReplaceState) => Promise<unknown>,
 ): Promise<void> {
   await run.lock(purpose, async () => {
-    const state = await run.look(run.context.signal);
+    const state = await run.probe(run.context.signal);
     stopIfRefused(run.gates(state));
     if (nextStep(state)?.kind === kind) await change(state);
   });
 }
 
 /** Writes the replacement record first, because the cluster no longer knows the member's addresses after the removal. */
-async function remove(member: Member, state: ReplaceState, run: StepContext): Promise<Remark[]> {
-  const { context, memory, note, now } = run;
+async function remove(member: Member, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
+  const { context, runState, recordStore, now } = run;
   const { id, peerUrls, clientUrls, learner } = member;
   const name = nameOf(state);
-  memory.note = { name, clusterId: state.view.clusterId, oldId: id, peerUrls, clientUrls, learner, since: now().toISOString() };
-  const places = await note.write(memory.note, context.signal);
+  runState.recordStore = { name, clusterId: state.view.clusterId, oldId: id, peerUrls, clientUrls, learner, since: now().toISOString() };
+  const locations = await recordStore.write(runState.recordStore, context.signal);
   crashPoint('after-note');
   await changeUnderLock('remove', `removal of ${name}`, run, ({ view }) => removeMember(view, id, run));
   crashPoint('after-remove');
-  if (places.includes('etcd')) return [];
+  if (locations.includes('etcd')) return [];
   return [
     {
       warning: `etcd currently accepts no writes: to continue on another host after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
@@ -104,32 +104,32 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   ];
 }
 
-async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: StepContext): Promise<Remark[]> {
-  const { manager, pace, context, place } = run;
+async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: StepContext): Promise<StepNote[]> {
+  const { manager, timing, context, dataPaths } = run;
   if (manager === undefined) {
-    const astray = `${name} is running as a new cluster and cannot join the other members: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
-    const data = place === undefined ? '' : `, and move the old data in ${place.dataDir} aside`;
-    run.tell(
+    const newClusterWarning = `${name} is running as a new cluster and cannot join the other members: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
+    const data = dataPaths === undefined ? '' : `, and move the old data in ${dataPaths.dataDir} aside`;
+    run.print(
       [
-        `${step.astray === true ? astray : ''}on the host of ${name}: stop etcd, make sure that nothing restarts it${data}. For example:`,
+        `${step.astray === true ? newClusterWarning : ''}on the host of ${name}: stop etcd, make sure that nothing restarts it${data}. For example:`,
         '',
         '  systemctl stop etcd',
         '  mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/     # a static pod',
-        `  ${moveDataCommand(place?.dataDir ?? USUAL_DATA_DIR)}`,
+        `  ${moveDataCommand(dataPaths?.dataDir ?? USUAL_DATA_DIR)}`,
       ].join('\n'),
     );
-    return untilChanged(step, name, run, ({ data }) => {
+    return waitForNextStep(step, name, run, ({ data }) => {
       const usedBy = data?.usedBy === undefined ? '' : `: ${data.usedBy}`;
       return `waiting until etcd on ${name} is stopped${usedBy}`;
     });
   }
   context.progress({ step: 'stop', subject: name, message: `stopping ${manager.name}` });
   await manager.stop(context.signal);
-  const giveUpMs = performance.now() + pace.stopMs;
+  const deadlineMs = performance.now() + timing.stopMs;
   for (;;) {
-    const state = await run.look(context.signal);
-    if (!runs(state)) break;
-    if (performance.now() > giveUpMs) {
+    const state = await run.probe(context.signal);
+    if (!isRunning(state)) break;
+    if (performance.now() > deadlineMs) {
       const { data, process } = state;
       const what =
         data?.usedBy !== undefined
@@ -137,7 +137,7 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
           : process.peerPort === 'open'
             ? 'a process is still listening at its peer address'
             : 'it is still running';
-      throw new WardenError('surprise', `${manager.name} was stopped, but ${what} ${Math.round(pace.stopMs / 1000)} s later`, {
+      throw new WardenError('surprise', `${manager.name} was stopped, but ${what} ${Math.round(timing.stopMs / 1000)} s later`, {
         hint: 'find that process with `ss -ltnp` or `fuser`, then run the same command again to continue',
       });
     }
@@ -147,20 +147,20 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
   return [`${manager.name} was stopped`];
 }
 
-async function moveAway(step: Step, name: string, run: StepContext): Promise<Remark[]> {
-  const { manager, place, memory } = run;
-  if (place !== undefined && manager !== undefined) {
-    const moved = await moveData(place, stampOf(run.now()), run.context.signal);
+async function moveDataAside(step: Step, name: string, run: StepContext): Promise<StepNote[]> {
+  const { manager, dataPaths, runState } = run;
+  if (dataPaths !== undefined && manager !== undefined) {
+    const moved = await moveData(dataPaths, stampOf(run.now()), run.context.signal);
     crashPoint('after-move-data');
     return moved.map((path) => `the old data is in ${path}`);
   }
-  if (place !== undefined) {
-    const commands = [moveDataCommand(place.dataDir), ...(place.walDir === undefined ? [] : [moveCommand(place.walDir)])];
-    run.tell([`move the old data of ${name} aside, and do not delete anything:`, '', ...commands.map((line) => `  ${line}`)].join('\n'));
-    return untilChanged(step, name, run, () => `waiting until ${place.dataDir} contains no data`);
+  if (dataPaths !== undefined) {
+    const commands = [moveDataCommand(dataPaths.dataDir), ...(dataPaths.walDir === undefined ? [] : [moveCommand(dataPaths.walDir)])];
+    run.print([`move the old data of ${name} aside, and do not delete anything:`, '', ...commands.map((line) => `  ${line}`)].join('\n'));
+    return waitForNextStep(step, name, run, () => `waiting until ${dataPaths.dataDir} contains no data`);
   }
   const question = `has etcd been permanently stopped on the host of ${name}, and has its old data been moved aside?`;
-  if (run.ask === undefined || !(await run.ask(question)))
+  if (run.confirm === undefined || !(await run.confirm(question)))
     throw new WardenError(
       'refused',
       `${name} was removed from the cluster, but it is not confirmed that its old data on another host was moved aside`,
@@ -170,55 +170,55 @@ async function moveAway(step: Step, name: string, run: StepContext): Promise<Rem
           'Then run the same command with --data-moved. Or run it on that host with --data-dir, and --unit or --static-pod',
       },
     );
-  memory.dataMoved = true;
+  runState.dataMoved = true;
   return [];
 }
 
-async function start(step: Extract<Step, { member: Member }>, name: string, state: ReplaceState, run: StepContext): Promise<Remark[]> {
+async function start(step: Extract<Step, { member: Member }>, name: string, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
   const { manager, context } = run;
   const { signal } = context;
-  const joined = startWith(name, step.member.id, state.view.members);
+  const settings = joinSettings(name, step.member.id, state.view.members);
   if (manager === undefined) {
-    run.tell(startText(joined));
-    return untilChanged(step, name, run, () => `waiting until etcd on ${name} is started`);
+    run.print(joinInstructions(settings));
+    return waitForNextStep(step, name, run, () => `waiting until etcd on ${name} is started`);
   }
-  const remarks: string[] = [];
+  const notes: string[] = [];
   let running = await manager.running(signal);
   // systemd or an operator started etcd too early: with these settings it exits repeatedly and never joins.
-  if (running && state.data?.data === 'none' && faultsOf(await manager.config(signal), joined).length > 0) {
+  if (running && state.data?.data === 'none' && settingsProblems(await manager.config(signal), settings).length > 0) {
     await manager.stop(signal);
     running = false;
   }
   if (!running) {
     const edit = await manager.setExisting(stampOf(run.now()), signal);
     crashPoint('after-edit');
-    if (edit !== undefined) remarks.push(`line ${edit.line} of ${edit.path} is now ${edit.after?.trim()}; the old file is ${edit.copy}`);
-    await untilConfigured(joined, manager, run);
+    if (edit !== undefined) notes.push(`line ${edit.line} of ${edit.path} is now ${edit.after?.trim()}; the old file is ${edit.copy}`);
+    await waitUntilConfigured(settings, manager, run);
     context.progress({ step: 'start', subject: name, message: `starting ${manager.name}` });
     await manager.start(signal);
     crashPoint('after-start');
   }
-  return [...remarks, ...(await untilChanged(step, name, run, () => `waiting until ${name} joins`, true))];
+  return [...notes, ...(await waitForNextStep(step, name, run, () => `waiting until ${name} joins`, true))];
 }
 
 /** With wrong settings the member would form its own cluster or exit immediately, so it is not started until they are correct. */
-async function untilConfigured(joined: StartWith, manager: NonNullable<StepContext['manager']>, run: StepContext): Promise<void> {
-  const { context, pace } = run;
-  const { name } = joined;
-  const giveUpMs = performance.now() + pace.waitMs;
+async function waitUntilConfigured(settings: JoinSettings, manager: NonNullable<StepContext['manager']>, run: StepContext): Promise<void> {
+  const { context, timing } = run;
+  const { name } = settings;
+  const deadlineMs = performance.now() + timing.waitMs;
   let last = '';
   for (;;) {
     const faults = await manager.config(context.signal).then(
-      (config) => faultsOf(config, joined),
+      (config) => settingsProblems(config, settings),
       (error: unknown) => [asError(error).message],
     );
     context.signal.throwIfAborted();
     if (faults.length === 0) return;
     const text = faults.join('\n');
     if (text !== last)
-      run.tell(`${name} will not be started until you fix these settings (etcd-warden changes only initial-cluster-state):\n\n${text}`);
+      run.print(`${name} will not be started until you fix these settings (etcd-warden changes only initial-cluster-state):\n\n${text}`);
     last = text;
-    if (performance.now() > giveUpMs)
+    if (performance.now() > deadlineMs)
       throw new WardenError('refused', `${name} was not started: ${faults.join('; ')}`, {
         hint: 'fix the settings, and run the same command again',
       });
@@ -227,13 +227,13 @@ async function untilConfigured(joined: StartWith, manager: NonNullable<StepConte
   }
 }
 
-async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<Remark[]> {
+async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
   const { verdict, message } = await run.lock(`comparison of ${name} with the other members`, () => compareHashes(state.view, run));
   if (verdict === 'differ')
     throw new WardenError('surprise', `${name} has rejoined, but the members have different data: ${message}`, {
       hint: 'first determine which members have the correct data; `etcd-warden status` shows the alarms',
     });
-  run.memory.checked = true;
+  run.runState.checked = true;
   const { clientUrls } = member;
   const before = subjectOf(state).clientUrls;
   return [
@@ -254,19 +254,19 @@ async function check(member: Member, name: string, state: ReplaceState, run: Ste
  * Polls until a different step is due.
  * @param managed fail if the unit or static pod no longer runs the member
  */
-async function untilChanged(
+async function waitForNextStep(
   step: Step,
   name: string,
   run: StepContext,
   messageOf: (state: ReplaceState) => string,
   managed = false,
-): Promise<Remark[]> {
-  const { context, pace, manager } = run;
-  const giveUpMs = performance.now() + pace.waitMs;
+): Promise<StepNote[]> {
+  const { context, timing, manager } = run;
+  const deadlineMs = performance.now() + timing.waitMs;
   let message = `waiting for ${name}`;
   for (;;) {
     // A probe can fail during an election.
-    const state = await run.look(context.signal).catch(asError);
+    const state = await run.probe(context.signal).catch(asError);
     if (context.signal.aborted) throw interruption(context.signal, `waiting for ${name}`);
     let failure = '';
     if (state instanceof Error) failure = ` (${state.message})`;
@@ -281,8 +281,8 @@ async function untilChanged(
         });
       }
     }
-    if (performance.now() > giveUpMs)
-      throw new WardenError('timeout', `${message}: timed out after ${formatDurationShort(pace.waitMs)}${failure}`, {
+    if (performance.now() > deadlineMs)
+      throw new WardenError('timeout', `${message}: timed out after ${formatDurationShort(timing.waitMs)}${failure}`, {
         hint: 'run the same command again to continue',
       });
     context.progress({ step: step.kind, subject: name, message: `${message}${failure}` });
@@ -294,8 +294,8 @@ function keyOf(step: Step): string {
   return 'member' in step ? `${step.kind} ${step.member.id}` : step.kind;
 }
 
-async function wait(name: string, { context: { signal }, pace }: StepContext): Promise<void> {
-  await sleep(pace.pollMs, undefined, { signal }).catch(() => undefined);
+async function wait(name: string, { context: { signal }, timing }: StepContext): Promise<void> {
+  await sleep(timing.pollMs, undefined, { signal }).catch(() => undefined);
   if (signal.aborted) throw interruption(signal, `waiting for ${name}`);
 }
 

@@ -26,7 +26,7 @@ const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> 
   'disk-errors': { code: 'disk-errors', message: 'its disk is failing', quotes: true },
   'start-failed': { code: 'start-failed', message: 'etcd fails to start', quotes: true },
 };
-const FOREIGN: Symptom = {
+const CLUSTER_ID_MISMATCH: Symptom = {
   code: 'cluster-id-mismatch',
   message: 'the other members reject its messages, because it has a different cluster ID ("cluster ID mismatch")',
 };
@@ -38,7 +38,7 @@ export function symptomsOfLog(lines: readonly string[]): Symptom[] {
     const entry = parseEntry(line, 0, 'etcd');
     const event = entry && eventOf(entry);
     if (event?.kind === 'settings' && event.version) found.clear();
-    else if (event?.kind === 'other-cluster') found.set(FOREIGN.code, FOREIGN);
+    else if (event?.kind === 'other-cluster') found.set(CLUSTER_ID_MISMATCH.code, CLUSTER_ID_MISMATCH);
     else if (event?.kind === 'fault') {
       const { code, message, quotes } = FAULTS[event.fault.code];
       if (event.fault.text !== '' || !found.has(code))
@@ -54,13 +54,13 @@ export interface Evidence {
   /** The IDs of voters whose data differs from the majority. Undefined if no comparison was made, or there is no majority. */
   readonly differing: readonly bigint[] | undefined;
   /** Set if members differ, or etcd reports that they do, and nothing indicates which member is correct. */
-  readonly doubt?: string | undefined;
+  readonly uncertainty?: string | undefined;
   /** The settings with which the unit or static pod starts etcd. Undefined if unknown. */
   readonly managed: StartConfig | undefined;
   /** Why this command cannot stop the process or move the data. Empty if it can, or if an operator does it. */
   readonly obstacles: readonly string[];
   /** Why the new member could not start with an empty data directory there, even if an operator moves the old data. */
-  readonly notAnew?: Refusal | undefined;
+  readonly freshStartObstacle?: Refusal | undefined;
 }
 
 export function symptomsOf(
@@ -86,7 +86,7 @@ export function symptomsOf(
   else if (!member.learner && !isHealthy(member))
     add('not-answering', `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'timed out'}`);
   // A member that responds has its data at a different path, or on another host.
-  if (data?.data === 'none' && member.started && !member.reachable) add('disk-gone', withoutData(data));
+  if (data?.data === 'none' && member.started && !member.reachable) add('disk-gone', missingDataText(data));
   if (data?.identity?.kind === 'known' && data.identity.clusterId !== clusterId && stray === undefined && !member.reachable)
     add('other-cluster', `the data in ${data.dataDir} belongs to cluster ${hex(data.identity.clusterId)}, not to ${hex(clusterId)}`);
   for (const damage of data?.damage ?? []) add('damaged-db', damage);
@@ -100,6 +100,6 @@ export function symptomsOf(
   return found;
 }
 
-export function withoutData({ dataDir, exists }: DataState): string {
+export function missingDataText({ dataDir, exists }: DataState): string {
   return `${dataDir} ${exists ? 'contains no data' : 'does not exist: is its disk mounted?'}`;
 }

@@ -5,13 +5,13 @@ import { labelOf, nameInOtherCase } from '../../etcd/view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { command } from '../../quote.ts';
 import { isPossible } from '../gates.ts';
-import { pendingGates, quorumGate, waysOut } from '../gates-quorum.ts';
-import { startWith } from '../join.ts';
+import { pendingGates, quorumGate, quorumRecoveryHint } from '../gates-quorum.ts';
+import { joinSettings } from '../join.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import { hasMajority, isHealthy, majority, votersOf } from '../../etcd/voters.ts';
-import { symptomsOf, withoutData, type Evidence } from './diagnose.ts';
-import { faultsOf } from './manifest/start-config.ts';
-import { joiningOf } from './next.ts';
+import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
+import { settingsProblems } from './manifest/start-config.ts';
+import { joinRoleOf } from './next.ts';
 import { nameOf, subjectOf, type Subject } from './subject.ts';
 import type { ReplaceState } from './types.ts';
 
@@ -40,13 +40,13 @@ export function replaceGates(state: ReplaceState, options: GateOptions): MemberG
       more: ({ peerUrls }) => `; if it replaces this member, add ${command('--peer-urls', peerUrls.join(','))}`,
     }),
     ...joiningGates(state, subject),
-    ...handsGates(state, subject, options.evidence),
+    ...localAccessGates(state, subject, options.evidence),
     ...settingsGates(state, subject, options.evidence),
   ];
 }
 
 /** The OpenShift etcd operator would undo manual changes. RKE2 and k3s have their own procedure; see rancher.ts. */
-export function operatorGates({ openshift }: Pick<DetectedPlatform, 'openshift'>): MemberGate[] {
+export function openShiftGates({ openshift }: Pick<DetectedPlatform, 'openshift'>): MemberGate[] {
   if (openshift !== true) return [];
   return [
     gate('managed', 'refused', 'this host runs OpenShift, whose etcd operator adds and removes members', {
@@ -72,9 +72,9 @@ function unknownGate({ name, view: { members } }: ReplaceState): MemberGate {
   );
 }
 
-function nameGates({ name, view: { members }, note }: ReplaceState): MemberGate[] {
+function nameGates({ name, view: { members }, record }: ReplaceState): MemberGate[] {
   const same = members.filter((member) => member.name === name);
-  if (same.length < 2 || note !== undefined) return [];
+  if (same.length < 2 || record !== undefined) return [];
   const message = `${same.length} members have the name ${name}: ${same.map(({ id }) => hex(id)).join(', ')}`;
   return [gate('name-ambiguous', 'refused', message, { hint: 'use the ID of the broken member instead of its name' })];
 }
@@ -95,10 +95,10 @@ function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed }: Ev
     const isElsewhere = data.usedBy !== undefined && process.peerPort === 'silent';
     if (!runs && !isElsewhere) return [];
     const why = runs ? `and ${name} is running with different data` : `and the etcd that uses it is not at the peer address of ${name}`;
-    const sentence = `${data.dataDir} belongs to cluster ${hex(identity.clusterId)}, not to ${hex(view.clusterId)}, ${why}`;
+    const message = `${data.dataDir} belongs to cluster ${hex(identity.clusterId)}, not to ${hex(view.clusterId)}, ${why}`;
     const other = `specify the data directory of ${name}, and its own unit or static pod`;
     return [
-      gate('wrong-data', 'refused', sentence, {
+      gate('wrong-data', 'refused', message, {
         hint: runs ? other : `${other}. If this is the correct directory, stop the etcd that uses it, and run the same command again`,
       }),
     ];
@@ -111,7 +111,7 @@ function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed }: Ev
 }
 
 /** A member that was started as a new cluster looks healthy if only its own endpoint is given. */
-const ALONE =
+const SINGLE_MEMBER_HINT =
   'if it belongs to a larger cluster, it was started as a new cluster: point --endpoints at a member of the larger cluster instead';
 
 function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence }: GateOptions): MemberGate[] {
@@ -130,16 +130,16 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
     return [gate('not-broken', 'passed', `${label} is broken: ${symptoms.map(({ message }) => message).join('; ')}`)];
   if (healthy) return [gate('not-broken', 'overridden', `nothing is wrong with ${label}; --healthy was given`)];
   const [message, hint] =
-    evidence.doubt !== undefined
+    evidence.uncertainty !== undefined
       ? [
-          `cannot determine whether the data of ${label} is wrong: ${evidence.doubt}`,
+          `cannot determine whether the data of ${label} is wrong: ${evidence.uncertainty}`,
           "start any stopped members, so that a majority can agree. If you know that this member's data is wrong, add --healthy",
         ]
       : view.members.length === 1
-        ? [`${label} is the only member of its cluster, and it responds`, ALONE]
+        ? [`${label} is the only member of its cluster, and it responds`, SINGLE_MEMBER_HINT]
         : data?.data === 'none'
           ? [
-              `${label} responds, but ${withoutData(data)}`,
+              `${label} responds, but ${missingDataText(data)}`,
               `use the data directory of ${label} on its own host; if this is the correct directory and it was emptied while etcd was running, add --healthy`,
             ]
           : [
@@ -154,13 +154,13 @@ function corruptGates({ alarms, members }: ClusterView, target: Member, differin
   const corrupt = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
   // Hashes are more reliable than an alarm, which an operator may have raised manually.
   const wrong = differing ?? corrupt;
-  const doubtful = members.filter(({ id }) => id !== target.id && wrong.includes(id)).map(labelOf);
+  const suspects = members.filter(({ id }) => id !== target.id && wrong.includes(id)).map(labelOf);
   return [
-    ...(doubtful.length === 0
+    ...(suspects.length === 0
       ? []
       : [
-          gate('corrupt-elsewhere', 'refused', `the data of ${doubtful.join(', ')} may be corrupt`, {
-            hint: `replace ${doubtful[0]} instead: a new member could copy its data`,
+          gate('corrupt-elsewhere', 'refused', `the data of ${suspects.join(', ')} may be corrupt`, {
+            hint: `replace ${suspects[0]} instead: a new member could copy its data`,
           }),
         ]),
     ...(corrupt.includes(0n)
@@ -179,7 +179,7 @@ function downGate(view: ClusterView, others: readonly Member[], { fresh }: Subje
   return gate('member-down', 'refused', message, {
     hint: hasMajority(others)
       ? 'start them if they are merely stopped. Or add --degraded to replace them one at a time: a majority remains, but no further member may fail'
-      : waysOut(view),
+      : quorumRecoveryHint(view),
   });
 }
 
@@ -190,17 +190,17 @@ function quorumAfterGates(view: ClusterView, others: readonly Member[], { old }:
     const restore = `\`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', view.cluster)}\``;
     return [
       gate('quorum-after', 'refused', `${labelOf(old)} is the only voter: no other member has its data`, {
-        hint: `${ALONE}. If it has always been the only member, restore it: ${restore}. If it still responds, you can add another member first: \`etcd-warden member add\``,
+        hint: `${SINGLE_MEMBER_HINT}. If it has always been the only member, restore it: ${restore}. If it still responds, you can add another member first: \`etcd-warden member add\``,
       }),
     ];
   }
   const message = `without this member, ${voters.filter(isHealthy).length} of ${voters.length} voters are healthy, ${majority(voters.length)} are needed`;
-  return [gate('quorum-after', hasMajority(others) ? 'passed' : 'refused', message, { hint: waysOut(view) })];
+  return [gate('quorum-after', hasMajority(others) ? 'passed' : 'refused', message, { hint: quorumRecoveryHint(view) })];
 }
 
 function joiningGates(state: ReplaceState, subject: Subject): MemberGate[] {
   if (subject.fresh !== undefined) return [];
-  const { as, why, warning } = joiningOf(state, subject);
+  const { as, why, warning } = joinRoleOf(state, subject);
   const message = `it rejoins as a ${as}: ${why}`;
   return [warning === undefined ? gate('version-hazard', 'passed', message) : gate('version-hazard', 'warned', `${message}; ${warning}`)];
 }
@@ -209,16 +209,23 @@ function joiningGates(state: ReplaceState, subject: Subject): MemberGate[] {
  * Checks that this command can stop the process and move the data. Otherwise the cluster would lack a member after the
  * removal until an operator does it.
  */
-function handsGates({ data, process }: ReplaceState, { old }: Subject, { obstacles, managed, notAnew }: Evidence): MemberGate[] {
+function localAccessGates(
+  { data, process }: ReplaceState,
+  { old }: Subject,
+  { obstacles, managed, freshStartObstacle }: Evidence,
+): MemberGate[] {
   if (old === undefined || data === undefined) return [];
-  const refusals = notAnew === undefined ? [] : [gate('out-of-reach', 'refused', notAnew.message, { hint: notAnew.hint })];
+  const refusals =
+    freshStartObstacle === undefined
+      ? []
+      : [gate('out-of-reach', 'refused', freshStartObstacle.message, { hint: freshStartObstacle.hint })];
   if (process.managed === undefined) return refusals;
   const where = managed?.where ?? 'the unit or static pod';
-  const stranger =
+  const foreignProcess =
     process.managed === 'stopped' && data.usedBy !== undefined
       ? [`${where} is stopped, but another process is running: ${data.usedBy}`]
       : [];
-  const found = [...stranger, ...obstacles];
+  const found = [...foreignProcess, ...obstacles];
   if (found.length > 0)
     refusals.push(
       gate('out-of-reach', 'refused', found.join('; '), {
@@ -233,8 +240,8 @@ function settingsGates(state: ReplaceState, { old, fresh, peerUrls }: Subject, {
   if (managed === undefined || peerUrls === undefined) return [];
   const name = nameOf(state);
   const others = state.view.members.filter((member) => member !== old && member !== fresh);
-  const joined = startWith(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);
-  const faults = faultsOf({ ...managed, initialClusterState: 'existing' }, joined);
+  const settings = joinSettings(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);
+  const faults = settingsProblems({ ...managed, initialClusterState: 'existing' }, settings);
   if (faults.length === 0) return [gate('start-settings', 'passed', `${managed.where} lists the current members`)];
   return faults.map((fault) =>
     gate('start-settings', 'warned', fault, {

@@ -2,26 +2,27 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { CLUSTER, seen, sightOf, type Told } from '../../../test/support/membership.ts';
+import { CLUSTER, memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/membership.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import type { DataState } from '../../local-data/data-dir.ts';
 import { detectPlatform } from '../../platform/platform.ts';
 import { K3S, RKE2 } from '../../platform/rancher.ts';
-import { waysOut } from '../gates-quorum.ts';
-import { joiningFor } from '../joining.ts';
+import { quorumRecoveryHint } from '../gates-quorum.ts';
+import { chooseJoinRole } from '../joining.ts';
 import { symptomsOf, symptomsOfLog, type Evidence } from './diagnose.ts';
-import { operatorGates, replaceGates } from './gates.ts';
+import { openShiftGates, replaceGates } from './gates.ts';
 import type { StartConfig } from './manifest/start-config.ts';
 import { nextStep } from './next.ts';
 import { rancherReplacement } from './rancher.ts';
 import { plannedSteps } from './step-text.ts';
-import { nameOf, subjectOf, validNote } from './subject.ts';
-import type { ReplaceNote, ReplaceState } from './types.ts';
+import { nameOf, subjectOf, validRecord } from './subject.ts';
+import type { ReplaceRecord, ReplaceState } from './types.ts';
 
-const member = (number: number, told: Told = {}): Member => seen(BigInt(number), told);
+const member = (number: number, overrides: MemberOverrides = {}): Member => memberView(BigInt(number), overrides);
 const down = (number: number): Member => member(number, { is: 'down' });
 /** The new member as it is listed right after it was added in place of m3. */
-const added = (told: Told = {}): Member => member(13, { peerUrls: ['http://10.0.0.3:2380'], learner: true, is: 'unstarted', ...told });
+const added = (overrides: MemberOverrides = {}): Member =>
+  member(13, { peerUrls: ['http://10.0.0.3:2380'], learner: true, is: 'unstarted', ...overrides });
 const stray: Stray = {
   endpoint: 'http://10.0.0.3:2379',
   clusterId: 0xc2n,
@@ -30,7 +31,7 @@ const stray: Stray = {
   advertisedBy: 'm3',
   removed: false,
 };
-const NOTE: ReplaceNote = {
+const RECORD: ReplaceRecord = {
   name: 'm3',
   clusterId: CLUSTER,
   oldId: 3n,
@@ -52,8 +53,8 @@ const DATA: DataState = {
 function state(members: readonly Member[], changes: Partial<ReplaceState> = {}, view: Partial<ClusterView> = {}): ReplaceState {
   return {
     name: 'm3',
-    view: sightOf(members, view),
-    note: undefined,
+    view: clusterViewOf(members, view),
+    record: undefined,
     peerUrls: undefined,
     data: undefined,
     process: { peerPort: 'silent', managed: undefined },
@@ -71,8 +72,8 @@ const known = (memberId: bigint, clusterId = CLUSTER): DataState => ({
 });
 
 describe('the next step', () => {
-  const noted = (members: readonly Member[], changes: Partial<ReplaceState> = {}): string | undefined =>
-    nextStep(state(members, { note: NOTE, ...changes }))?.kind;
+  const stepWithRecord = (members: readonly Member[], changes: Partial<ReplaceState> = {}): string | undefined =>
+    nextStep(state(members, { record: RECORD, ...changes }))?.kind;
 
   test('is to remove the listed member, after a leadership transfer if it is the leader', () => {
     expect(nextStep(state([...TWO, down(3)]))).toMatchObject({ kind: 'remove', member: { id: 3n } });
@@ -88,22 +89,22 @@ describe('the next step', () => {
 
   test('is to stop a running process, then to move the old data, and only then to add the member', () => {
     const open = { peerPort: 'open', managed: undefined } as const;
-    expect(noted(TWO, { data: known(3n), process: open })).toBe('stop');
-    expect(noted(TWO, { data: { ...known(3n), usedBy: 'process 7 (etcd)' } })).toBe('stop');
-    expect(noted(TWO, { data: DATA, process: { peerPort: 'silent', managed: 'running' } })).toBe('stop');
-    expect(noted(TWO, { data: known(3n) })).toBe('move-data');
-    expect(noted(TWO, { data: DATA })).toBe('add');
+    expect(stepWithRecord(TWO, { data: known(3n), process: open })).toBe('stop');
+    expect(stepWithRecord(TWO, { data: { ...known(3n), usedBy: 'process 7 (etcd)' } })).toBe('stop');
+    expect(stepWithRecord(TWO, { data: DATA, process: { peerPort: 'silent', managed: 'running' } })).toBe('stop');
+    expect(stepWithRecord(TWO, { data: known(3n) })).toBe('move-data');
+    expect(stepWithRecord(TWO, { data: DATA })).toBe('add');
   });
 
   test("on another host depends on the peer port and on the operator's confirmation", () => {
-    expect(noted(TWO, { process: { peerPort: 'open', managed: undefined } })).toBe('stop');
-    expect(noted(TWO)).toBe('move-data');
-    expect(noted(TWO, { process: { peerPort: 'unknown', managed: undefined } })).toBe('move-data');
-    expect(noted(TWO, { dataMoved: true })).toBe('add');
+    expect(stepWithRecord(TWO, { process: { peerPort: 'open', managed: undefined } })).toBe('stop');
+    expect(stepWithRecord(TWO)).toBe('move-data');
+    expect(stepWithRecord(TWO, { process: { peerPort: 'unknown', managed: undefined } })).toBe('move-data');
+    expect(stepWithRecord(TWO, { dataMoved: true })).toBe('add');
   });
 
   test('is to add the member with the peer URLs from the record or from --peer-urls', () => {
-    expect(nextStep(state(TWO, { note: NOTE, dataMoved: true }))).toMatchObject({
+    expect(nextStep(state(TWO, { record: RECORD, dataMoved: true }))).toMatchObject({
       kind: 'add',
       peerUrls: ['http://10.0.0.3:2380'],
       as: 'learner',
@@ -113,17 +114,17 @@ describe('the next step', () => {
 
   test('is to start the added member, unless old data or a different cluster is in the way', () => {
     const list = [...TWO, added()];
-    expect(noted(list)).toBe('start');
-    expect(noted(list, { data: DATA })).toBe('start');
-    expect(noted(list, { data: known(13n) })).toBe('start');
-    expect(noted(list, { data: known(3n) })).toBe('move-data');
-    expect(noted(list, { data: known(13n, 0xc2n) })).toBe('move-data');
-    expect(noted(list, { data: known(3n), process: { peerPort: 'open', managed: undefined } })).toBe('stop');
+    expect(stepWithRecord(list)).toBe('start');
+    expect(stepWithRecord(list, { data: DATA })).toBe('start');
+    expect(stepWithRecord(list, { data: known(13n) })).toBe('start');
+    expect(stepWithRecord(list, { data: known(3n) })).toBe('move-data');
+    expect(stepWithRecord(list, { data: known(13n, 0xc2n) })).toBe('move-data');
+    expect(stepWithRecord(list, { data: known(3n), process: { peerPort: 'open', managed: undefined } })).toBe('stop');
     const unreadable: DataState = { ...DATA, data: 'present', identity: { kind: 'unknown', reason: 'cut' } };
-    expect(noted(list, { data: unreadable })).toBe('move-data');
+    expect(stepWithRecord(list, { data: unreadable })).toBe('move-data');
     // The process may have only just started.
-    expect(noted(list, { data: { ...unreadable, usedBy: 'process 7 (etcd)' } })).toBe('start');
-    expect(nextStep(state(list, { note: NOTE }, { strays: [stray] }))?.kind).toBe('stop');
+    expect(stepWithRecord(list, { data: { ...unreadable, usedBy: 'process 7 (etcd)' } })).toBe('start');
+    expect(nextStep(state(list, { record: RECORD }, { strays: [stray] }))?.kind).toBe('stop');
   });
 
   test('is derived from --peer-urls if there is no record', () => {
@@ -135,30 +136,30 @@ describe('the next step', () => {
   });
 
   test('after the start is to catch up, then to promote, then to compare hashes, and then done', () => {
-    const fresh = (told: Told): Member => added({ name: 'm3', is: 'healthy', ...told });
-    expect(noted([...TWO, fresh({ lag: 5_000n })])).toBe('catch-up');
-    expect(noted([...TWO, fresh({ is: 'down' })])).toBe('catch-up');
-    expect(noted([...TWO, fresh({ leader: 0n })])).toBe('catch-up');
-    expect(noted([...TWO, fresh({ lag: 5n })])).toBe('promote');
-    expect(noted([...TWO, fresh({ learner: false })])).toBe('check');
-    expect(noted([...TWO, fresh({ learner: false })], { checked: true })).toBe('done');
-    expect(nextStep(state([...TWO, fresh({})], { note: { ...NOTE, learner: true } }))?.kind).toBe('check');
+    const fresh = (overrides: MemberOverrides): Member => added({ name: 'm3', is: 'healthy', ...overrides });
+    expect(stepWithRecord([...TWO, fresh({ lag: 5_000n })])).toBe('catch-up');
+    expect(stepWithRecord([...TWO, fresh({ is: 'down' })])).toBe('catch-up');
+    expect(stepWithRecord([...TWO, fresh({ leader: 0n })])).toBe('catch-up');
+    expect(stepWithRecord([...TWO, fresh({ lag: 5n })])).toBe('promote');
+    expect(stepWithRecord([...TWO, fresh({ learner: false })])).toBe('check');
+    expect(stepWithRecord([...TWO, fresh({ learner: false })], { checked: true })).toBe('done');
+    expect(nextStep(state([...TWO, fresh({})], { record: { ...RECORD, learner: true } }))?.kind).toBe('check');
   });
 });
 
 describe('a replacement record', () => {
   const at = Date.parse('2026-11-23T01:00:00Z');
   test('is valid only for its cluster and member, and for a week', () => {
-    expect(validNote(NOTE, 'm3', CLUSTER, at)).toBe(NOTE);
-    expect(validNote(NOTE, '3', CLUSTER, at)).toBe(NOTE);
-    expect(validNote(NOTE, 'm2', CLUSTER, at)).toBeUndefined();
-    expect(validNote(NOTE, 'm3', 0xc2n, at)).toBeUndefined();
-    expect(validNote(NOTE, 'm3', CLUSTER, at + 8 * 86_400_000)).toBeUndefined();
-    expect(validNote(undefined, 'm3', CLUSTER, at)).toBeUndefined();
+    expect(validRecord(RECORD, 'm3', CLUSTER, at)).toBe(RECORD);
+    expect(validRecord(RECORD, '3', CLUSTER, at)).toBe(RECORD);
+    expect(validRecord(RECORD, 'm2', CLUSTER, at)).toBeUndefined();
+    expect(validRecord(RECORD, 'm3', 0xc2n, at)).toBeUndefined();
+    expect(validRecord(RECORD, 'm3', CLUSTER, at + 8 * 86_400_000)).toBeUndefined();
+    expect(validRecord(undefined, 'm3', CLUSTER, at)).toBeUndefined();
   });
 
   test('provides the name of a member that was given by ID', () => {
-    expect(nameOf(state(TWO, { name: '3', note: NOTE }))).toBe('m3');
+    expect(nameOf(state(TWO, { name: '3', record: RECORD }))).toBe('m3');
     expect(nameOf(state([...TWO, down(3)], { name: '3' }))).toBe('m3');
     expect(nameOf(state(TWO, { name: 'm9' }))).toBe('m9');
     expect(subjectOf(state([...TWO, down(3)], { name: '3' })).old?.id).toBe(3n);
@@ -178,7 +179,7 @@ describe('the role of the new member', () => {
     [['3.4.23'], 1, 'learner'],
     [['not a version'], 1, 'learner'],
   ] as const)('with members of versions %j, %i of them voters, is %s', (versions, left, as) => {
-    const joining = joiningFor(
+    const joining = chooseJoinRole(
       Array.from({ length: left }, (_, index) => {
         const version = versions[index];
         return member(index + 1, version === undefined ? { is: 'down' } : { version });
@@ -216,7 +217,7 @@ describe('the rules', () => {
       )?.verdict;
     expect(verdict(unit('m3'))).toBe('passed');
     expect(verdict(unit(undefined, 'm3=http://10.0.0.3:2380'))).toBe('warned');
-    expect(verdict(unit('m3'), state(TWO, { note: NOTE }))).toBe('passed');
+    expect(verdict(unit('m3'), state(TWO, { record: RECORD }))).toBe('passed');
     expect(verdict(unit('m9'), state(TWO, { name: 'm9' }))).toBeUndefined();
   });
 
@@ -229,12 +230,16 @@ describe('the rules', () => {
     expect(managed('process 7 (etcd) has /x/db open')).toEqual(['out-of-reach']);
     expect(managed(undefined, ['/x cannot be moved (EROFS)'])).toEqual(['out-of-reach']);
     // On a full disk, the new data would not fit next to the old data, even if an operator moves it.
-    const notAnew = { message: 'the disk is full', hint: '' };
-    expect(refusals(state([...TWO, down(3)], { data: DATA }), { evidence: { notAnew } })).toEqual(['out-of-reach']);
+    const freshStartObstacle = { message: 'the disk is full', hint: '' };
+    expect(refusals(state([...TWO, down(3)], { data: DATA }), { evidence: { freshStartObstacle } })).toEqual(['out-of-reach']);
     // An operator stops the process and moves the data.
     expect(refusals(state([...TWO, down(3)], { data: { ...DATA, usedBy: 'process 7' } }))).toEqual([]);
     // After the removal, the command must continue.
-    const removed = state(TWO, { note: NOTE, data: { ...DATA, usedBy: 'process 7' }, process: { peerPort: 'silent', managed: 'stopped' } });
+    const removed = state(TWO, {
+      record: RECORD,
+      data: { ...DATA, usedBy: 'process 7' },
+      process: { peerPort: 'silent', managed: 'stopped' },
+    });
     expect(refusals(removed)).toEqual([]);
   });
 
@@ -254,7 +259,7 @@ describe('the rules', () => {
   test('refuse if quorum is lost or would be lost', () => {
     expect(refusals(state([member(1), down(2), down(3)]))).toEqual(['no-quorum', 'member-down', 'quorum-after']);
     expect(refusals(state([member(3)], {}), { healthy: true })).toEqual(['quorum-after']);
-    expect(waysOut({ cluster: 'prod' })).toMatch(/restore --latest --plan --cluster prod.*newest data/);
+    expect(quorumRecoveryHint({ cluster: 'prod' })).toMatch(/restore --latest --plan --cluster prod.*newest data/);
   });
 
   test('refuse if a second member is broken, unless --degraded is given and a majority remains', () => {
@@ -268,7 +273,7 @@ describe('the rules', () => {
     expect(refusals(state([...TWO, down(3), added({ peerUrls: ['http://10.0.0.4:2380'] })]))).toEqual(['change-under-way']);
     expect(refusals(state([...TWO, down(3), member(4, { learner: true })]))).toEqual(['change-under-way']);
     // The member that was added as the replacement does not count as another change.
-    expect(refusals(state([...TWO, added()], { note: NOTE }))).toEqual([]);
+    expect(refusals(state([...TWO, added()], { record: RECORD }))).toEqual([]);
   });
 
   test('refuse a name that matches no member, or several members', () => {
@@ -279,11 +284,11 @@ describe('the rules', () => {
   });
 
   test('refuse if the alarm or the hashes show that a different member is corrupt', () => {
-    const armed = (memberId: bigint): ReplaceState => state([...TWO, member(3)], {}, { alarms: [{ type: 'CORRUPT', memberId }] });
-    expect(refusals(armed(2n))).toEqual(['not-broken', 'corrupt-elsewhere']);
-    expect(refusals(armed(3n))).toEqual([]);
-    expect(refusals(armed(0n), { evidence: { differing: [3n] } })).toEqual([]);
-    expect(refusals(armed(3n), { evidence: { differing: [2n] } })).toEqual(['corrupt-elsewhere']);
+    const withAlarm = (memberId: bigint): ReplaceState => state([...TWO, member(3)], {}, { alarms: [{ type: 'CORRUPT', memberId }] });
+    expect(refusals(withAlarm(2n))).toEqual(['not-broken', 'corrupt-elsewhere']);
+    expect(refusals(withAlarm(3n))).toEqual([]);
+    expect(refusals(withAlarm(0n), { evidence: { differing: [3n] } })).toEqual([]);
+    expect(refusals(withAlarm(3n), { evidence: { differing: [2n] } })).toEqual(['corrupt-elsewhere']);
   });
 
   test('refuse the data directory, the unit or the static pod of another member', () => {
@@ -311,7 +316,7 @@ describe('the rules', () => {
 test('on OpenShift the operator owns etcd, so the replacement is refused', async () => {
   const root = mkdtempSync(join(tmpdir(), 'warden-openshift-'));
   const verdicts = async (): Promise<string[]> =>
-    operatorGates(await detectPlatform(new AbortController().signal, root)).map(({ rule, verdict }) => `${rule} ${verdict}`);
+    openShiftGates(await detectPlatform(new AbortController().signal, root)).map(({ rule, verdict }) => `${rule} ${verdict}`);
   try {
     expect(await verdicts()).toEqual([]);
     mkdirSync(join(root, 'etc/kubernetes/static-pod-resources'), { recursive: true });
@@ -327,7 +332,7 @@ describe('the diagnosis', () => {
     { data, ...evidence }: Partial<Evidence> & { data?: DataState } = {},
     view: Partial<ClusterView> = {},
   ): string[] =>
-    symptomsOf(one, { view: sightOf(TWO, view), data }, { log: [], differing: undefined, ...evidence }).map(({ code }) => code);
+    symptomsOf(one, { view: clusterViewOf(TWO, view), data }, { log: [], differing: undefined, ...evidence }).map(({ code }) => code);
 
   test('distinguishes a member that is down from one that runs but serves no reads, and from a different cluster', () => {
     expect(find(member(3), {})).toEqual([]);
@@ -385,10 +390,10 @@ describe('the diagnosis', () => {
 });
 
 describe('the plan', () => {
-  const setting = { access: { endpoints: ['http://10.0.0.1:2379'] }, manager: undefined, dataDir: undefined };
+  const options = { access: { endpoints: ['http://10.0.0.1:2379'] }, manager: undefined, dataDir: undefined };
 
   test('lists the steps of etcd-warden and of the operator, with their commands', () => {
-    const steps = plannedSteps(state([...TWO, down(3)]), setting);
+    const steps = plannedSteps(state([...TWO, down(3)]), options);
     expect(steps.map(({ step, by }) => `${step} ${by}`)).toEqual([
       'remove etcd-warden',
       'stop operator',
@@ -404,11 +409,11 @@ describe('the plan', () => {
     // The directory stays: etcd may not be allowed to create it, and a mount point cannot be renamed.
     expect(steps[2]!.command).toMatch(/^mv DATA_DIR\/member DATA_DIR\/member\.replaced-/);
     const tls = { caFile: '/ca.crt', certFile: '/us.crt', keyFile: '/us.key' };
-    expect(plannedSteps(state([...TWO, down(3)]), { ...setting, access: { endpoints: ['https://10.0.0.1:2379'], tls } })[0]!.command).toBe(
+    expect(plannedSteps(state([...TWO, down(3)]), { ...options, access: { endpoints: ['https://10.0.0.1:2379'], tls } })[0]!.command).toBe(
       'etcdctl --endpoints=https://10.0.0.1:2379 --cacert /ca.crt --cert /us.crt --key /us.key member remove 3',
     );
     const managed = {
-      ...setting,
+      ...options,
       dataDir: '/data',
       manager: { commands: { stop: 'systemctl stop etcd.service', start: 'systemctl start etcd.service' } },
     };
@@ -416,10 +421,10 @@ describe('the plan', () => {
   });
 
   test('starts from the current state, and omits steps that do not apply', () => {
-    const kinds = (one: ReplaceState): string[] => plannedSteps(one, setting).map(({ step }) => step);
-    expect(kinds(state([...TWO, added()], { note: NOTE }))).toEqual(['start', 'catch-up', 'promote', 'check']);
+    const kinds = (one: ReplaceState): string[] => plannedSteps(one, options).map(({ step }) => step);
+    expect(kinds(state([...TWO, added()], { record: RECORD }))).toEqual(['start', 'catch-up', 'promote', 'check']);
     const old = [member(1, { version: '3.5.10' }), member(2)];
-    expect(kinds(state(old, { note: NOTE, dataMoved: true }))).toEqual(['add', 'start', 'catch-up', 'check']);
+    expect(kinds(state(old, { record: RECORD, dataMoved: true }))).toEqual(['add', 'start', 'catch-up', 'check']);
     expect(kinds(state([...TWO, member(3)], {}, { leader: 3n }))[0]).toBe('move-leader');
     expect(kinds(state(TWO, { name: 'm9' }))).toEqual([]);
   });

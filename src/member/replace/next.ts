@@ -3,7 +3,7 @@
  * state of the cluster.
  */
 import type { Member } from '../../etcd/types.ts';
-import { joiningFor, type Joining } from '../joining.ts';
+import { chooseJoinRole, type JoinRole } from '../joining.ts';
 import { isHealthy, MAX_LAG, successorIn } from '../../etcd/voters.ts';
 import { subjectOf, type Subject } from './subject.ts';
 import type { ReplaceState, Step } from './types.ts';
@@ -24,27 +24,27 @@ export function nextStep(state: ReplaceState): Step | undefined {
   return { kind: state.checked ? 'done' : 'check', member: fresh };
 }
 
-export function joiningOf({ view }: Pick<ReplaceState, 'view'>, { old, fresh, learner }: Subject): Joining {
+export function joinRoleOf({ view }: Pick<ReplaceState, 'view'>, { old, fresh, learner }: Subject): JoinRole {
   if (learner) return { as: 'learner', why: 'it was a learner', warning: undefined };
-  return joiningFor(view.members.filter((member) => member !== old && member !== fresh));
+  return chooseJoinRole(view.members.filter((member) => member !== old && member !== fresh));
 }
 
 /** A new member counts as soon as it is added, so the old process must be stopped and the old data moved aside first. */
 function stepBeforeAddition(peerUrls: readonly string[], subject: Subject, state: ReplaceState): Step {
   const { process, data, dataMoved } = state;
-  if (runs(state)) return { kind: 'stop' };
+  if (isRunning(state)) return { kind: 'stop' };
   if (data?.data === 'present') return { kind: 'move-data' };
   // The data is on another host, where only the operator can inspect it.
   if (data === undefined && !dataMoved) return { kind: process.peerPort === 'open' ? 'stop' : 'move-data' };
-  return { kind: 'add', peerUrls, as: joiningOf(state, subject).as };
+  return { kind: 'add', peerUrls, as: joinRoleOf(state, subject).as };
 }
 
 function stepBeforeStart(fresh: Member, { clientUrls }: Subject, state: ReplaceState): Step {
   const { data, view } = state;
-  if (data?.data === 'present' && !belongsTo(fresh, state)) return { kind: runs(state) ? 'stop' : 'move-data' };
+  if (data?.data === 'present' && !belongsTo(fresh, state)) return { kind: isRunning(state) ? 'stop' : 'move-data' };
   // The member was started with old data, or as a new cluster.
-  const astray = view.strays.some(({ endpoint }) => clientUrls.includes(endpoint));
-  return data === undefined && astray ? { kind: 'stop', astray } : { kind: 'start', member: fresh };
+  const startedAsNewCluster = view.strays.some(({ endpoint }) => clientUrls.includes(endpoint));
+  return data === undefined && startedAsNewCluster ? { kind: 'stop', astray: startedAsNewCluster } : { kind: 'start', member: fresh };
 }
 
 function belongsTo(fresh: Member, { data, view }: ReplaceState): boolean {
@@ -54,6 +54,6 @@ function belongsTo(fresh: Member, { data, view }: ReplaceState): boolean {
   return identity.memberId === fresh.id && identity.clusterId === view.clusterId;
 }
 
-export function runs({ process, data }: ReplaceState): boolean {
+export function isRunning({ process, data }: ReplaceState): boolean {
   return process.managed === 'running' || data?.usedBy !== undefined || (data !== undefined && process.peerPort === 'open');
 }

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
-import { decodeNote, encodeNote, openNote, type NoteStore } from './note.ts';
-import type { ReplaceNote } from './types.ts';
+import { decodeReplaceRecord, encodeReplaceRecord, openRecordStore, type ReplaceRecordStore } from './note.ts';
+import type { ReplaceRecord } from './types.ts';
 
-const NOTE: ReplaceNote = {
+const RECORD: ReplaceRecord = {
   name: 'm3',
   clusterId: 0xfedcba9876543210n,
   oldId: 0x8000000000000001n,
@@ -17,28 +17,28 @@ const NOTE: ReplaceNote = {
   since: '2026-11-23T00:00:00.000Z',
 };
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 let keys: Map<string, string>;
-let refusing: boolean;
+let rejectsWrites: boolean;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'warden-note-'));
+  directory = mkdtempSync(join(tmpdir(), 'warden-note-'));
   keys = new Map();
-  refusing = false;
+  rejectsWrites = false;
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-function store(member = 'm3', stateDir = folder): NoteStore {
-  return openNote({
+function store(member = 'm3', stateDir = directory): ReplaceRecordStore {
+  return openRecordStore({
     keyPrefix: '/etcd-warden/',
     stateDir,
     cluster: 'main',
     member,
     logger: silentLogger,
-    upkeep: {
+    maintenanceClient: {
       readKey: (key) => Promise.resolve(keys.get(key)),
       writeKey(key, value) {
-        if (refusing) return Promise.reject(new WardenError('etcd-failed', 'etcdserver: corrupt cluster'));
+        if (rejectsWrites) return Promise.reject(new WardenError('etcd-failed', 'etcdserver: corrupt cluster'));
         keys.set(key, value);
         return Promise.resolve();
       },
@@ -47,7 +47,7 @@ function store(member = 'm3', stateDir = folder): NoteStore {
 }
 
 test('a record round-trips with all 64 bits of its IDs', () => {
-  expect(decodeNote(encodeNote(NOTE))).toEqual(NOTE);
+  expect(decodeReplaceRecord(encodeReplaceRecord(RECORD))).toEqual(RECORD);
 });
 
 test.each([
@@ -55,41 +55,41 @@ test.each([
   '{}',
   'null',
   '[]',
-  encodeNote(NOTE).replace('m3', 'm3"'),
-  encodeNote(NOTE).replace('fedc', 'xyz'),
-  encodeNote(NOTE).replace('2026', 'x'),
+  encodeReplaceRecord(RECORD).replace('m3', 'm3"'),
+  encodeReplaceRecord(RECORD).replace('fedc', 'xyz'),
+  encodeReplaceRecord(RECORD).replace('2026', 'x'),
   ' '.repeat(20_000),
 ])('an invalid record decodes to undefined: %#', (text) => {
-  expect(decodeNote(text)).toBeUndefined();
+  expect(decodeReplaceRecord(text)).toBeUndefined();
 });
 
 test('the record is stored in etcd and in the state directory, and either copy is sufficient', async () => {
   expect(await store().read(signal)).toBeUndefined();
-  expect(await store().write(NOTE, signal)).toEqual(['etcd', 'state']);
+  expect(await store().write(RECORD, signal)).toEqual(['etcd', 'state']);
   expect([...keys.keys()]).toEqual(['/etcd-warden/replace/main']);
-  expect(await store('m3', join(folder, 'other')).read(signal)).toEqual(NOTE);
+  expect(await store('m3', join(directory, 'other')).read(signal)).toEqual(RECORD);
   keys.clear();
-  expect(await store().read(signal)).toEqual(NOTE);
+  expect(await store().read(signal)).toEqual(RECORD);
 });
 
 test('while etcd rejects every put, the record is stored in the state directory', async () => {
-  refusing = true;
-  expect(await store().write(NOTE, signal)).toEqual(['state']);
-  expect(await store().read(signal)).toEqual(NOTE);
+  rejectsWrites = true;
+  expect(await store().write(RECORD, signal)).toEqual(['state']);
+  expect(await store().read(signal)).toEqual(RECORD);
   expect(await store('m2').read(signal)).toBeUndefined();
 });
 
 test('the record of a different member is ignored, and the ID works in place of the name', async () => {
-  await store().write(NOTE, signal);
+  await store().write(RECORD, signal);
   expect(await store('m2').read(signal)).toBeUndefined();
-  expect(await store('8000000000000001').read(signal)).toEqual(NOTE);
+  expect(await store('8000000000000001').read(signal)).toEqual(RECORD);
 });
 
 test('clearing removes both copies, and writes nothing if there was no record', async () => {
   await store().clear(signal);
   expect(keys.size).toBe(0);
-  await store().write(NOTE, signal);
+  await store().write(RECORD, signal);
   await store().clear(signal);
   expect(await store().read(signal)).toBeUndefined();
-  expect(existsSync(join(folder, 'replace')) && readdirSync(join(folder, 'replace'))).toEqual([]);
+  expect(existsSync(join(directory, 'replace')) && readdirSync(join(directory, 'replace'))).toEqual([]);
 });

@@ -1,5 +1,5 @@
 import type { Rancher } from '../../platform/rancher.ts';
-import { TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 import { moveCommand } from './step-text.ts';
@@ -10,14 +10,14 @@ import { moveCommand } from './step-text.ts';
  * @param member the node name, followed by eight hex digits
  */
 export function rancherReplacement({ name, product, server, config, port, kubectl }: Rancher, member: string): Step[] {
-  const { stop, start } = TABLE[name];
+  const { stop, start } = PLATFORM_TABLE[name];
   const node = member.replace(/-[0-9a-f]{8}$/, '');
-  const there = `the node ${node}`;
+  const nodeLocation = `the node ${node}`;
   return [
     {
       title: `stop the server on ${node}, and move its database aside`,
       why: `${product} replaces its members itself, so etcd-warden does not add one. The other servers must have quorum`,
-      where: there,
+      where: nodeLocation,
       commands: [...stop('').commands, moveCommand(`${server}/db`)],
     },
     {
@@ -28,7 +28,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
     },
     {
       title: 'let the server rejoin',
-      where: there,
+      where: nodeLocation,
       commands: start(''),
       notes: [
         `before the start, ${config} must contain \`server: https://OTHER-SERVER:${port}\` and the token, but not cluster-init, which would start a new cluster`,

@@ -6,27 +6,27 @@ import { withClusterLock } from '../../etcd/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination.ts';
 import { etcdctl } from '../../etcd/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
-import { openUpkeep } from '../../etcd/upkeep.ts';
+import { openMaintenanceClient } from '../../etcd/upkeep.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { lookAtData, type DataPlace } from '../../local-data/data-dir.ts';
+import { inspectDataDir, type DataPaths } from '../../local-data/data-dir.ts';
 import { detectPlatform } from '../../platform/platform.ts';
-import { type Platform, TABLE } from '../../platform/table.ts';
+import { type Platform, PLATFORM_TABLE } from '../../platform/table.ts';
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { MemberGate } from '../rules.ts';
 import { healthyOf } from '../../etcd/voters.ts';
-import { symptomsOf, withoutData } from './diagnose.ts';
-import { operatorGates, replaceGates } from './gates.ts';
+import { symptomsOf, missingDataText } from './diagnose.ts';
+import { openShiftGates, replaceGates } from './gates.ts';
 import { staticPodManager } from './local/static-pod.ts';
 import { unitManager } from './local/unit.ts';
-import { gatherEvidence, lookAtMember } from './look.ts';
-import { openNote } from './note.ts';
+import { gatherEvidence, probeReplaceState } from './look.ts';
+import { openRecordStore } from './note.ts';
 import { rancherReplacement } from './rancher.ts';
-import { runReplace, type Replaced, type StepDone } from './run.ts';
+import { runReplace, type ReplaceOutcome, type StepDone } from './run.ts';
 import { plannedSteps, type PlannedStep } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
-import type { Pace, StepContext } from './step-context.ts';
+import type { ReplaceTiming, StepContext } from './step-context.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 
 export interface ReplaceRequest {
@@ -36,7 +36,7 @@ export interface ReplaceRequest {
   /** Required if the member has already been removed. */
   readonly peerUrls: readonly string[] | undefined;
   /** Undefined if the data is on another host. */
-  readonly place: DataPlace | undefined;
+  readonly dataPaths: DataPaths | undefined;
   readonly managedBy: { readonly unit: string; readonly environmentFile: string | undefined } | { readonly staticPod: string } | undefined;
   readonly healthy: boolean;
   readonly degraded: boolean;
@@ -63,15 +63,15 @@ export interface ReplacePreview {
 export interface ReplaceTask {
   readonly preview: ReplacePreview;
   /** @throws WardenError the error of a step; the same request resumes from that step */
-  run(events: ReplaceEvents): Promise<Replaced>;
+  run(events: ReplaceEvents): Promise<ReplaceOutcome>;
   close(): Promise<void>;
 }
 
-export interface ReplaceEvents extends Pick<StepContext, 'tell' | 'ask'> {
+export interface ReplaceEvents extends Pick<StepContext, 'print' | 'confirm'> {
   readonly onStep: (step: StepDone) => void;
 }
 
-const PACE: Pace = { pollMs: 1_000, waitMs: 60 * 60_000, stopMs: 150_000 };
+const DEFAULT_TIMING: ReplaceTiming = { pollMs: 1_000, waitMs: 60 * 60_000, stopMs: 150_000 };
 
 /**
  * Probes the cluster without changing anything.
@@ -81,45 +81,52 @@ const PACE: Pace = { pollMs: 1_000, waitMs: 60 * 60_000, stopMs: 150_000 };
 export async function openReplace(
   request: ReplaceRequest,
   context: JobContext,
-  options: { readonly pace?: Partial<Pace>; readonly root?: string } = {},
+  options: { readonly pace?: Partial<ReplaceTiming>; readonly root?: string } = {},
 ): Promise<ReplaceTask> {
   const { signal, logger, config, now } = context;
   const cluster = clusterOf(config, request.cluster);
   const { keyPrefix, name } = cluster;
   const access = accessOf(cluster);
   const manager = managerOf(request);
-  const memory: StepContext['memory'] = { note: undefined, dataMoved: request.dataMoved, checked: false };
-  const look = (inner: AbortSignal): Promise<ReplaceState> => lookAtMember(request, { access, manager, memory, now }, inner);
-  const seen = await look(signal).catch(async (error: unknown) => {
-    throw await withOwnFiles(asError(error), request, signal);
+  const runState: StepContext['runState'] = { recordStore: undefined, dataMoved: request.dataMoved, checked: false };
+  const probe = (inner: AbortSignal): Promise<ReplaceState> => probeReplaceState(request, { access, manager, runState, now }, inner);
+  const initialState = await probe(signal).catch(async (error: unknown) => {
+    throw await addDataDiagnosis(asError(error), request, signal);
   });
   // The record and the lock use only healthy members, because a damaged database returns wrong results.
-  const staying = accessThrough(access, healthyEndpoints(seen, access));
-  const { clusterId } = seen.view;
-  const upkeep = openUpkeep(staying, { keyPrefix, clusterId });
-  const note = openNote({ upkeep, keyPrefix, stateDir: config.stateDir, cluster: name, member: request.member, logger });
-  const coordination = cluster.coordinate ? openCoordination(staying, { keyPrefix, clusterId, logger }) : undefined;
+  const healthyAccess = accessThrough(access, healthyEndpoints(initialState, access));
+  const { clusterId } = initialState.view;
+  const maintenanceClient = openMaintenanceClient(healthyAccess, { keyPrefix, clusterId });
+  const recordStore = openRecordStore({
+    maintenanceClient,
+    keyPrefix,
+    stateDir: config.stateDir,
+    cluster: name,
+    member: request.member,
+    logger,
+  });
+  const coordination = cluster.coordinate ? openCoordination(healthyAccess, { keyPrefix, clusterId, logger }) : undefined;
   const close = async (): Promise<void> => {
-    upkeep.close();
+    maintenanceClient.close();
     await coordination?.close();
   };
   // The lock is held only for single steps: an operator may need hours to start a member, and backups continue in the meantime.
   const lock: StepContext['lock'] = (purpose, work) =>
     withClusterLock(coordination, { work: 'memberReplace', purpose, keyPrefix, logger, progress: context.progress }, signal, work);
   try {
-    memory.note = await note.read(signal);
-    const first = memory.note === undefined ? seen : await look(signal);
-    refuseControls(first);
-    const evidence = await gatherEvidence(first, access, { manager, place: request.place }, context);
+    runState.recordStore = await recordStore.read(signal);
+    const first = runState.recordStore === undefined ? initialState : await probe(signal);
+    refuseControlCharacters(first);
+    const evidence = await gatherEvidence(first, access, { manager, place: request.dataPaths }, context);
     const given = request.platform ?? cluster.restore.platform;
-    const machine =
+    const detected =
       given === 'auto'
         ? await detectPlatform(signal, options.root)
         : { platform: given, reason: 'set by --platform or `restore.platform`' };
-    const { platform, reason } = machine;
-    const { rancher } = TABLE[platform];
+    const { platform, reason } = detected;
+    const { rancher } = PLATFORM_TABLE[platform];
     const managedBy = rancher && { platform, reason, procedure: rancherReplacement(rancher, nameOf(first)) };
-    const gates = (state: ReplaceState): MemberGate[] => [...operatorGates(machine), ...replaceGates(state, { ...request, evidence })];
+    const gates = (state: ReplaceState): MemberGate[] => [...openShiftGates(detected), ...replaceGates(state, { ...request, evidence })];
     const { old, fresh } = subjectOf(first);
     return {
       preview: {
@@ -128,34 +135,34 @@ export async function openReplace(
         memberId: (old ?? fresh)?.id,
         symptoms: old === undefined ? [] : symptomsOf(old, first, evidence),
         gates: gates(first),
-        steps: plannedSteps(first, { access: staying, manager, dataDir: first.data?.dataDir }),
+        steps: plannedSteps(first, { access: healthyAccess, manager, dataDir: first.data?.dataDir }),
         managedBy,
-        underWay: old === undefined && (first.note !== undefined || fresh !== undefined),
+        underWay: old === undefined && (first.record !== undefined || fresh !== undefined),
         notes: first.view.notes,
       },
       async run({ onStep, ...events }) {
         if (managedBy !== undefined) throw new WardenError('refused', `${platform} replaces its members itself (${reason})`);
-        const pace = { ...PACE, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.pace };
-        const { place } = request;
+        const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.pace };
+        const { dataPaths } = request;
         const result = await runReplace(
           {
             ...events,
             access,
-            look,
+            probe,
             gates,
-            memory,
+            runState,
             manager,
-            place,
-            note,
+            dataPaths,
+            recordStore,
             lock,
             context,
             logger: logger.child({ cluster: name }),
             now,
-            pace,
+            timing,
           },
           onStep,
         );
-        return { ...result, remarks: [...result.remarks, ...alarmRemarks(result.state, memory.note?.oldId, access)] };
+        return { ...result, remarks: [...result.remarks, ...alarmWarnings(result.state, runState.recordStore?.oldId, access)] };
       },
       close,
     };
@@ -166,10 +173,11 @@ export async function openReplace(
 }
 
 /** On the host of the broken member, often only its own endpoint is known. Its files may show what is wrong. */
-async function withOwnFiles(failure: Error, { member, place }: ReplaceRequest, signal: AbortSignal): Promise<Error> {
+async function addDataDiagnosis(failure: Error, { member, dataPaths }: ReplaceRequest, signal: AbortSignal): Promise<Error> {
   if (signal.aborted || !(failure instanceof WardenError) || !['unreachable', 'timeout'].includes(failure.code)) return failure;
-  const data = place === undefined ? undefined : await lookAtData(place, signal).catch(asError);
-  const found = data === undefined ? [] : data instanceof Error ? [data.message] : data.data === 'none' ? [withoutData(data)] : data.damage;
+  const data = dataPaths === undefined ? undefined : await inspectDataDir(dataPaths, signal).catch(asError);
+  const found =
+    data === undefined ? [] : data instanceof Error ? [data.message] : data.data === 'none' ? [missingDataText(data)] : data.damage;
   return new WardenError(failure.code, [failure.message, ...found].join('; '), {
     hint: `specify a healthy member with --endpoints, not ${member} itself: the other members remove it and add it again`,
     cause: failure,
@@ -177,7 +185,7 @@ async function withOwnFiles(failure: Error, { member, place }: ReplaceRequest, s
 }
 
 /** The plan contains the member name in lines that operators read and run. */
-function refuseControls(state: ReplaceState): void {
+function refuseControlCharacters(state: ReplaceState): void {
   const { old, fresh } = subjectOf(state);
   const name = nameOf(state);
   if (!/\p{Cc}/u.test(name)) return;
@@ -203,7 +211,7 @@ function healthyEndpoints(state: ReplaceState, access: ClusterAccess): readonly 
 }
 
 /** Only an operator can know whether the remaining data is correct, so etcd-warden never disarms CORRUPT. */
-function alarmRemarks(state: ReplaceState, oldId: bigint | undefined, access: ClusterAccess): string[] {
+function alarmWarnings(state: ReplaceState, oldId: bigint | undefined, access: ClusterAccess): string[] {
   const { alarms, members } = state.view;
   const gone = alarms.filter(({ memberId: id }) => id === oldId || !members.some((member) => member.id === id));
   const disarm = etcdctl({ ...access, endpoints: healthyEndpoints(state, access) }, 'alarm', 'disarm');

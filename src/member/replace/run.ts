@@ -1,7 +1,7 @@
 /** Replaces a member in a loop: probe, derive the next step, and execute it. */
 import { WardenError } from '../../errors.ts';
 import { stopIfRefused } from '../rules.ts';
-import { carryOut } from './actions.ts';
+import { executeStep } from './actions.ts';
 import { nextStep } from './next.ts';
 import { doneText } from './step-text.ts';
 import { nameOf } from './subject.ts';
@@ -14,21 +14,21 @@ export interface StepDone {
   readonly tookMs: number;
 }
 
-export interface Replaced {
+export interface ReplaceOutcome {
   readonly steps: readonly StepDone[];
   readonly remarks: readonly string[];
   readonly state: ReplaceState;
 }
 
-const MOST_REPEATS = 3;
+const MAX_STEP_ATTEMPTS = 3;
 
 /** @throws WardenError the error of a step; the same command resumes from that step */
-export async function runReplace(run: StepContext, onStep: (step: StepDone) => void): Promise<Replaced> {
+export async function runReplace(run: StepContext, onStep: (step: StepDone) => void): Promise<ReplaceOutcome> {
   const { signal } = run.context;
   const steps: StepDone[] = [];
-  const remarks: string[] = [];
+  const warnings: string[] = [];
   for (;;) {
-    const state = await run.look(signal);
+    const state = await run.probe(signal);
     const step = nextStep(state);
     const name = nameOf(state);
     const gates = run.gates(state);
@@ -37,22 +37,22 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone) => v
       throw new WardenError('member-missing', `the peer URLs of ${name} are unknown`, { hint: 'add --peer-urls' });
     }
     if (step.kind === 'done') {
-      await run.note.clear(signal);
-      return { steps, remarks, state };
+      await run.recordStore.clear(signal);
+      return { steps, remarks: warnings, state };
     }
     // After the removal, the remaining steps only repair the cluster.
     const changesList = step.kind === 'move-leader' || step.kind === 'remove' || step.kind === 'add';
     stopIfRefused(gates.filter(({ rule }) => changesList || rule === 'wrong-data'));
-    if (steps.filter((one) => one.step === step.kind).length >= MOST_REPEATS)
-      throw new WardenError('surprise', `the step ${step.kind} was completed ${MOST_REPEATS} times, and is due again`, {
+    if (steps.filter((one) => one.step === step.kind).length >= MAX_STEP_ATTEMPTS)
+      throw new WardenError('surprise', `the step ${step.kind} was completed ${MAX_STEP_ATTEMPTS} times, and is due again`, {
         hint: 'another process or operator is undoing it: check the member list, and what starts etcd on that member',
       });
     const started = performance.now();
-    const told = await carryOut(step, state, run).catch((error: unknown) => {
+    const notes = await executeStep(step, state, run).catch((error: unknown) => {
       throw signal.aborted ? interrupted(signal.reason, name) : error;
     });
-    const message = [doneText(step, name), ...told.map((remark) => (typeof remark === 'string' ? remark : remark.warning))].join('; ');
-    remarks.push(...told.flatMap((remark) => (typeof remark === 'string' ? [] : [remark.warning])));
+    const message = [doneText(step, name), ...notes.map((note) => (typeof note === 'string' ? note : note.warning))].join('; ');
+    warnings.push(...notes.flatMap((note) => (typeof note === 'string' ? [] : [note.warning])));
     const done: StepDone = { step: step.kind, message, tookMs: Math.round(performance.now() - started) };
     steps.push(done);
     run.logger.info({ member: name, step: step.kind, tookMs: done.tookMs }, message);

@@ -4,7 +4,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { command } from '../../quote.ts';
-import { joiningOf, nextStep } from './next.ts';
+import { joinRoleOf, nextStep } from './next.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
 
@@ -30,7 +30,7 @@ export function plannedSteps(state: ReplaceState, options: PlanOptions): Planned
   const first = nextStep(state);
   if (first === undefined || first.kind === 'done') return [];
   const subject = subjectOf(state);
-  const promotes = !subject.learner && (subject.fresh?.learner ?? joiningOf(state, subject).as === 'learner');
+  const promotes = !subject.learner && (subject.fresh?.learner ?? joinRoleOf(state, subject).as === 'learner');
   return ORDER.slice(ORDER.indexOf(first.kind)).flatMap((step) => {
     if (step === 'promote' && !promotes) return [];
     const [what, command] = textOf(step, first, state, options);
@@ -71,7 +71,7 @@ function textOf(
         ? ['move the old data aside, along with any separate WAL directory; do not delete anything', moveDataCommand(dataDir)]
         : ['move the old data aside; nothing is deleted', command('mv', dataDir, `${dataDir}.replaced-...`)];
     case 'add': {
-      const { as, why } = joiningOf(state, subject);
+      const { as, why } = joinRoleOf(state, subject);
       return [
         `add ${name} again as a ${as}, with its old addresses: ${why}`,
         etcdctl(access, 'member', 'add', name, ...(as === 'learner' ? ['--learner'] : []), `--peer-urls=${peerUrls.join(',')}`),
@@ -99,8 +99,8 @@ export function moveDataCommand(dataDir: string): string {
   return moveCommand(`${dataDir}/member`);
 }
 
-export function moveCommand(folder: string): string {
-  return `${command('mv', folder, `${folder}.replaced-`)}$(date -u +%Y%m%dT%H%M%SZ)`;
+export function moveCommand(directory: string): string {
+  return `${command('mv', directory, `${directory}.replaced-`)}$(date -u +%Y%m%dT%H%M%SZ)`;
 }
 
 export function doneText(step: Step, name: string): string {

@@ -1,7 +1,7 @@
 /** Finds the member list entries that a replacement involves: the old member, and the new member that replaces it. */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
-import type { ReplaceNote, ReplaceState } from './types.ts';
+import type { ReplaceRecord, ReplaceState } from './types.ts';
 
 export interface Subject {
   readonly old: Member | undefined;
@@ -15,26 +15,26 @@ export interface Subject {
 }
 
 /** An older record belongs to a replacement that was finished some other way. */
-const NOTE_AGE_MS = 7 * 24 * 60 * 60_000;
+const MAX_RECORD_AGE_MS = 7 * 24 * 60 * 60_000;
 
-export function validNote(note: ReplaceNote | undefined, name: string, clusterId: bigint, nowMs: number): ReplaceNote | undefined {
-  if (note === undefined || note.clusterId !== clusterId || (note.name !== name && hex(note.oldId) !== name)) return undefined;
-  return nowMs - Date.parse(note.since) > NOTE_AGE_MS ? undefined : note;
+export function validRecord(record: ReplaceRecord | undefined, name: string, clusterId: bigint, nowMs: number): ReplaceRecord | undefined {
+  if (record === undefined || record.clusterId !== clusterId || (record.name !== name && hex(record.oldId) !== name)) return undefined;
+  return nowMs - Date.parse(record.since) > MAX_RECORD_AGE_MS ? undefined : record;
 }
 
-type Known = Pick<ReplaceState, 'name' | 'view' | 'note' | 'peerUrls'>;
+type Known = Pick<ReplaceState, 'name' | 'view' | 'record' | 'peerUrls'>;
 
-export function subjectOf({ name, view: { members }, note, peerUrls }: Known): Subject {
-  const addresses = peerUrls ?? note?.peerUrls;
-  const unstarted = members.find((member) => member.name === '' && shares(member.peerUrls, addresses ?? []));
-  if (note !== undefined) {
-    const old = members.find(({ id }) => id === note.oldId);
-    const fresh = members.find((member) => member.id !== note.oldId && member.name === note.name) ?? unstarted;
-    return { old, fresh, peerUrls: addresses, clientUrls: note.clientUrls, learner: note.learner };
+export function subjectOf({ name, view: { members }, record, peerUrls }: Known): Subject {
+  const addresses = peerUrls ?? record?.peerUrls;
+  const unstarted = members.find((member) => member.name === '' && overlaps(member.peerUrls, addresses ?? []));
+  if (record !== undefined) {
+    const old = members.find(({ id }) => id === record.oldId);
+    const fresh = members.find((member) => member.id !== record.oldId && member.name === record.name) ?? unstarted;
+    return { old, fresh, peerUrls: addresses, clientUrls: record.clientUrls, learner: record.learner };
   }
   const listed = members.find((member) => member.name === name || hex(member.id) === name.toLowerCase());
   // --peer-urls is given when the old member has already been removed, so the member that now has these addresses is the new member.
-  const fresh = unstarted ?? (peerUrls !== undefined && listed !== undefined && shares(listed.peerUrls, peerUrls) ? listed : undefined);
+  const fresh = unstarted ?? (peerUrls !== undefined && listed !== undefined && overlaps(listed.peerUrls, peerUrls) ? listed : undefined);
   if (fresh !== undefined)
     return { old: undefined, fresh, peerUrls: peerUrls ?? fresh.peerUrls, clientUrls: fresh.clientUrls, learner: false };
   return {
@@ -48,9 +48,9 @@ export function subjectOf({ name, view: { members }, note, peerUrls }: Known): S
 
 export function nameOf(state: Known): string {
   const { old, fresh } = subjectOf(state);
-  return state.note?.name || old?.name || fresh?.name || state.name;
+  return state.record?.name || old?.name || fresh?.name || state.name;
 }
 
-function shares(a: readonly string[], b: readonly string[]): boolean {
+function overlaps(a: readonly string[], b: readonly string[]): boolean {
   return a.some((url) => b.includes(url));
 }

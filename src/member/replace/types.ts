@@ -9,7 +9,7 @@ export interface ProcessState {
 }
 
 /** Records what the cluster no longer knows after the removal, so that an interrupted replacement can resume. */
-export interface ReplaceNote {
+export interface ReplaceRecord {
   readonly name: string;
   readonly clusterId: bigint;
   readonly oldId: bigint;
@@ -26,7 +26,7 @@ export interface ReplaceState {
   /** A name or hex ID. */
   readonly name: string;
   readonly view: ClusterView;
-  readonly note: ReplaceNote | undefined;
+  readonly record: ReplaceRecord | undefined;
   readonly peerUrls: readonly string[] | undefined;
   readonly data: DataState | undefined;
   readonly process: ProcessState;

@@ -45,8 +45,8 @@ export function encodeModule(
 }
 
 function bodyOf({ locals, body }: WasmFunction): Code {
-  const whole = [...vector(locals.map(([count, type]) => [...unsigned(count), type])), ...body, 0x0b];
-  return [...unsigned(whole.length), ...whole];
+  const encoded = [...vector(locals.map(([count, type]) => [...unsigned(count), type])), ...body, 0x0b];
+  return [...unsigned(encoded.length), ...encoded];
 }
 
 function section(id: number, body: Code): Code {

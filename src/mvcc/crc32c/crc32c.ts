@@ -1,4 +1,4 @@
-import { CAPACITY, createProgram, DATA_AT } from './program.ts';
+import { CAPACITY, createCrc32cInstance, DATA_AT } from './program.ts';
 import { combineCrc32c } from './tables.ts';
 
 export { combineCrc32c };
@@ -23,7 +23,7 @@ export function updateCrc32c(before: number, bytes: Uint8Array): number {
  * final complement.
  */
 function createAdder(): NonNullable<typeof add> {
-  const { memory, run } = createProgram();
+  const { memory, run } = createCrc32cInstance();
   const data = new Uint8Array(memory.buffer, DATA_AT, CAPACITY);
   return (state, bytes) => {
     data.set(bytes);

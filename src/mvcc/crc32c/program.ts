@@ -75,29 +75,29 @@ const BYTES_FUNCTION = 2;
 const UPDATE_FUNCTION = 3;
 
 /** A WebAssembly instance with its own memory. Data that is already in that memory need not be copied. */
-export interface Program {
+export interface Crc32cInstance {
   /** The bytes from {@link DATA_AT} on are free. The memory may grow. */
   readonly memory: WebAssembly.Memory;
   /** Returns the raw state after `length` bytes at `at`, as a signed number. */
   readonly run: (at: number, length: number, state: number) => number;
 }
 
-export function createProgram(): Program {
-  made ??= make();
-  const { exports } = new WebAssembly.Instance(made.module);
-  const { memory, update: run } = exports as { memory: WebAssembly.Memory; update: Program['run'] };
-  new Uint32Array(memory.buffer).set(made.tables);
+export function createCrc32cInstance(): Crc32cInstance {
+  compiled ??= compile();
+  const { exports } = new WebAssembly.Instance(compiled.module);
+  const { memory, update: run } = exports as { memory: WebAssembly.Memory; update: Crc32cInstance['run'] };
+  new Uint32Array(memory.buffer).set(compiled.tables);
   return { memory, run };
 }
 
 /** The compiled module and the initial memory, which all instances share. */
-let made: { readonly module: WebAssembly.Module; readonly tables: Uint32Array } | undefined;
+let compiled: { readonly module: WebAssembly.Module; readonly tables: Uint32Array } | undefined;
 
-function make(): NonNullable<typeof made> {
+function compile(): NonNullable<typeof compiled> {
   const tables = new Uint32Array(SUMS_AT / 4);
   fillTables(tables);
-  const program = encodeModule([lanes(), combine(), bytewise(), update()], (DATA_AT + CAPACITY) / PAGE, { update: UPDATE_FUNCTION });
-  return { module: new WebAssembly.Module(program), tables };
+  const binary = encodeModule([lanes(), combine(), bytewise(), update()], (DATA_AT + CAPACITY) / PAGE, { update: UPDATE_FUNCTION });
+  return { module: new WebAssembly.Module(binary), tables };
 }
 
 function fillTables(words: Uint32Array): void {
@@ -124,20 +124,20 @@ function lanes(): WasmFunction {
   let next = 4;
   const vectors = (count: number): number[] => Array.from({ length: count }, () => next++);
   const rows = vectors(ROW);
-  const turned = vectors(ROW);
+  const transposed = vectors(ROW);
   const sums = vectors(4);
   const lowTables = vectors(4);
   const highTables = vectors(4);
   const [index, low, high, mask] = vectors(4) as [number, number, number, number];
   const vectorCount = next - 4;
   const from = next;
-  const half = (place: number, high4: boolean): Code =>
-    Array.from({ length: 16 }, (_, value) => (BYTE_TABLE[high4 ? value << 4 : value]! >>> (8 * place)) & 0xff);
+  const half = (byteIndex: number, high4: boolean): Code =>
+    Array.from({ length: 16 }, (_, value) => (BYTE_TABLE[high4 ? value << 4 : value]! >>> (8 * byteIndex)) & 0xff);
   const body: Code[] = [
-    ...[0, 1, 2, 3].flatMap((place) => [
-      code(constantV(half(place, false)), set(lowTables[place]!)),
-      code(constantV(half(place, true)), set(highTables[place]!)),
-      code(constantV(filled(0)), get(state), constant(8 * place), shiftRight, replaceByteV(0), set(sums[place]!)),
+    ...[0, 1, 2, 3].flatMap((byteIndex) => [
+      code(constantV(half(byteIndex, false)), set(lowTables[byteIndex]!)),
+      code(constantV(half(byteIndex, true)), set(highTables[byteIndex]!)),
+      code(constantV(filled(0)), get(state), constant(8 * byteIndex), shiftRight, replaceByteV(0), set(sums[byteIndex]!)),
     ]),
     code(constantV(filled(15)), set(mask)),
     loop(
@@ -145,17 +145,17 @@ function lanes(): WasmFunction {
       ...rows.map((row, lane) =>
         code(get(from), loadV(0), set(row), lane === LANES - 1 ? [] : code(get(from), get(stride), add, set(from))),
       ),
-      ...transpose(rows, turned),
+      ...transpose(rows, transposed),
       ...rows.map((column) =>
         code(
           code(get(column), get(sums[0]!), xorV, tee(index), get(mask), andV, set(low)),
           code(get(index), constant(4), shiftRightWordsV, get(mask), andV, set(high)),
-          ...[0, 1, 2, 3].map((place) =>
+          ...[0, 1, 2, 3].map((byteIndex) =>
             code(
-              code(get(lowTables[place]!), get(low), lookUpV),
-              place === 3 ? [] : code(get(sums[place + 1]!), xorV),
-              code(get(highTables[place]!), get(high), lookUpV, xorV),
-              set(sums[place]!),
+              code(get(lowTables[byteIndex]!), get(low), lookUpV),
+              byteIndex === 3 ? [] : code(get(sums[byteIndex + 1]!), xorV),
+              code(get(highTables[byteIndex]!), get(high), lookUpV, xorV),
+              set(sums[byteIndex]!),
             ),
           ),
         ),
@@ -163,7 +163,7 @@ function lanes(): WasmFunction {
       code(get(at), constant(ROW), add, set(at)),
       code(get(rounds), constant(1), subtract, tee(rounds), branchIf(0)),
     ),
-    ...sums.map((sum, place) => code(constant(SUMS_AT + 16 * place), get(sum), storeV(0))),
+    ...sums.map((sum, byteIndex) => code(constant(SUMS_AT + 16 * byteIndex), get(sum), storeV(0))),
   ];
   return {
     signature: [4, 0],
@@ -179,14 +179,14 @@ function lanes(): WasmFunction {
  * Turns rows into columns: each vector is interleaved four times with the one eight positions later.
  * The result is in `rows`.
  */
-function transpose(rows: readonly number[], turned: readonly number[]): Code[] {
+function transpose(rows: readonly number[], transposed: readonly number[]): Code[] {
   const interleaved = (first: number): Code => Array.from({ length: 16 }, (_, i) => (i % 2 === 0 ? 0 : 16) + first + (i >> 1));
   const stage = (from: readonly number[], to: readonly number[]): Code[] =>
     [0, 1, 2, 3, 4, 5, 6, 7].flatMap((i) => [
       code(get(from[i]!), get(from[i + 8]!), shuffleV(interleaved(0)), set(to[2 * i]!)),
       code(get(from[i]!), get(from[i + 8]!), shuffleV(interleaved(8)), set(to[2 * i + 1]!)),
     ]);
-  return [...stage(rows, turned), ...stage(turned, rows), ...stage(rows, turned), ...stage(turned, rows)];
+  return [...stage(rows, transposed), ...stage(transposed, rows), ...stage(rows, transposed), ...stage(transposed, rows)];
 }
 
 /**
@@ -196,14 +196,14 @@ function transpose(rows: readonly number[], turned: readonly number[]): Code[] {
 function combine(): WasmFunction {
   const [operator, sum] = [0, 1];
   const lane = (number: number): Code =>
-    [0, 1, 2, 3].flatMap((place) =>
-      code(constant(SUMS_AT + 16 * place + number), load8(0), place === 0 ? [] : code(constant(8 * place), shiftLeft, xor)),
+    [0, 1, 2, 3].flatMap((byteIndex) =>
+      code(constant(SUMS_AT + 16 * byteIndex + number), load8(0), byteIndex === 0 ? [] : code(constant(8 * byteIndex), shiftLeft, xor)),
     );
-  const moved = [0, 1, 2, 3].flatMap((place) =>
+  const moved = [0, 1, 2, 3].flatMap((byteIndex) =>
     code(
-      code(get(sum), place === 0 ? [] : code(constant(8 * place), shiftRight)),
-      code(constant(0xff), and, constant(2), shiftLeft, get(operator), add, load32(TABLE_BYTES * place)),
-      place === 0 ? [] : xor,
+      code(get(sum), byteIndex === 0 ? [] : code(constant(8 * byteIndex), shiftRight)),
+      code(constant(0xff), and, constant(2), shiftLeft, get(operator), add, load32(TABLE_BYTES * byteIndex)),
+      byteIndex === 0 ? [] : xor,
     ),
   );
   const others = Array.from({ length: LANES - 1 }, (_, i) => code(moved, lane(i + 1), xor, set(sum))).flat();
@@ -218,10 +218,10 @@ function combine(): WasmFunction {
 function bytewise(): WasmFunction {
   const [at, length, state, first, second] = [0, 1, 2, 3, 4];
   const slice = (table: number): Code => code(constant(2), shiftLeft, load32(SLICES_AT + TABLE_BYTES * table));
-  const byteOf = (word: number, place: number): Code => code(get(word), constant(8 * place), shiftRight, constant(0xff), and);
+  const byteOf = (word: number, byteIndex: number): Code => code(get(word), constant(8 * byteIndex), shiftRight, constant(0xff), and);
   const advance = (by: number): Code => code(get(at), constant(by), add, set(at), get(length), constant(by), subtract, set(length));
-  const lookUps = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((place) =>
-    code(byteOf(place < 4 ? first : second, place % 4), slice(7 - place), place === 0 ? [] : xor),
+  const lookUps = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((byteIndex) =>
+    code(byteOf(byteIndex < 4 ? first : second, byteIndex % 4), slice(7 - byteIndex), byteIndex === 0 ? [] : xor),
   );
   return {
     signature: [3, 1],
@@ -251,7 +251,7 @@ function bytewise(): WasmFunction {
 /** (at, length, state): uses the lanes for full rounds, and `bytewise` for the rest. */
 function update(): WasmFunction {
   const [at, length, state, rounds] = [0, 1, 2, 3];
-  const taken = code(get(rounds), constant(Math.log2(ROUND)), shiftLeft);
+  const consumed = code(get(rounds), constant(Math.log2(ROUND)), shiftLeft);
   return {
     signature: [3, 1],
     locals: [[1, I32]],
@@ -264,7 +264,7 @@ function update(): WasmFunction {
           code(get(at), get(rounds), get(rounds), constant(Math.log2(ROW)), shiftLeft, get(state), call(LANES_FUNCTION)),
           code(get(rounds), constant(1), subtract, constant(Math.log2(OPERATOR_BYTES)), shiftLeft),
           code(constant(OPERATORS_AT), add, call(COMBINE_FUNCTION), set(state)),
-          code(get(at), taken, add, set(at), get(length), taken, subtract, set(length), branch(0)),
+          code(get(at), consumed, add, set(at), get(length), consumed, subtract, set(length), branch(0)),
         ),
       ),
       code(get(at), get(length), get(state), call(BYTES_FUNCTION)),

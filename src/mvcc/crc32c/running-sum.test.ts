@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createRunningSum } from './crc32c.ts';
 
 /** Computes the CRC bit by bit, following the definition. */
-function slowly(bytes: Buffer): number {
+function bitwiseCrc32c(bytes: Buffer): number {
   let sum = 0xffffffff;
   for (const byte of bytes) {
     sum ^= byte;
@@ -19,13 +19,13 @@ test('returns the check value of Castagnoli, and 0 for no bytes', () => {
 });
 
 test('chunks of any length give the same sum as the complete input', () => {
-  const whole = Buffer.from(Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 0xff));
+  const input = Buffer.from(Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 0xff));
   const sum = createRunningSum();
   for (const lengths of [[60_000], [16_384, 16_384, 27_232], [1, 16_383, 1, 16_385, 27_230], [0, 100, 20_000, 5, 39_895]]) {
     let at = 0;
-    for (const length of lengths) sum.update(whole.subarray(at, (at += length)));
-    expect(at).toBe(whole.length);
-    expect(sum.digest()).toBe(slowly(whole));
+    for (const length of lengths) sum.update(input.subarray(at, (at += length)));
+    expect(at).toBe(input.length);
+    expect(sum.digest()).toBe(bitwiseCrc32c(input));
   }
 });
 

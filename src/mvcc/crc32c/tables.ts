@@ -37,11 +37,12 @@ export function compose(first: Operator, second: Operator): Operator {
 /** @param linear is only called for single bits */
 function operatorOf(linear: (state: number) => number): Operator {
   const operator = new Uint32Array(4 * 256);
-  for (let place = 0; place < 4; place += 1) {
+  for (let byteIndex = 0; byteIndex < 4; byteIndex += 1) {
     for (let value = 1; value < 256; value += 1) {
       const low = value & -value;
-      const rest = operator[256 * place + (value ^ low)]!;
-      operator[256 * place + value] = rest ^ (value === low ? linear((low << (8 * place)) >>> 0) : operator[256 * place + low]!);
+      const rest = operator[256 * byteIndex + (value ^ low)]!;
+      operator[256 * byteIndex + value] =
+        rest ^ (value === low ? linear((low << (8 * byteIndex)) >>> 0) : operator[256 * byteIndex + low]!);
     }
   }
   return operator;

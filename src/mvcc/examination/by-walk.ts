@@ -5,24 +5,28 @@ import { hashKv } from '../hash-kv.ts';
 import type { Head } from '../head.ts';
 import { keyOf } from '../key-value.ts';
 import { isKubernetesKey } from '../kubernetes.ts';
-import { recordsOf } from '../records.ts';
+import { openRecords } from '../records.ts';
 import type { RecordSource } from '../source.ts';
 import { countKeys } from '../state.ts';
 import type { DigestOptions } from '../survivors.ts';
-import type { Examined } from './types.ts';
+import type { IntegrityScanResult } from './types.ts';
 
 /** @throws WardenError `not-etcd`, `history-broken`, `bolt-damaged` */
-export async function examineByWalk(db: Bolt, head: Head, options: DigestOptions & { readonly signal: AbortSignal }): Promise<Examined> {
-  const source = await recordsOf(db, options.signal);
+export async function scanByTreeWalk(
+  db: Bolt,
+  head: Head,
+  options: DigestOptions & { readonly signal: AbortSignal },
+): Promise<IntegrityScanResult> {
+  const source = await openRecords(db, options.signal);
   const recordCount = await checkContinuity(source, head.compactRevision, options);
   const { revision, compactionFinished } = head;
-  const kubernetes = await holdsKubernetes(source, options.signal);
+  const kubernetes = await hasKubernetesKeys(source, options.signal);
   return {
     head,
     recordCount,
     keyCount: await countKeys(source, head, revision, options),
     kubernetes,
-    sealed: kubernetes,
+    encryptedAtRest: kubernetes,
     hashKv: (compacted, signal) =>
       hashKv(source, {
         ...options,
@@ -34,7 +38,7 @@ export async function examineByWalk(db: Bolt, head: Head, options: DigestOptions
   };
 }
 
-async function holdsKubernetes(source: RecordSource, signal: AbortSignal): Promise<boolean> {
+async function hasKubernetesKeys(source: RecordSource, signal: AbortSignal): Promise<boolean> {
   for await (const batch of source.records({ signal }))
     for (const { value } of batch) {
       const key = keyOf(value);

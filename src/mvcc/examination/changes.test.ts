@@ -7,7 +7,7 @@ import { hashKv } from '../hash-kv.ts';
 import { encodeKeyValue } from '../key-value.ts';
 import { encodeRevision } from '../revision.ts';
 import type { RawRecord } from '../source.ts';
-import { createExamination } from './examination.ts';
+import { createIntegrityScan } from './examination.ts';
 
 const { signal } = new AbortController();
 
@@ -48,15 +48,15 @@ async function verdict(records: readonly RawRecord[], compacted: number): Promis
   const found: (number | Error)[] = [];
   for (const foldBytes of [undefined, 0]) {
     const scratch = memoryScratch();
-    const examination = await createExamination({ scratch, foldBytes, seed: 4 });
-    examination.write(bytes);
+    const scan = await createIntegrityScan({ scratch, foldBytes, seed: 4 });
+    scan.write(bytes);
     found.push(
-      await examination.finish(inMemory(bytes), signal).then(
+      await scan.finish(inMemory(bytes), signal).then(
         ({ keyCount }) => keyCount,
         (error: unknown) => error as Error,
       ),
     );
-    await examination.close();
+    await scan.close();
     expect(scratch.open()).toBe(0);
   }
   expect(found[1]).toEqual(found[0]);
@@ -73,15 +73,15 @@ test('reads records from scratch files when they do not fit into memory', async 
   const content = { key: records.map(({ key, value }) => [key, value] as const), meta: [['finishedCompactRev', mark] as const] };
   const { bytes } = scatter(boltFile(content, { inlineBytes: 0, fanout: 50, pageSize: 4096 }), seeded(8), 3);
   const scratch = memoryScratch();
-  const examination = await createExamination({ scratch, heldBytes: 0 });
-  examination.write(bytes);
-  const examined = await examination.finish(inMemory(bytes), signal);
+  const scan = await createIntegrityScan({ scratch, heldBytes: 0 });
+  scan.write(bytes);
+  const result = await scan.finish(inMemory(bytes), signal);
   expect(scratch.made()).toBe(1);
-  expect([examined.recordCount, examined.keyCount]).toEqual([keys + half, keys]);
+  expect([result.recordCount, result.keyCount]).toEqual([keys + half, keys]);
   // Every other record was changed later, so each leaf below the compact revision is checksummed record by record.
   const revision = BigInt(1 + keys + half);
-  expect(await examined.hashKv(compactRevision, signal)).toBe(await hashKv(sourceOf(records), { revision, compactRevision }));
-  await examination.close();
+  expect(await result.hashKv(compactRevision, signal)).toBe(await hashKv(sourceOf(records), { revision, compactRevision }));
+  await scan.close();
   expect(scratch.open()).toBe(0);
 });
 
@@ -98,8 +98,8 @@ describe('the changes of each key', () => {
     ['a deletion of a key that survived a compaction', [put(3, 'a', 2, 2), put(4, 'b', 4, 1), remove(5, 'a')], 4, 1],
     ['a tombstone that a compaction left, followed by a new creation', [remove(4, 'a'), put(5, 'a', 5, 1)], 4, 1],
     ['a tombstone that a compaction left', [put(3, 'b', 3, 1), remove(4, 'a'), put(5, 'c', 5, 1)], 4, 2],
-  ])('%s', async (_, records, compacted, living) => {
-    expect(await verdict(records, compacted)).toBe(living);
+  ])('%s', async (_, records, compacted, liveKeys) => {
+    expect(await verdict(records, compacted)).toBe(liveKeys);
   });
 
   test.each<[string, readonly RawRecord[], number]>([

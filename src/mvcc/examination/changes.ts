@@ -7,7 +7,7 @@ import { createKeyFold, type KeyFold } from '../key-fold.ts';
 import type { Scratch } from '../scratch.ts';
 import { RECORD, TOMBSTONE_BIT } from './leaf.ts';
 import type { OrderedLeaves } from './leaves.ts';
-import { type PassInput, passRecords } from './record-pass.ts';
+import { type PassInput, visitRecords } from './record-pass.ts';
 
 /** Larger key tables spill to scratch files. This size holds 390,000 keys that changed since the last compaction. */
 export const FOLD_BYTES = 16 * 2 ** 20;
@@ -43,19 +43,19 @@ export interface ChangesInput extends OrderedLeaves, PassInput {
   /** An upper limit for the keys that changed above the floor. */
   readonly keys: number;
   readonly foldBytes?: number | undefined;
-  /** See {@link ExaminationOptions}. */
-  readonly rest?: (() => Promise<void>) | undefined;
+  /** See {@link IntegrityScanOptions}. */
+  readonly yieldToEventLoop?: (() => Promise<void>) | undefined;
 }
 
-export interface Living {
+export interface LiveRecords {
   /** Whether a record is the last change of a live key. */
   survives(record: number): boolean;
-  readonly living: number;
+  readonly liveCount: number;
 }
 
 /** One bit for each record. */
-export class LivingSet implements Living {
-  living = 0;
+export class LiveRecordSet implements LiveRecords {
+  liveCount = 0;
   readonly #bits: Uint8Array;
 
   constructor(records: number) {
@@ -64,7 +64,7 @@ export class LivingSet implements Living {
 
   /** Call this once for each record. */
   add(record: number): void {
-    this.living += 1;
+    this.liveCount += 1;
     this.#bits[record >>> 3]! |= 1 << (record & 7);
   }
 
@@ -73,14 +73,14 @@ export class LivingSet implements Living {
   }
 }
 
-export interface Changes extends Living {
+export interface Changes extends LiveRecords {
   /** True if the history is not continuous. continuity.ts determines which change is wrong, and why. */
   readonly broken: boolean;
 }
 
 export async function foldChanges(input: ChangesInput): Promise<Changes> {
   const { leaves, records, order, floor } = input;
-  const survivors = new LivingSet(records.count);
+  const survivors = new LiveRecordSet(records.count);
   let broken = false;
 
   // A row contains: the record number counted from 1, negative at or below the floor; twice its version, plus one if it
@@ -89,9 +89,9 @@ export async function foldChanges(input: ChangesInput): Promise<Changes> {
     {
       columns: COLUMNS,
       words: true,
-      apply(table, high, low, number, twice, created) {
-        const checked = twice & 1;
-        const version = (twice - checked) / 2;
+      apply(table, high, low, number, packedVersion, created) {
+        const checked = packedVersion & 1;
+        const version = (packedVersion - checked) / 2;
         if (number < 0) {
           const slot = table.find(high, low);
           if (slot === -1) {
@@ -140,12 +140,12 @@ export async function foldChanges(input: ChangesInput): Promise<Changes> {
     { scratch: input.scratch, limitBytes: input.foldBytes ?? FOLD_BYTES, keys: input.keys },
   );
 
-  async function push(among: Uint32Array, above: boolean): Promise<void> {
+  async function push(leafNumbers: Uint32Array, above: boolean): Promise<void> {
     const isWanted = (leaf: number): boolean => (above ? leaves.lastMain(leaf) > floor : leaves.firstMain(leaf) <= floor);
     const visit = (words: Uint32Array, at: number, record: number): void => pushRecord(fold, words, at, record, above, input);
-    await passRecords(input, among, isWanted, visit, async () => {
+    await visitRecords(input, leafNumbers, isWanted, visit, async () => {
       await fold.settle();
-      await input.rest?.();
+      await input.yieldToEventLoop?.();
     });
   }
 
@@ -157,15 +157,15 @@ export async function foldChanges(input: ChangesInput): Promise<Changes> {
   } finally {
     await fold.close();
   }
-  return { survives: (record) => survivors.survives(record), living: survivors.living, broken };
+  return { survives: (record) => survivors.survives(record), liveCount: survivors.liveCount, broken };
 }
 
 /** Leaves are numbered in file order. */
 function inFileOrder(order: Uint32Array, count: number): Uint32Array {
-  const among = new Uint8Array(count);
-  for (const leaf of order) among[leaf] = 1;
+  const included = new Uint8Array(count);
+  for (const leaf of order) included[leaf] = 1;
   const sorted = new Uint32Array(order.length);
-  for (let leaf = 0, to = 0; leaf < count; leaf += 1) if (among[leaf] === 1) sorted[to++] = leaf;
+  for (let leaf = 0, to = 0; leaf < count; leaf += 1) if (included[leaf] === 1) sorted[to++] = leaf;
   return sorted;
 }
 
@@ -181,9 +181,15 @@ function pushRecord(
   const main = (mainHigh & ~TOMBSTONE_BIT) * 2 ** 32 + words[at + RECORD.mainLow]!;
   if (above !== main > floor) return;
   const version = (mainHigh & TOMBSTONE_BIT) === 0 ? words[at + RECORD.version]! : DELETED;
-  const twice = 2 * version + (main > compactRevision ? 1 : 0);
+  const packedVersion = 2 * version + (main > compactRevision ? 1 : 0);
   // Small integers, except for revisions beyond 2^31, so V8 allocates nothing.
-  fold.push(words[at + RECORD.high]! | 0, words[at + RECORD.low]! | 0, above ? record + 1 : -record - 1, twice, words[at + RECORD.created]);
+  fold.push(
+    words[at + RECORD.high]! | 0,
+    words[at + RECORD.low]! | 0,
+    above ? record + 1 : -record - 1,
+    packedVersion,
+    words[at + RECORD.created],
+  );
 }
 
 /** Whether a change may follow another change of the same key. Only the low 32 bits of versions and create revisions are stored. */

@@ -9,8 +9,8 @@ import { WardenError } from '../../errors.ts';
 import { hashKv } from '../hash-kv.ts';
 import { varintBytes } from '../protobuf.ts';
 import { encodeRevision, isRevision } from '../revision.ts';
-import { createExamination, type ExaminationOptions } from './examination.ts';
-import type { Examined } from './types.ts';
+import { createIntegrityScan, type IntegrityScanOptions } from './examination.ts';
+import type { IntegrityScanResult } from './types.ts';
 
 const signal = new AbortController().signal;
 
@@ -36,23 +36,23 @@ function fileOf(history: ModelHistory, random: Random, layout: Layout = {}): Ret
 }
 
 /** @param pieces the lengths of the chunks passed to `write`, in rotation */
-async function examine(
+async function scanBytes(
   bytes: Buffer,
-  options: Partial<ExaminationOptions> & { readonly pieces?: readonly number[]; readonly file?: RandomAccess } = {},
-): Promise<Examined> {
+  options: Partial<IntegrityScanOptions> & { readonly pieces?: readonly number[]; readonly file?: RandomAccess } = {},
+): Promise<IntegrityScanResult> {
   const { pieces = [bytes.length], file = inMemory(bytes), ...rest } = options;
-  const examination = await createExamination({ scratch: memoryScratch(), ...rest });
+  const scan = await createIntegrityScan({ scratch: memoryScratch(), ...rest });
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
     const piece = Buffer.from(bytes.subarray(at, at + pieces[turn % pieces.length]!));
-    examination.write(piece);
+    scan.write(piece);
     at += piece.length;
     piece.fill(0xdd);
   }
-  return await examination.finish(file, signal);
+  return await scan.finish(file, signal);
 }
 
 /** Returns the offset at which the elements of a branch or leaf page end. Assumes 1 KiB pages without overflow. */
-function usedOf(bytes: Buffer, page: number): number {
+function usedLengthOf(bytes: Buffer, page: number): number {
   const at = page * 1024;
   let end = 16;
   for (let i = 0; i < bytes.readUInt16LE(at + 10); i += 1) {
@@ -66,7 +66,7 @@ function usedOf(bytes: Buffer, page: number): number {
   return end;
 }
 
-function isRecords(bytes: Buffer, page: number): boolean {
+function isRecordLeaf(bytes: Buffer, page: number): boolean {
   const at = page * 1024;
   const key = at + 16 + bytes.readUInt32LE(at + 20);
   return (
@@ -77,7 +77,7 @@ function isRecords(bytes: Buffer, page: number): boolean {
 }
 
 /** Wraps a file and records the offset of every read. */
-function watched(bytes: Buffer): { readonly file: RandomAccess; readonly offsets: number[] } {
+function trackReads(bytes: Buffer): { readonly file: RandomAccess; readonly offsets: number[] } {
   const inner = inMemory(bytes);
   const offsets: number[] = [];
   return {
@@ -102,18 +102,18 @@ describe.each(['none', 'finished', 'unfinished'] as const)('an integrity scan, c
         fanout: 2 + random.below(6),
         inlineBytes: random.below(4) === 0 ? 4096 : 0,
       });
-      const examined = await examine(bytes, {
+      const result = await scanBytes(bytes, {
         pieces: Array.from({ length: 5 }, () => 1 + random.below(bytes.length)),
         seed: round,
         heldBytes: 0,
         eagerRecords: random.below(2) === 0 ? 0 : 1000,
         foldBytes: random.below(2) === 0 ? 0 : undefined,
       });
-      expect(examined.recordCount, `round ${round}`).toBe(history.records.length);
-      expect(examined.keyCount, `round ${round}`).toBe(stateAt(history.changes, history.revision).size);
-      expect(examined.head).toMatchObject({ revision: history.revision, compactRevision: history.compactRevision });
+      expect(result.recordCount, `round ${round}`).toBe(history.records.length);
+      expect(result.keyCount, `round ${round}`).toBe(stateAt(history.changes, history.revision).size);
+      expect(result.head).toMatchObject({ revision: history.revision, compactRevision: history.compactRevision });
       for (let c = history.compactRevision === 0n ? -1n : history.compactRevision; c <= history.revision; c += 1n + BigInt(random.below(4)))
-        expect(await examined.hashKv(c, signal), `round ${round}, C=${c}`).toBe(naiveHashKv(history.records, history.revision, c));
+        expect(await result.hashKv(c, signal), `round ${round}, C=${c}`).toBe(naiveHashKv(history.records, history.revision, c));
     }
   });
 });
@@ -124,10 +124,10 @@ describe('an integrity scan', () => {
   const { bytes } = fileOf(history, random);
 
   test('does not read a leaf twice', async () => {
-    const whole = fileOf(randomHistory({ random, steps: 120, keys: 12 }), random);
-    const { file, offsets } = watched(whole.bytes);
-    await examine(whole.bytes, { file });
-    const leaves = whole.live.filter((page) => whole.bytes.readUInt16LE(page * 1024 + 8) === 2).length;
+    const uncompacted = fileOf(randomHistory({ random, steps: 120, keys: 12 }), random);
+    const { file, offsets } = trackReads(uncompacted.bytes);
+    await scanBytes(uncompacted.bytes, { file });
+    const leaves = uncompacted.live.filter((page) => uncompacted.bytes.readUInt16LE(page * 1024 + 8) === 2).length;
     expect(leaves).toBeGreaterThan(30);
     // Expected reads: the meta pages, the root bucket with its inline buckets, the last leaf for the head, and the leaf
     // that contains the compact revision.
@@ -139,30 +139,30 @@ describe('an integrity scan', () => {
     const many = fileOf(randomHistory({ random, steps: 150, keys: 12 }), random, { fanout: 2 });
     let others = 0;
     const timer = setInterval(() => (others += 1), 0);
-    const expected = await examine(many.bytes);
+    const expected = await scanBytes(many.bytes);
     expect(others).toBe(0);
-    const examined = await examine(many.bytes, { rest: () => new Promise((resolve) => void setTimeout(resolve, 2)) });
+    const result = await scanBytes(many.bytes, { yieldToEventLoop: () => new Promise((resolve) => void setTimeout(resolve, 2)) });
     clearInterval(timer);
     expect(others).toBeGreaterThan(2);
-    expect(examined.keyCount).toBe(expected.keyCount);
+    expect(result.keyCount).toBe(expected.keyCount);
   });
 
   test('gives the same result when only part of the bytes, or none, were streamed', async () => {
-    const expected = await examine(bytes);
+    const expected = await scanBytes(bytes);
     for (const seen of [Buffer.alloc(0), bytes.subarray(0, 3000), bytes.subarray(10 * 1024)]) {
-      const examined = await examine(seen, { file: inMemory(bytes) });
-      expect([examined.recordCount, examined.keyCount]).toEqual([expected.recordCount, expected.keyCount]);
+      const result = await scanBytes(seen, { file: inMemory(bytes) });
+      expect([result.recordCount, result.keyCount]).toEqual([expected.recordCount, expected.keyCount]);
       for (const c of [history.compactRevision, history.revision - 1n])
-        expect(await examined.hashKv(c, signal)).toBe(await expected.hashKv(c, signal));
+        expect(await result.hashKv(c, signal)).toBe(await expected.hashKv(c, signal));
     }
   });
 
   test('uses the pages of the file when different bytes were streamed', async () => {
     const other = fileOf(randomHistory({ random, steps: 150, keys: 12, compaction: 'finished' }), seeded(3)).bytes;
-    const examined = await examine(other, { file: inMemory(bytes) }).catch((error: unknown) => error);
+    const result = await scanBytes(other, { file: inMemory(bytes) }).catch((error: unknown) => error);
     // By contract, the stream and the file are the same snapshot. If they differ, the scan must still return a result
     // or throw a WardenError.
-    expect(examined instanceof WardenError || typeof (examined as Examined).keyCount === 'number').toBe(true);
+    expect(result instanceof WardenError || typeof (result as IntegrityScanResult).keyCount === 'number').toBe(true);
   });
 
   test('includes values that are longer than a page, including in very long runs', async () => {
@@ -178,25 +178,25 @@ describe('an integrity scan', () => {
     for (const length of [5_000, 9_000_000]) {
       const records = [...big.records, { key: encodeRevision({ main, sub: 0n, tombstone: false }), value: value(length) }];
       const file = boltFile({ key: records.map((each) => [each.key, each.value] as const), meta: [] }, { pageSize: 4096 });
-      const examined = await examine(file.bytes, { pieces: [2 ** 20] });
-      expect(examined.recordCount).toBe(records.length);
-      expect(await examined.hashKv(-1n, signal)).toBe(await hashKv(sourceOf(records), { revision: main, compactRevision: -1n }));
+      const result = await scanBytes(file.bytes, { pieces: [2 ** 20] });
+      expect(result.recordCount).toBe(records.length);
+      expect(await result.hashKv(-1n, signal)).toBe(await hashKv(sourceOf(records), { revision: main, compactRevision: -1n }));
     }
   });
 
   test('accepts an empty store', async () => {
     const file = boltFile({ key: [], meta: [] }, { inlineBytes: 0 });
-    const examined = await examine(file.bytes);
-    expect([examined.recordCount, examined.keyCount]).toEqual([0, 0]);
-    expect(await examined.hashKv(-1n, signal)).toBe(naiveHashKv([], 1n, -1n));
+    const result = await scanBytes(file.bytes);
+    expect([result.recordCount, result.keyCount]).toEqual([0, 0]);
+    expect(await result.hashKv(-1n, signal)).toBe(naiveHashKv([], 1n, -1n));
   });
 
   test('reads big-endian files', async () => {
     const entries = history.records.map(({ key, value }) => [key, value] as const);
     const file = boltFile({ key: entries, meta: metaOf(history) }, { bigEndian: true, inlineBytes: 0 });
-    const examined = await examine(file.bytes);
-    expect(examined.recordCount).toBe(history.records.length);
-    expect(await examined.hashKv(history.compactRevision, signal)).toBe(
+    const result = await scanBytes(file.bytes);
+    expect(result.recordCount).toBe(history.records.length);
+    expect(await result.hashKv(history.compactRevision, signal)).toBe(
       naiveHashKv(history.records, history.revision, history.compactRevision),
     );
   });
@@ -207,12 +207,12 @@ describe('an integrity scan', () => {
     // A restore that bumps the revision schedules a compaction at the new revision.
     const meta = [...metaOf(history).filter(([name]) => name === 'finishedCompactRev'), ['scheduledCompactRev', mark.key] as const];
     const file = boltFile({ key: records.map((each) => [each.key, each.value] as const), meta }, { inlineBytes: 0 });
-    const examined = await examine(file.bytes);
-    expect(examined.keyCount).toBe(stateAt(history.changes, history.revision).size + 1);
-    expect(await examined.hashKv(1000n, signal)).toBe(naiveHashKv(records, 1000n, 1000n));
+    const result = await scanBytes(file.bytes);
+    expect(result.keyCount).toBe(stateAt(history.changes, history.revision).size + 1);
+    expect(await result.hashKv(1000n, signal)).toBe(naiveHashKv(records, 1000n, 1000n));
     // etcd never writes such a record above the compact revision.
     const alone = boltFile({ key: records.map((each) => [each.key, each.value] as const), meta: metaOf(history) }, { inlineBytes: 0 });
-    await expect(examine(alone.bytes)).rejects.toMatchObject({ code: 'history-broken' });
+    await expect(scanBytes(alone.bytes)).rejects.toMatchObject({ code: 'history-broken' });
   });
 });
 
@@ -221,21 +221,21 @@ describe('damage', () => {
   const history = randomHistory({ random, steps: 120, keys: 8, compaction: 'finished' });
   const { bytes, live } = fileOf(history, random);
   /** This hash covers all records, because damage to a superseded record does not change the hash of a compacted cluster. */
-  const sound = naiveHashKv(history.records, history.revision, -1n);
+  const intactHash = naiveHashKv(history.records, history.revision, -1n);
 
   test('fuzz: a flipped bit in a used page is detected, or changes the hash', async () => {
     for (let round = 0; round < 100; round += 1) {
       const damaged = Buffer.from(bytes);
       const page = live[random.below(live.length)]!;
       // Stay within the used part of the page; the rest is ignored.
-      const offset = random.below(Math.min(1024, usedOf(bytes, page)));
+      const offset = random.below(Math.min(1024, usedLengthOf(bytes, page)));
       damaged[page * 1024 + offset]! ^= 1 << random.below(8);
-      const outcome = await examine(damaged)
-        .then((examined) => examined.hashKv(-1n, signal))
+      const outcome = await scanBytes(damaged)
+        .then((result) => result.hashKv(-1n, signal))
         .catch((error: unknown) => error);
       if (outcome instanceof WardenError) continue;
       expect(outcome, `round ${round}: page ${page}, byte ${offset}`).not.toBeInstanceOf(Error);
-      if (isRecords(bytes, page)) expect(outcome, `round ${round}: page ${page}, byte ${offset}`).not.toBe(sound);
+      if (isRecordLeaf(bytes, page)) expect(outcome, `round ${round}: page ${page}, byte ${offset}`).not.toBe(intactHash);
     }
   });
 
@@ -246,8 +246,8 @@ describe('damage', () => {
       if (round % 3 === 0) damaged.copyWithin(to, from, from + length);
       else if (round % 3 === 1) random.fill(damaged.subarray(from, from + length));
       const cut = round % 5 === 0 ? damaged.subarray(0, from) : damaged;
-      const outcome = await examine(cut)
-        .then((examined) => examined.hashKv(-1n, signal))
+      const outcome = await scanBytes(cut)
+        .then((result) => result.hashKv(-1n, signal))
         .catch((error: unknown) => error);
       if (outcome instanceof Error) expect(outcome).toBeInstanceOf(WardenError);
     }
@@ -270,6 +270,6 @@ describe('damage', () => {
       hostile.writeBigUInt64LE(BigInt(pages), meta * pageSize + 16 + 40);
       hostile.writeBigUInt64LE(fnv1a64(hostile.subarray(meta * pageSize + 16, meta * pageSize + 16 + 56)), meta * pageSize + 16 + 56);
     }
-    expect((await examine(hostile)).recordCount).toBe(0);
+    expect((await scanBytes(hostile)).recordCount).toBe(0);
   });
 });

@@ -3,37 +3,37 @@ import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { checkContinuity } from '../continuity.ts';
 import { type Head, readHead } from '../head.ts';
-import { recordsOf } from '../records.ts';
+import { openRecords } from '../records.ts';
 import { mainOf, subOf } from '../revision.ts';
 import type { Scratch } from '../scratch.ts';
-import { examineByWalk } from './by-walk.ts';
-import { foldChanges, type Living } from './changes.ts';
+import { scanByTreeWalk } from './by-walk.ts';
+import { foldChanges, type LiveRecords } from './changes.ts';
 import { sumLeaves } from './hash-leaves.ts';
 import { LeafReader } from './leaf.ts';
-import type { Leaves } from './leaves.ts';
-import { Records } from './records.ts';
+import type { LeafTable } from './leaves.ts';
+import { RecordTable } from './records.ts';
 import { rereadLeaves } from './reread.ts';
-import { Scan } from './scan.ts';
-import { findLiving } from './living.ts';
-import { leavesInOrder, withBranches } from './tree.ts';
-import type { Examination, Examined } from './types.ts';
+import { PageScanner } from './scan.ts';
+import { findLiveRecords } from './living.ts';
+import { orderLeaves, withCachedBranches } from './tree.ts';
+import type { IntegrityScan, IntegrityScanResult } from './types.ts';
 
 /**
  * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
  * skipped, and the key count is derived from creations and deletions.
  */
-const EAGER_RECORDS = 2 ** 20;
+const MAX_EAGER_RECORDS = 2 ** 20;
 
-export interface ExaminationOptions {
+export interface IntegrityScanOptions {
   readonly scratch: Scratch;
   /** The 32-bit seed for key digests, ideally random. */
   readonly seed?: number | undefined;
   /** Called periodically during a long walk, to trigger garbage collection. */
   readonly freeMemory?: (() => void) | undefined;
   /** Awaited every few milliseconds during `finish`, so that the process can do other work. */
-  readonly rest?: (() => Promise<void>) | undefined;
+  readonly yieldToEventLoop?: (() => Promise<void>) | undefined;
   /**
-   * For tests: a smaller limit for records in memory, for EAGER_RECORDS, and for the tables of
+   * For tests: a smaller limit for records in memory, for MAX_EAGER_RECORDS, and for the tables of
    * keys.
    */
   readonly heldBytes?: number | undefined;
@@ -41,22 +41,22 @@ export interface ExaminationOptions {
   readonly foldBytes?: number | undefined;
 }
 
-interface FinishOptions extends ExaminationOptions {
+interface FinishOptions extends IntegrityScanOptions {
   readonly seed: number;
   readonly signal: AbortSignal;
 }
 
-export function createExamination(options: ExaminationOptions): Promise<Examination> {
+export function createIntegrityScan(options: IntegrityScanOptions): Promise<IntegrityScan> {
   const { seed = 0 } = options;
-  const records = new Records(options.scratch, options.heldBytes);
+  const records = new RecordTable(options.scratch, options.heldBytes);
   const reader = new LeafReader(seed);
-  const scan = new Scan(records, reader);
+  const scan = new PageScanner(records, reader);
   return Promise.resolve({
     write: (bytes) => scan.write(bytes),
     keysSince: (revision) => (revision === 0n ? records.count : scan.leaves.creationsSince(Number(revision))),
     async finish(file, signal) {
       try {
-        return await finish(withBranches(file, scan, options.rest), scan, reader, { ...options, seed, signal });
+        return await finish(withCachedBranches(file, scan, options.yieldToEventLoop), scan, reader, { ...options, seed, signal });
       } finally {
         scan.end();
       }
@@ -65,42 +65,42 @@ export function createExamination(options: ExaminationOptions): Promise<Examinat
   });
 }
 
-async function finish(file: RandomAccess, scan: Scan, reader: LeafReader, options: FinishOptions): Promise<Examined> {
-  const { signal, eagerRecords = EAGER_RECORDS } = options;
+async function finish(file: RandomAccess, scan: PageScanner, reader: LeafReader, options: FinishOptions): Promise<IntegrityScanResult> {
+  const { signal, eagerRecords = MAX_EAGER_RECORDS } = options;
   const { leaves, records, layout, seen } = scan;
   const db = await openBolt(file, signal);
   const head = await readHead(db, signal);
-  const order = await leavesInOrder(db, scan, reader, options);
+  const order = await orderLeaves(db, scan, reader, options);
   options.freeMemory?.();
-  if (head.revision > BigInt(Number.MAX_SAFE_INTEGER)) return await examineByWalk(db, head, options);
+  if (head.revision > BigInt(Number.MAX_SAFE_INTEGER)) return await scanByTreeWalk(db, head, options);
   await records.settle();
   const [floor, compactRevision] = [Number(head.compactionFinished), Number(head.compactRevision)];
-  if (!(await isGapless(db, leaves, order, compactRevision, signal))) return await getSecondOpinion(db, head, options);
-  const totals = sumUp(leaves, order, floor);
+  if (!(await isGapless(db, leaves, order, compactRevision, signal))) return await recheckByTreeWalk(db, head, options);
+  const totals = totalsOf(leaves, order, floor);
 
-  const { scratch, foldBytes, rest } = options;
-  const input = { leaves, records, order, scratch, foldBytes, rest };
-  let survivors: Promise<Living> | undefined;
+  const { scratch, foldBytes, yieldToEventLoop } = options;
+  const input = { leaves, records, order, scratch, foldBytes, yieldToEventLoop };
+  let survivors: Promise<LiveRecords> | undefined;
   let { keyCount } = totals;
   if (totals.inHistory <= eagerRecords || compactRevision > 0) {
     const changes = await foldChanges({ ...input, floor, compactRevision, keys: totals.inHistory, signal });
-    if (changes.broken) return await getSecondOpinion(db, head, options);
-    keyCount = changes.living;
+    if (changes.broken) return await recheckByTreeWalk(db, head, options);
+    keyCount = changes.liveCount;
     survivors = Promise.resolve(changes);
   }
-  function survivorsOnce(inner: AbortSignal): Promise<Living> {
-    survivors ??= findLiving({ ...input, signal: inner });
+  function survivorsOnce(inner: AbortSignal): Promise<LiveRecords> {
+    survivors ??= findLiveRecords({ ...input, signal: inner });
     survivors.catch(() => (survivors = undefined)); // an aborted call may be retried
     return survivors;
   }
   // Any later leaves were not read in file order, so their locations are unknown.
-  const inPlace = layout?.littleEndian === true && order.every((leaf) => leaf < seen);
+  const locationsKnown = layout?.littleEndian === true && order.every((leaf) => leaf < seen);
   return {
     head,
     keyCount,
     recordCount: totals.recordCount,
     kubernetes: totals.kubernetes,
-    sealed: totals.sealed,
+    encryptedAtRest: totals.encryptedAtRest,
     async hashKv(memberCompactRevision, inner) {
       const compacted = Number(memberCompactRevision);
       const filtered = compacted > 0 && order.some((leaf) => leaves.firstMain(leaf) <= compacted);
@@ -113,7 +113,7 @@ async function finish(file: RandomAccess, scan: Scan, reader: LeafReader, option
         signal: inner,
       });
     },
-    readLeaves: inPlace
+    readLeaves: locationsKnown
       ? async (read, { live, signal: inner }) => {
           const { pageSize } = layout;
           return rereadLeaves({ leaves, order, pageSize, survivors: live ? await survivorsOnce(inner) : undefined, signal: inner }, read);
@@ -123,13 +123,13 @@ async function finish(file: RandomAccess, scan: Scan, reader: LeafReader, option
 }
 
 /** Walks all records to locate the problem. If there is none, two keys share a digest, and the result of the walk is used. */
-async function getSecondOpinion(db: Bolt, head: Head, options: FinishOptions): Promise<Examined> {
-  await checkContinuity(await recordsOf(db, options.signal), head.compactRevision, options);
-  return await examineByWalk(db, head, { ...options, seed: options.seed ^ 0x5bd1e995 });
+async function recheckByTreeWalk(db: Bolt, head: Head, options: FinishOptions): Promise<IntegrityScanResult> {
+  await checkContinuity(await openRecords(db, options.signal), head.compactRevision, options);
+  return await scanByTreeWalk(db, head, { ...options, seed: options.seed ^ 0x5bd1e995 });
 }
 
 /** Whether no revision and no change is missing above the compact revision. */
-async function isGapless(db: Bolt, leaves: Leaves, order: Uint32Array, compactRevision: number, signal: AbortSignal): Promise<boolean> {
+async function isGapless(db: Bolt, leaves: LeafTable, order: Uint32Array, compactRevision: number, signal: AbortSignal): Promise<boolean> {
   // The first write to an empty store has revision 2.
   let [main, sub] = [Math.max(1, compactRevision), Infinity];
   const isNext = (nextMain: number, nextSub: number): boolean =>
@@ -137,12 +137,12 @@ async function isGapless(db: Bolt, leaves: Leaves, order: Uint32Array, compactRe
   for (const leaf of order) {
     const lastMain = leaves.lastMain(leaf);
     if (lastMain <= compactRevision) continue;
-    if (leaves.raised(leaf)) return false;
+    if (leaves.hasBumpMarker(leaf)) return false;
     if (leaves.firstMain(leaf) > compactRevision) {
       if (!leaves.gapless(leaf) || !isNext(leaves.firstMain(leaf), leaves.firstSub(leaf))) return false;
     } else {
       // Only one leaf can have records on both sides of the compact revision.
-      const source = await recordsOf(db, signal);
+      const source = await openRecords(db, signal);
       above: for await (const batch of source.records({ from: BigInt(compactRevision) + 1n, signal })) {
         for (const { key } of batch) {
           const [nextMain, nextSub] = [Number(mainOf(key)), Number(subOf(key))];
@@ -167,10 +167,10 @@ interface Totals {
   /** Creations minus deletions, which is correct only if there are no records at or below the floor. */
   readonly keyCount: number;
   readonly kubernetes: boolean;
-  readonly sealed: boolean;
+  readonly encryptedAtRest: boolean;
 }
 
-function sumUp(leaves: Leaves, order: Uint32Array, floor: number): Totals {
+function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals {
   let [recordCount, inHistory, keyCount, kubernetes, sealed] = [0, 0, 0, false, false];
   for (const leaf of order) {
     const size = leaves.size(leaf);
@@ -178,7 +178,7 @@ function sumUp(leaves: Leaves, order: Uint32Array, floor: number): Totals {
     if (leaves.lastMain(leaf) > floor) inHistory += size;
     keyCount += leaves.creations(leaf) - leaves.tombstones(leaf);
     kubernetes ||= leaves.kubernetes(leaf);
-    sealed ||= leaves.sealed(leaf);
+    sealed ||= leaves.encryptedAtRest(leaf);
   }
-  return { recordCount, inHistory, keyCount, kubernetes, sealed };
+  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest: sealed };
 }

@@ -2,12 +2,12 @@
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { ELEMENT_LENGTH, HEADER_LENGTH } from '../../boltdb/page.ts';
 import { keyOf, valueOf } from '../key-value.ts';
-import { recordsOf } from '../records.ts';
+import { openRecords } from '../records.ts';
 import type { Scratch } from '../scratch.ts';
 import { liveRecords } from '../state.ts';
-import type { Examined, LeafGroup } from './types.ts';
+import type { IntegrityScanResult, LeafGroup } from './types.ts';
 
-export interface ExistingOptions {
+export interface LiveKeysOptions {
   /** Returns exactly these bytes of the file in a new buffer. */
   readonly read: (offset: number, length: number) => Promise<Buffer>;
   /** Called when a buffer from `read` is no longer needed. */
@@ -20,13 +20,13 @@ export interface ExistingOptions {
  * @param visit receives each key and value, ordered by last change. Both are views that are valid until it returns.
  * @throws WardenError errors from the file and from scratch files
  */
-export async function visitExisting(
-  examined: Pick<Examined, 'head' | 'readLeaves'>,
+export async function visitLiveKeys(
+  scanResult: Pick<IntegrityScanResult, 'head' | 'readLeaves'>,
   db: Bolt,
-  { read, done, scratch, signal }: ExistingOptions,
+  { read, done, scratch, signal }: LiveKeysOptions,
   visit: (key: Buffer, value: Buffer) => void,
 ): Promise<void> {
-  const groups = await examined.readLeaves?.(read, { live: true, signal });
+  const groups = await scanResult.readLeaves?.(read, { live: true, signal });
   if (groups !== undefined) {
     for await (const group of groups) {
       visitGroup(group, visit);
@@ -34,8 +34,8 @@ export async function visitExisting(
     }
     return;
   }
-  const { head } = examined;
-  const source = await recordsOf(db, signal);
+  const { head } = scanResult;
+  const source = await openRecords(db, signal);
   for await (const batch of liveRecords(source, head, head.revision, { scratch, signal }))
     for (const { value } of batch) visit(keyOf(value), valueOf(value));
 }

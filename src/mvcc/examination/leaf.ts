@@ -4,7 +4,7 @@
  */
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { digestBytes } from '../digest.ts';
-import { isKubernetesKey, isSealed } from '../kubernetes.ts';
+import { isKubernetesKey, isEncryptedAtRest } from '../kubernetes.ts';
 
 /** The fields stored for each record, as 32-bit words. */
 export const RECORD = {
@@ -30,7 +30,7 @@ export const TOMBSTONE_BIT = 0x80000000;
 export const MAIN_HIGH_LIMIT = 0x200000;
 
 /** The location of a page: in the CRC32C WebAssembly memory, or in a buffer. */
-export interface Place {
+export interface LeafLocation {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly start: number;
@@ -55,10 +55,10 @@ export class LeafReader {
   /** Whether each record is the next change after the one before it. */
   gapless = true;
   /** Whether there is an empty record, which `--bump-revision` leaves. */
-  raised = false;
+  hasBumpMarker = false;
   kubernetes = false;
   /** Whether an API server has encrypted some value. */
-  sealed = false;
+  encryptedAtRest = false;
   crc = 0;
   length = 0;
   /** {@link RECORD_WORDS} per record. */
@@ -80,8 +80,8 @@ export class LeafReader {
   }
 
   /** @returns whether all records are as etcd writes them; otherwise sets `problem` */
-  read(place: Place): boolean {
-    const { bytes, view, start, end, littleEndian } = place;
+  read(location: LeafLocation): boolean {
+    const { bytes, view, start, end, littleEndian } = location;
     const count = view.getUint16(start + 10, littleEndian);
     this.count = count;
     this.tombstones = 0;
@@ -90,9 +90,9 @@ export class LeafReader {
     this.length = 0;
     this.lastMain = -1;
     this.gapless = true;
-    this.raised = false;
+    this.hasBumpMarker = false;
     this.kubernetes = false;
-    this.sealed = false;
+    this.encryptedAtRest = false;
     if (view.getUint16(start + 8, littleEndian) !== LEAF) return this.#fail(0, 'it is not a leaf');
     let expected = start + HEADER_LENGTH + count * ELEMENT_LENGTH;
     if (count === 0 || expected > end) return this.#fail(0, 'its element table does not fit');
@@ -108,8 +108,8 @@ export class LeafReader {
       if (flags !== 0 || keyAt !== expected || valueEnd > end)
         return this.#fail(i, (flags & BUCKET_FLAG) === 0 ? 'it is outside its page, or there is a gap before it' : 'it is a bucket');
       expected = valueEnd;
-      if (!this.#record(i, bytes, keyAt, keyLength, valueEnd)) return false;
-      this.crc = place.crc(keyAt, valueEnd - keyAt, this.crc);
+      if (!this.#readRecord(i, bytes, keyAt, keyLength, valueEnd)) return false;
+      this.crc = location.crc(keyAt, valueEnd - keyAt, this.crc);
       this.length += valueEnd - keyAt;
       this.records[i * RECORD_WORDS + RECORD.crc] = this.crc;
       this.records[i * RECORD_WORDS + RECORD.length] = valueEnd - keyAt;
@@ -117,13 +117,13 @@ export class LeafReader {
     return true;
   }
 
-  #record(i: number, bytes: Uint8Array, at: number, keyLength: number, end: number): boolean {
+  #readRecord(i: number, bytes: Uint8Array, at: number, keyLength: number, end: number): boolean {
     const tombstone = keyLength === 18 && bytes[at + 17] === 0x74;
     if ((keyLength !== 17 && !tombstone) || bytes[at + 8] !== 0x5f) return this.#fail(i, 'its key is not a revision');
-    const mainHigh = word(bytes, at);
-    const mainLow = word(bytes, at + 4);
-    const sub = word(bytes, at + 13);
-    if (mainHigh >= MAIN_HIGH_LIMIT || word(bytes, at + 9) !== 0) return this.#fail(i, 'its revision is beyond 2^53');
+    const mainHigh = readWord(bytes, at);
+    const mainLow = readWord(bytes, at + 4);
+    const sub = readWord(bytes, at + 13);
+    if (mainHigh >= MAIN_HIGH_LIMIT || readWord(bytes, at + 9) !== 0) return this.#fail(i, 'its revision is beyond 2^53');
     const main = mainHigh * 2 ** 32 + mainLow;
     // A revision never has both a record and a tombstone, so the final `t` need not be compared.
     if (main < this.lastMain || (main === this.lastMain && sub <= this.lastSub))
@@ -136,11 +136,11 @@ export class LeafReader {
     this.lastMain = main;
     this.lastSub = sub;
     this.lastTombstone = tombstone;
-    if (!this.#keyValue(i, bytes, at + keyLength, end)) return false;
+    if (!this.#readKeyValue(i, bytes, at + keyLength, end)) return false;
     if (tombstone) this.tombstones += 1;
-    else if (this.#fields === 0) this.raised = true;
+    else if (this.#fields === 0) this.hasBumpMarker = true;
     else if (this.#version === 1) this.creations += 1;
-    if ((tombstone || this.#fields !== 0) && !this.#plausible(i, main, tombstone)) return false;
+    if ((tombstone || this.#fields !== 0) && !this.#checkRecord(i, main, tombstone)) return false;
     if (!this.kubernetes && isKubernetesKey(bytes, this.#keyAt, this.#keyEnd)) this.kubernetes = true;
     const { records } = this;
     const to = i * RECORD_WORDS;
@@ -155,7 +155,7 @@ export class LeafReader {
   }
 
   /** The same checks as `recordProblem` in continuity.ts. */
-  #plausible(i: number, main: number, tombstone: boolean): boolean {
+  #checkRecord(i: number, main: number, tombstone: boolean): boolean {
     if (this.#keyEnd === this.#keyAt) return this.#fail(i, 'it has no key');
     if (tombstone) return (this.#fields & ~2) === 0 || this.#fail(i, 'it is a deletion, but has more than a key');
     if (this.#modified !== main) return this.#fail(i, `its value has mod revision ${this.#modified}, but its key has revision ${main}`);
@@ -167,7 +167,7 @@ export class LeafReader {
   }
 
   /** Reads the numbers and finds the key of a KeyValue (key-value.ts). */
-  #keyValue(i: number, bytes: Uint8Array, from: number, end: number): boolean {
+  #readKeyValue(i: number, bytes: Uint8Array, from: number, end: number): boolean {
     this.#at = from;
     this.#keyAt = from;
     this.#keyEnd = from;
@@ -197,7 +197,7 @@ export class LeafReader {
         if (field === 1) {
           this.#keyAt = this.#at;
           this.#keyEnd = this.#at + length;
-        } else if (field === 5 && !this.sealed) this.sealed = isSealed(bytes, this.#at, this.#at + length);
+        } else if (field === 5 && !this.encryptedAtRest) this.encryptedAtRest = isEncryptedAtRest(bytes, this.#at, this.#at + length);
         this.#at += length;
       }
     }
@@ -231,12 +231,12 @@ export class LeafReader {
     return -1;
   }
 
-  #fail(element: number, why: string): boolean {
-    this.problem = `element ${element}: ${why}`;
+  #fail(element: number, reason: string): boolean {
+    this.problem = `element ${element}: ${reason}`;
     return false;
   }
 }
 
-export function word(bytes: Uint8Array, at: number): number {
+export function readWord(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }

@@ -8,9 +8,9 @@ const IN_CHUNK = CHUNK - 1;
 const FIRST_TOMBSTONE = 1;
 const LAST_TOMBSTONE = 2;
 const GAPLESS = 4;
-const RAISED = 8;
+const BUMP_MARKER = 8;
 const KUBERNETES = 16;
-const SEALED = 32;
+const ENCRYPTED_AT_REST = 32;
 
 interface Chunk {
   readonly mains: Float64Array;
@@ -23,12 +23,12 @@ const WORDS = 10;
 
 /** The leaves of bucket `key`. */
 export interface OrderedLeaves {
-  readonly leaves: Leaves;
+  readonly leaves: LeafTable;
   /** The leaf numbers in key order. */
   readonly order: Uint32Array;
 }
 
-export class Leaves {
+export class LeafTable {
   count = 0;
   readonly #chunks: Chunk[] = [];
 
@@ -57,9 +57,9 @@ export class Leaves {
       (leaf.firstTombstone ? FIRST_TOMBSTONE : 0) |
       (leaf.lastTombstone ? LAST_TOMBSTONE : 0) |
       (leaf.gapless ? GAPLESS : 0) |
-      (leaf.raised ? RAISED : 0) |
+      (leaf.hasBumpMarker ? BUMP_MARKER : 0) |
       (leaf.kubernetes ? KUBERNETES : 0) |
-      (leaf.sealed ? SEALED : 0);
+      (leaf.encryptedAtRest ? ENCRYPTED_AT_REST : 0);
     this.count = index + 1;
     return index;
   }
@@ -131,16 +131,16 @@ export class Leaves {
     return (this.#word(leaf, WORD.flags) & GAPLESS) !== 0;
   }
 
-  raised(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & RAISED) !== 0;
+  hasBumpMarker(leaf: number): boolean {
+    return (this.#word(leaf, WORD.flags) & BUMP_MARKER) !== 0;
   }
 
   kubernetes(leaf: number): boolean {
     return (this.#word(leaf, WORD.flags) & KUBERNETES) !== 0;
   }
 
-  sealed(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & SEALED) !== 0;
+  encryptedAtRest(leaf: number): boolean {
+    return (this.#word(leaf, WORD.flags) & ENCRYPTED_AT_REST) !== 0;
   }
 
   #word(leaf: number, word: number): number {

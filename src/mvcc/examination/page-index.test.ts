@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { seeded } from '../../../test/support/random.ts';
 import { LeafReader } from './leaf.ts';
-import { Leaves } from './leaves.ts';
+import { LeafTable } from './leaves.ts';
 import { PageIndex } from './tree.ts';
 
-function leavesAt(pages: readonly number[]): Leaves {
-  const leaves = new Leaves();
+function leavesAt(pages: readonly number[]): LeafTable {
+  const leaves = new LeafTable();
   for (const page of pages) leaves.add(page, 1, new LeafReader(0), 0);
   return leaves;
 }
@@ -17,8 +17,8 @@ test('property: finds the number of the leaf at a page, and nothing at other pag
     const dense = 1 + random.below(5);
     const at = Array.from({ length: pages }, (_, page) => page).filter(() => random.below(dense) === 0);
     const index = new PageIndex(leavesAt(at), at.length, pages);
-    const asked = Array.from({ length: pages + 70 }, (_, page) => page);
-    expect(asked.map((page) => index.find(page))).toEqual(asked.map((page) => at.indexOf(page)));
+    const queried = Array.from({ length: pages + 70 }, (_, page) => page);
+    expect(queried.map((page) => index.find(page))).toEqual(queried.map((page) => at.indexOf(page)));
   }
 });
 

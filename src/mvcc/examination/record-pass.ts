@@ -1,14 +1,14 @@
 /** Iterates over the stored record fields (`RECORD`) of selected leaves. */
 import { RECORD_WORDS } from './leaf.ts';
-import type { Leaves } from './leaves.ts';
-import type { Records } from './records.ts';
+import type { LeafTable } from './leaves.ts';
+import type { RecordTable } from './records.ts';
 
 /** After this many records, `settle` is called. */
-const SETTLE_RECORDS = 8192;
+const SETTLE_INTERVAL_RECORDS = 8192;
 
 export interface PassInput {
-  readonly leaves: Leaves;
-  readonly records: Records;
+  readonly leaves: LeafTable;
+  readonly records: RecordTable;
   readonly signal: AbortSignal;
 }
 
@@ -16,16 +16,16 @@ export interface PassInput {
  * @param visit receives an array of words, the record's offset in that array, and the record's number
  * @param settle may spill what `visit` has collected to scratch files
  */
-export async function passRecords(
+export async function visitRecords(
   { leaves, records, signal }: PassInput,
-  among: Uint32Array,
+  leafNumbers: Uint32Array,
   isWanted: (leaf: number) => boolean,
   visit: (words: Uint32Array, at: number, record: number) => void,
   settle: () => Promise<void>,
 ): Promise<void> {
   let unsettled = 0;
   let chunk: { readonly words: Uint32Array; readonly first: number } = { words: new Uint32Array(0), first: 0 };
-  for (const leaf of among) {
+  for (const leaf of leafNumbers) {
     if (!isWanted(leaf)) continue;
     const first = leaves.record(leaf);
     const end = first + leaves.size(leaf);
@@ -37,7 +37,7 @@ export async function passRecords(
       for (; record < last; record += 1) visit(chunk.words, (record - chunk.first) * RECORD_WORDS, record);
     }
     unsettled += end - first;
-    if (unsettled < SETTLE_RECORDS) continue;
+    if (unsettled < SETTLE_INTERVAL_RECORDS) continue;
     unsettled = 0;
     signal.throwIfAborted();
     await settle();

@@ -2,11 +2,11 @@ import { expect, test } from 'vitest';
 import { memoryScratch } from '../../../test/support/history.ts';
 import { seeded } from '../../../test/support/random.ts';
 import { RECORD_WORDS } from './leaf.ts';
-import { Records } from './records.ts';
+import { RecordTable } from './records.ts';
 
 test('reads records that do not fit in memory from the scratch file', async () => {
   const scratch = memoryScratch();
-  const records = new Records(scratch, 0);
+  const records = new RecordTable(scratch, 0);
   const random = seeded(4);
   for (let next = 0; next < 30_000;) {
     const count = 1 + random.below(700);
@@ -32,7 +32,7 @@ test('reads records that do not fit in memory from the scratch file', async () =
 });
 
 test('settle throws the error of a scratch file that cannot be written', async () => {
-  const records = new Records({ create: () => Promise.reject(new Error('no space')) }, 0);
+  const records = new RecordTable({ create: () => Promise.reject(new Error('no space')) }, 0);
   for (let i = 0; i < 5; i += 1) records.add(new Uint32Array(8192 * RECORD_WORDS), 8192);
   await expect(records.settle()).rejects.toThrow('no space');
   await records.close();

@@ -18,9 +18,9 @@ const HELD_BYTES = 2 * 2 ** 20;
  */
 const CACHED_CHUNKS = 16;
 /** Up to this many records are read directly, without reading the entire chunk. */
-const FEW_RECORDS = 256;
+const MAX_DIRECT_READ_RECORDS = 256;
 
-export class Records {
+export class RecordTable {
   count = 0;
   readonly #scratch: Scratch;
   readonly #held: Uint32Array[] = [];
@@ -46,11 +46,11 @@ export class Records {
     const total = count * RECORD_WORDS;
     for (let from = 0; from < total;) {
       if (this.#used === this.#chunk.length) this.#nextChunk();
-      const taken = Math.min(total - from, this.#chunk.length - this.#used);
-      if (from === 0 && taken === total && taken < 128) for (let i = 0; i < taken; i += 1) this.#chunk[this.#used + i] = words[i]!;
-      else this.#chunk.set(words.subarray(from, from + taken), this.#used);
-      this.#used += taken;
-      from += taken;
+      const copied = Math.min(total - from, this.#chunk.length - this.#used);
+      if (from === 0 && copied === total && copied < 128) for (let i = 0; i < copied; i += 1) this.#chunk[this.#used + i] = words[i]!;
+      else this.#chunk.set(words.subarray(from, from + copied), this.#used);
+      this.#used += copied;
+      from += copied;
     }
     this.count += count;
   }
@@ -75,23 +75,23 @@ export class Records {
    */
   async chunkAt(record: number): Promise<{ readonly words: Uint32Array; readonly first: number }> {
     const index = Math.floor(record / CHUNK_RECORDS);
-    return { words: await this.#wordsOf(index), first: index * CHUNK_RECORDS };
+    return { words: await this.#loadChunk(index), first: index * CHUNK_RECORDS };
   }
 
   async read(first: number, count: number): Promise<Uint32Array> {
     const [index, last] = [Math.floor(first / CHUNK_RECORDS), Math.floor((first + count - 1) / CHUNK_RECORDS)];
     const written = index >= this.#heldChunks && last < Math.floor((this.count - 1) / CHUNK_RECORDS);
-    if (written && count <= FEW_RECORDS && !this.#cached.has(index)) {
-      const place = (first - this.#heldChunks * CHUNK_RECORDS) * RECORD_WORDS * 4;
-      return wordsIn(await this.#file!.read(place, count * RECORD_WORDS * 4));
+    if (written && count <= MAX_DIRECT_READ_RECORDS && !this.#cached.has(index)) {
+      const offset = (first - this.#heldChunks * CHUNK_RECORDS) * RECORD_WORDS * 4;
+      return wordsIn(await this.#file!.read(offset, count * RECORD_WORDS * 4));
     }
     const words = new Uint32Array(count * RECORD_WORDS);
     for (let done = 0; done < count;) {
       const chunk = await this.chunkAt(first + done);
       const from = first + done - chunk.first;
-      const taken = Math.min(count - done, CHUNK_RECORDS - from);
-      words.set(chunk.words.subarray(from * RECORD_WORDS, (from + taken) * RECORD_WORDS), done * RECORD_WORDS);
-      done += taken;
+      const copied = Math.min(count - done, CHUNK_RECORDS - from);
+      words.set(chunk.words.subarray(from * RECORD_WORDS, (from + copied) * RECORD_WORDS), done * RECORD_WORDS);
+      done += copied;
     }
     return words;
   }
@@ -133,7 +133,7 @@ export class Records {
     });
   }
 
-  async #wordsOf(index: number): Promise<Uint32Array> {
+  async #loadChunk(index: number): Promise<Uint32Array> {
     const held = this.#held[index];
     if (held !== undefined) return held;
     // The last chunk is never written.

@@ -1,5 +1,5 @@
 /** Re-reads the records in key order. The leaf locations are known, so a few large reads are enough. */
-import type { Living } from './changes.ts';
+import type { LiveRecords } from './changes.ts';
 import type { OrderedLeaves } from './leaves.ts';
 import type { LeafGroup } from './types.ts';
 
@@ -10,7 +10,7 @@ const GAP_PAGES = 8;
 export interface RereadInput extends OrderedLeaves {
   readonly pageSize: number;
   /** Needed for `survives`. */
-  readonly survivors: Living | undefined;
+  readonly survivors: LiveRecords | undefined;
   readonly signal: AbortSignal;
 }
 

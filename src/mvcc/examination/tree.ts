@@ -6,21 +6,21 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { Claims, TreeVisitor } from '../../boltdb/walk.ts';
 import { updateCrc32c } from '../crc32c/crc32c.ts';
 import { notEtcd } from '../errors.ts';
-import { type LeafReader, MAIN_HIGH_LIMIT, word } from './leaf.ts';
-import type { Leaves } from './leaves.ts';
-import type { Scan } from './scan.ts';
+import { type LeafReader, MAIN_HIGH_LIMIT, readWord } from './leaf.ts';
+import type { LeafTable } from './leaves.ts';
+import type { PageScanner } from './scan.ts';
 
 /** The walk creates about 100 bytes of garbage per leaf, and V8 treats half of it as long-lived. */
-const LEAVES_BETWEEN = 2 ** 17;
+const GC_INTERVAL_LEAVES = 2 ** 17;
 
 /**
  * Checks the entire structure, and the records of leaves that the file-order pass did not summarize.
  * @returns the leaves of bucket `key` in key order, as numbers in `scan.leaves`
  * @throws WardenError `bolt-damaged`, `not-etcd`
  */
-export async function leavesInOrder(
+export async function orderLeaves(
   db: Bolt,
-  scan: Scan,
+  scan: PageScanner,
   reader: LeafReader,
   { signal, freeMemory }: { readonly signal: AbortSignal; readonly freeMemory?: (() => void) | undefined },
 ): Promise<Uint32Array> {
@@ -37,10 +37,10 @@ export async function leavesInOrder(
     if (count === inOrder.length) inOrder = new Uint32Array(inOrder.buffer.transfer(2 * inOrder.byteLength));
     inOrder[count] = leaf;
     count += 1;
-    if (count % LEAVES_BETWEEN === 0) freeMemory?.();
+    if (count % GC_INTERVAL_LEAVES === 0) freeMemory?.();
   }
 
-  function isRight(leaf: number, branch: Children, i: number, upper: Buffer | undefined): boolean {
+  function matchesBranch(leaf: number, branch: Children, i: number, upper: Buffer | undefined): boolean {
     const content = HEADER_LENGTH + leaves.size(leaf) * ELEMENT_LENGTH + leaves.length(leaf);
     // The same rule as `runFault` in boltdb/strict.ts.
     if (leaves.pages(leaf) > Math.floor(content / pageSize) + 1) return false;
@@ -54,23 +54,23 @@ export async function leavesInOrder(
   function visitor(claims: Claims): TreeVisitor {
     return {
       // If anything is wrong, the walk reads the leaf and reports the problem.
-      knows(branch, i, upper, path) {
+      skipLeaf(branch, i, upper, path) {
         if (path.length !== 1 || path[0] !== 'key') return false;
         const id = branch.ids[i]!;
         const leaf = index.find(id);
-        if (leaf === -1 || !isRight(leaf, branch, i, upper) || claims.claim(id, leaves.pages(leaf)) !== undefined) return false;
+        if (leaf === -1 || !matchesBranch(leaf, branch, i, upper) || claims.claim(id, leaves.pages(leaf)) !== undefined) return false;
         append(leaf);
         return true;
       },
       leaf(page) {
-        if (page.path.length === 1 && page.path[0] === 'key' && page.count > 0) readAgain(page);
+        if (page.path.length === 1 && page.path[0] === 'key' && page.count > 0) rereadLeaf(page);
       },
     };
   }
 
-  function readAgain(page: Page): void {
+  function rereadLeaf(page: Page): void {
     const { bytes } = page;
-    const place = {
+    const location = {
       bytes,
       view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length),
       start: 0,
@@ -78,7 +78,7 @@ export async function leavesInOrder(
       littleEndian,
       crc: (at: number, length: number, before: number) => updateCrc32c(before, bytes.subarray(at, at + length)),
     };
-    if (!reader.read(place)) throw notEtcd(`page ${page.id} (bucket key), ${reader.problem}`);
+    if (!reader.read(location)) throw notEtcd(`page ${page.id} (bucket key), ${reader.problem}`);
     append(leaves.add(page.id, 1, reader, records.count));
     records.add(reader.records, reader.count);
   }
@@ -91,34 +91,36 @@ export async function leavesInOrder(
  * `isAtLeast` and `isBelow` compare the first or last key of a leaf with a branch key. They return false if the branch
  * key is not a revision below 2^53. They create no objects, because they are called for each leaf.
  */
-function isAtLeast(leaves: Leaves, leaf: number, key: Buffer, at: number, end: number): boolean {
+function isAtLeast(leaves: LeafTable, leaf: number, key: Buffer, at: number, end: number): boolean {
   return (
     isExact(key, at, end) && compareToKey(leaves.firstMain(leaf), leaves.firstSub(leaf), leaves.firstTombstone(leaf), key, at, end) >= 0
   );
 }
 
-function isBelow(leaves: Leaves, leaf: number, key: Buffer, at: number, end: number): boolean {
+function isBelow(leaves: LeafTable, leaf: number, key: Buffer, at: number, end: number): boolean {
   return isExact(key, at, end) && compareToKey(leaves.lastMain(leaf), leaves.lastSub(leaf), leaves.lastTombstone(leaf), key, at, end) < 0;
 }
 
 function isExact(key: Buffer, at: number, end: number): boolean {
   const length = end - at;
   const tombstone = length === 18 && key[at + 17] === 0x74;
-  return (length === 17 || tombstone) && key[at + 8] === 0x5f && word(key, at) < MAIN_HIGH_LIMIT && word(key, at + 9) === 0;
+  return (length === 17 || tombstone) && key[at + 8] === 0x5f && readWord(key, at) < MAIN_HIGH_LIMIT && readWord(key, at + 9) === 0;
 }
 
 function compareToKey(main: number, sub: number, tombstone: boolean, key: Buffer, at: number, end: number): number {
-  return main - (word(key, at) * 2 ** 32 + word(key, at + 4)) || sub - word(key, at + 13) || Number(tombstone) - (end - at - 17);
+  return (
+    main - (readWord(key, at) * 2 ** 32 + readWord(key, at + 4)) || sub - readWord(key, at + 13) || Number(tombstone) - (end - at - 17)
+  );
 }
 
 /** Each branch has about a hundred leaves, so this takes a few milliseconds. */
-const BRANCHES_BETWEEN_RESTS = 16;
+const YIELD_INTERVAL_BRANCHES = 16;
 
 /**
  * Reads branches from memory if the file-order pass has cached them. In a file with many changes, each branch may be in
  * a different frame.
  */
-export function withBranches(file: RandomAccess, scan: Scan, rest?: () => Promise<void>): RandomAccess {
+export function withCachedBranches(file: RandomAccess, scan: PageScanner, yieldToEventLoop?: () => Promise<void>): RandomAccess {
   const pageSize = scan.layout?.pageSize ?? 0;
   const page = Buffer.alloc(pageSize);
   let fromMemory = 0;
@@ -128,7 +130,7 @@ export function withBranches(file: RandomAccess, scan: Scan, rest?: () => Promis
       const kept = length === pageSize && offset % pageSize === 0 ? scan.branches.get(offset / pageSize) : undefined;
       if (kept === undefined) return await file.read(offset, length, signal);
       fromMemory += 1;
-      if (fromMemory % BRANCHES_BETWEEN_RESTS === 0) await rest?.();
+      if (fromMemory % YIELD_INTERVAL_BRANCHES === 0) await yieldToEventLoop?.();
       page.set(kept);
       page.fill(0, kept.length);
       return page;
@@ -143,21 +145,21 @@ export class PageIndex {
   readonly #before: Uint32Array;
 
   /**
-   * @param among the number of leading leaves to index, which are in page order
+   * @param leafCount the number of leading leaves to index, which are in page order
    * @param pages the number of pages in the database
    */
-  constructor(leaves: Leaves, among: number, pages: number) {
+  constructor(leaves: LeafTable, leafCount: number, pages: number) {
     const words = Math.ceil(pages / 32);
     this.#bits = new Uint32Array(words);
     this.#before = new Uint32Array(words);
-    for (let leaf = 0; leaf < among; leaf += 1) {
+    for (let leaf = 0; leaf < leafCount; leaf += 1) {
       const page = leaves.page(leaf);
       this.#bits[page >>> 5]! |= 1 << (page & 31);
     }
     let count = 0;
     for (let word = 0; word < words; word += 1) {
       this.#before[word] = count;
-      count += ones(this.#bits[word]!);
+      count += popCount(this.#bits[word]!);
     }
   }
 
@@ -165,11 +167,11 @@ export class PageIndex {
     const word = Math.floor(page / 32);
     const bits = this.#bits[word] ?? 0;
     const bit = page % 32;
-    return (bits & (1 << bit)) === 0 ? -1 : this.#before[word]! + ones(bits & ((1 << bit) - 1));
+    return (bits & (1 << bit)) === 0 ? -1 : this.#before[word]! + popCount(bits & ((1 << bit) - 1));
   }
 }
 
-function ones(word: number): number {
+function popCount(word: number): number {
   const pairs = word - ((word >>> 1) & 0x55555555);
   const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;

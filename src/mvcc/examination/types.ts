@@ -6,7 +6,7 @@ import type { Head } from '../head.ts';
  * then used to put the summaries in key order. Pages that could not be cached are re-read, so memory is bounded for any
  * file layout.
  */
-export interface Examination {
+export interface IntegrityScan {
   /** Consumes the next plain bytes. The caller may reuse them when this returns. Never throws: `finish` reports all problems. */
   write(bytes: Buffer): void;
   /**
@@ -19,13 +19,13 @@ export interface Examination {
    * @param file provides the same plain bytes
    * @throws WardenError `not-bolt`, `bolt-damaged`, `not-etcd`, `history-broken`
    */
-  finish(file: RandomAccess, signal: AbortSignal): Promise<Examined>;
+  finish(file: RandomAccess, signal: AbortSignal): Promise<IntegrityScanResult>;
   /** Frees all memory. After this, do not use the result of `finish`. */
   close(): Promise<void>;
 }
 
 /** A snapshot with intact structure, records and history. */
-export interface Examined {
+export interface IntegrityScanResult {
   readonly head: Head;
   /** The number of live keys, as `etcdutl snapshot status` of 3.6 counts them. */
   readonly keyCount: number;
@@ -33,7 +33,7 @@ export interface Examined {
   /** Whether there are keys of a Kubernetes API server. */
   readonly kubernetes: boolean;
   /** Whether an API server has encrypted some values. Also true if that is not known. */
-  readonly sealed: boolean;
+  readonly encryptedAtRest: boolean;
   /**
    * Computes HashKV at the file's own revision, as a member with the given compact revision would. The compact revision
    * is at least the file's own, or -1n for a member that was never compacted. After a restore that bumped revisions, it
@@ -58,13 +58,13 @@ export interface Examined {
 export interface LeafGroup {
   /** The receiver may free this buffer. */
   readonly bytes: Buffer;
-  readonly leaves: readonly ExaminedLeaf[];
+  readonly leaves: readonly ScannedLeaf[];
   /** Whether a record is the last change of a live key. @param record its number in the file */
   survives(record: number): boolean;
 }
 
 /** An intact little-endian leaf without gaps between its records. */
-export interface ExaminedLeaf {
+export interface ScannedLeaf {
   /** The offset of its page in the bytes of the group. */
   readonly at: number;
   /** The main revision of its last record. */

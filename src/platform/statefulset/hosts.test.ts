@@ -1,8 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
-import { fromOutside, ownNamespace, planCommand, setOfPods } from './hosts.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { viaKubectlExec, readOwnNamespace, planCommand, statefulSetOfUrls } from './hosts.ts';
 
 describe('member addresses identify a StatefulSet', () => {
   test.each([
@@ -18,18 +18,18 @@ describe('member addresses identify a StatefulSet', () => {
     [['http://a-0.a.x.svc:2380', 'http://b-0.b.x.svc:2380'], undefined],
     [[], undefined],
   ])('%j', (urls, expected) => {
-    expect(setOfPods(urls)).toEqual(expected);
+    expect(statefulSetOfUrls(urls)).toEqual(expected);
   });
 
   test('and the DNS search domains of a pod reveal its namespace', async () => {
-    const root = temporaryFolder('hosts');
+    const root = temporaryDirectory('hosts');
     try {
-      expect(await ownNamespace(root)).toBeUndefined();
+      expect(await readOwnNamespace(root)).toBeUndefined();
       mkdirSync(join(root, 'etc'));
       writeFileSync(join(root, 'etc/resolv.conf'), 'nameserver 10.96.0.10\nsearch prod.svc.cluster.local svc.cluster.local\n');
-      expect(await ownNamespace(root)).toBe('prod');
+      expect(await readOwnNamespace(root)).toBe('prod');
     } finally {
-      removeFolder(root);
+      removeDirectory(root);
     }
   });
 });
@@ -48,6 +48,6 @@ describe('commands for an operator with kubectl', () => {
     expect(planCommand('prod/etcd', plan, 'etcd-1')).toBe(
       `kubectl -n prod get statefulset etcd -o yaml | ${inside} restore --latest --plan --manifest -`,
     );
-    expect(fromOutside('prod/etcd', 'etcd-warden backup', 'etcd-1')).toBe(`${inside} backup`);
+    expect(viaKubectlExec('prod/etcd', 'etcd-warden backup', 'etcd-1')).toBe(`${inside} backup`);
   });
 });

@@ -5,7 +5,7 @@ import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draf
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { type Variables, variablesOf, withReferences } from './environment.ts';
-import { argumentsIn, etcdWordsIn, isEtcd } from './script.ts';
+import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
 import { unknown, unknownIn } from './unknown.ts';
 
 export interface EtcdStatefulSet {
@@ -30,11 +30,11 @@ export interface EtcdPod {
   readonly ordinal: string;
   /** Returns undefined for a setting that is not passed to etcd. */
   setting(flag: string): string | undefined;
-  readonly mounts: readonly ClaimMount[];
+  readonly mounts: readonly PodVolumeMount[];
 }
 
 /** A volume mounted in the etcd container. */
-export interface ClaimMount {
+export interface PodVolumeMount {
   readonly volume: string;
   readonly path: string;
   readonly subPath: string | undefined;
@@ -93,7 +93,7 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   const name = `${found.name}-${ordinal}`;
   const variables = variablesOf(container, { pod: name, ordinal, namespace });
   const settings = givenSettings(
-    wordsOf(container, variables, name),
+    etcdArgsOf(container, variables, name),
     [...variables].map(([variable, value]) => `${variable}=${value}`),
   );
   return {
@@ -108,29 +108,29 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
 function etcdContainerOf(object: JsonObject): JsonObject | undefined {
   const containers = listOf(partOf(object, 'spec', 'template', 'spec', 'containers')).filter(isObject);
   const runs = (container: JsonObject): boolean => {
-    const words = [...listOf(container['command']), ...listOf(container['args'])].map(textOf);
-    if (words.some((word) => isEtcd(word) || /(?:^|[\s/])etcd\s+-/.test(word))) return true;
+    const argv = [...listOf(container['command']), ...listOf(container['args'])].map(textOf);
+    if (argv.some((arg) => isEtcd(arg) || /(?:^|[\s/])etcd\s+-/.test(arg))) return true;
     const image = basename(textOf(container['image']).replace(/[:@].*$/, ''));
-    return image === 'etcd' && !words.some((word) => /etcd-warden|etcdctl|sleep/.test(word));
+    return image === 'etcd' && !argv.some((arg) => /etcd-warden|etcdctl|sleep/.test(arg));
   };
   return containers.find((container) => container['name'] === 'etcd' && runs(container)) ?? containers.find(runs);
 }
 
-function wordsOf(container: JsonObject, variables: Variables, pod: string): readonly string[] {
-  const command = listOf(container['command']).map((word) => withReferences(textOf(word), variables));
-  const args = listOf(container['args']).map((word) => withReferences(textOf(word), variables));
-  const words = [...command, ...args];
-  const shell = words.findIndex((word) => /^(?:ba|da|a|k|z)?sh$/.test(basename(word)));
-  const flag = shell < 0 ? -1 : words.findIndex((word, index) => index > shell && /^-[a-z]*c$/i.test(word));
+function etcdArgsOf(container: JsonObject, variables: Variables, pod: string): readonly string[] {
+  const command = listOf(container['command']).map((arg) => withReferences(textOf(arg), variables));
+  const args = listOf(container['args']).map((arg) => withReferences(textOf(arg), variables));
+  const argv = [...command, ...args];
+  const shell = argv.findIndex((arg) => /^(?:ba|da|a|k|z)?sh$/.test(basename(arg)));
+  const flag = shell < 0 ? -1 : argv.findIndex((arg, index) => index > shell && /^-[a-z]*c$/i.test(arg));
   // The container runtime sets HOSTNAME, so Kubernetes cannot expand it.
-  if (flag >= 0) return etcdWordsIn(words[flag + 1] ?? '', new Map([['HOSTNAME', pod], ...variables])) ?? [];
+  if (flag >= 0) return etcdArgsInScript(argv[flag + 1] ?? '', new Map([['HOSTNAME', pod], ...variables])) ?? [];
   // Without a command, the arguments go to the entrypoint of the image.
-  return command.length === 0 && args[0]?.startsWith('-') === true ? args : (argumentsIn(words) ?? (command.length === 0 ? args : []));
+  return command.length === 0 && args[0]?.startsWith('-') === true ? args : (argumentsIn(argv) ?? (command.length === 0 ? args : []));
 }
 
-function mountsOf({ object, podSpec, container }: EtcdStatefulSet, pod: string, variables: Variables): ClaimMount[] {
+function mountsOf({ object, podSpec, container }: EtcdStatefulSet, pod: string, variables: Variables): PodVolumeMount[] {
   const templates = listOf(partOf(object, 'spec', 'volumeClaimTemplates')).map(nameOf);
-  return listOf(container['volumeMounts']).flatMap((mount): ClaimMount[] => {
+  return listOf(container['volumeMounts']).flatMap((mount): PodVolumeMount[] => {
     if (!isObject(mount)) return [];
     const volume = textOf(mount['name']);
     const source = listOf(podSpec['volumes']).find((each) => partOf(each, 'name') === volume);
@@ -160,7 +160,7 @@ function kindsText(objects: readonly JsonObject[]): string {
  * @param remedy a hint with the flag that supplies the value instead
  * @throws WardenError `usage` if the setting is missing or unknown
  */
-export function required(pod: EtcdPod, flag: string, remedy: string): string {
+export function requireSetting(pod: EtcdPod, flag: string, remedy: string): string {
   const value = pod.setting(flag) ?? unknown(`--${flag}, which the pod does not set`);
   const gap = unknownIn(value);
   if (gap === undefined) return value;

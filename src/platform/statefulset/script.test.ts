@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { etcdWordsIn } from './script.ts';
+import { etcdArgsInScript } from './script.ts';
 import { unknownIn } from './unknown.ts';
 
-const words = (script: string, variables: Readonly<Record<string, string>> = {}): readonly string[] | undefined =>
-  etcdWordsIn(script, new Map([['HOSTNAME', 'kv-2'], ...Object.entries(variables)]));
+const etcdArgs = (script: string, variables: Readonly<Record<string, string>> = {}): readonly string[] | undefined =>
+  etcdArgsInScript(script, new Map([['HOSTNAME', 'kv-2'], ...Object.entries(variables)]));
 
 describe('the etcd arguments in a script', () => {
   test.each([
@@ -22,11 +22,11 @@ describe('the etcd arguments in a script', () => {
     ['if [ -d /data ]; then exec etcd --name a; fi', ['--name', 'a']],
     ['exec etcd', []],
   ])('%s', (script, expected) => {
-    expect(words(script)).toEqual(expected);
+    expect(etcdArgs(script)).toEqual(expected);
   });
 
   test('values computed by commands, loops and conditions are unknown, with a reason', () => {
-    const reason = (script: string): string | undefined => unknownIn(words(script)?.join(' ') ?? '');
+    const reason = (script: string): string | undefined => unknownIn(etcdArgs(script)?.join(' ') ?? '');
     expect(reason('IP=$(hostname -i)\netcd --a=$IP')).toBe('the output of `hostname -i`');
     expect(reason('for i in $(seq 0 2); do PEERS="$PEERS,$i"; done\netcd --initial-cluster $PEERS')).toContain('the variable PEERS');
     expect(reason('S=new; if [ -e /data/member ]; then S=existing; fi; etcd --state=$S')).toContain('the variable S');
@@ -34,6 +34,6 @@ describe('the etcd arguments in a script', () => {
   });
 
   test('a script that does not start etcd has no arguments', () => {
-    expect(words('exec sleep infinity')).toBeUndefined();
+    expect(etcdArgs('exec sleep infinity')).toBeUndefined();
   });
 });

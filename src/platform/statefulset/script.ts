@@ -8,7 +8,7 @@ import type { Variables } from './environment.ts';
 import { unknown, unknownIn } from './unknown.ts';
 
 /** These commands can mention etcd without running it. */
-const OTHERS = new Set([
+const NON_LAUNCHING_COMMANDS = new Set([
   'echo',
   'printf',
   'mkdir',
@@ -32,7 +32,7 @@ const CLOSING = new Set(['done', 'fi']);
  * @param given must contain HOSTNAME, the pod name
  * @returns undefined if the script does not start etcd
  */
-export function etcdWordsIn(script: string, given: Variables): readonly string[] | undefined {
+export function etcdArgsInScript(script: string, given: Variables): readonly string[] | undefined {
   const variables = new Map(given);
   let found: readonly string[] | undefined;
   let depth = 0;
@@ -52,7 +52,7 @@ export function etcdWordsIn(script: string, given: Variables): readonly string[]
         const [, name = '', value = ''] = match;
         variables.set(name, depth > 0 ? unknown(`the variable ${name}, which the script sets in a loop or condition`) : value);
       }
-    if (!OTHERS.has(words[0]!)) found = argumentsIn(words) ?? found;
+    if (!NON_LAUNCHING_COMMANDS.has(words[0]!)) found = argumentsIn(words) ?? found;
   }
   return found;
 }
@@ -82,15 +82,15 @@ function* commandsIn(script: string, variables: Variables): Generator<string[]> 
     word = undefined;
   };
   for (let at = 0; at < script.length; at += 1) {
-    const letter = script[at]!;
+    const char = script[at]!;
     if (quotes === "'") {
-      if (letter === "'") quotes = '';
-      else word += letter;
-    } else if (letter === '\\') {
+      if (char === "'") quotes = '';
+      else word += char;
+    } else if (char === '\\') {
       at += 1;
       // A backslash before a newline continues the line.
       if (script[at] !== '\n') word = `${word ?? ''}${quotes === '"' && !/["$`\\]/.test(script[at] ?? '') ? '\\' : ''}${script[at] ?? ''}`;
-    } else if (letter === '$' || letter === '`') {
+    } else if (char === '$' || char === '`') {
       const { value, length } = expansionAt(script, at, variables);
       at += length - 1;
       const parts = quotes === '' && unknownIn(value) === undefined ? value.split(/\s+/) : [value];
@@ -99,19 +99,19 @@ function* commandsIn(script: string, variables: Variables): Generator<string[]> 
         if (part !== '' || quotes !== '') word = `${word ?? ''}${part}`;
       }
     } else if (quotes === '"') {
-      if (letter === '"') quotes = '';
-      else word += letter;
-    } else if (letter === '"' || letter === "'") {
-      quotes = letter;
+      if (char === '"') quotes = '';
+      else word += char;
+    } else if (char === '"' || char === "'") {
+      quotes = char;
       word ??= '';
-    } else if (letter === '#' && word === undefined) {
+    } else if (char === '#' && word === undefined) {
       while (at + 1 < script.length && script[at + 1] !== '\n') at += 1;
-    } else if (/[;&|()\n]/.test(letter)) {
+    } else if (/[;&|()\n]/.test(char)) {
       endWord();
       if (words.length > 0) yield words;
       words = [];
-    } else if (/\s/.test(letter)) endWord();
-    else word = `${word ?? ''}${letter}`;
+    } else if (/\s/.test(char)) endWord();
+    else word = `${word ?? ''}${char}`;
   }
   endWord();
   if (words.length > 0) yield words;
@@ -163,7 +163,7 @@ function parameter(inner: string, variables: Variables): string {
   if (operator.endsWith('-')) return value === undefined || (value === '' && operator === ':-') ? expanded(rest, variables) : value;
   if (operator === '' || value === undefined || unknownIn(value) !== undefined) return valueOf(name, variables);
   if (operator.endsWith('+')) return value === '' ? '' : expanded(rest, variables);
-  const pattern = rest.replaceAll(/[.*+?^${}()|[\]\\]/g, (letter) => (letter === '*' ? '.*' : `\\${letter}`));
+  const pattern = rest.replaceAll(/[.*+?^${}()|[\]\\]/g, (char) => (char === '*' ? '.*' : `\\${char}`));
   const cuts = Array.from({ length: value.length + 1 }, (_, length) => length);
   const isHead = operator.startsWith('#');
   const fits = cuts.filter((length) =>

@@ -20,28 +20,28 @@ export interface BuilderOptions {
 }
 
 export interface ChosenBuilder extends BuilderChoice {
-  readonly program: string | undefined;
+  readonly binary: string | undefined;
 }
 
 export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal): Promise<ChosenBuilder> {
   const { builder, minor, etcdutl } = options;
   const native = (reason: string): ChosenBuilder => {
     if (builder === 'etcdutl') throw cannotBuild(reason);
-    return { name: 'native', reason, program: undefined };
+    return { name: 'native', reason, binary: undefined };
   };
   if (builder === 'native') return native('as requested');
-  const limit = limitOfTool(options);
-  if (limit !== undefined) return native(limit);
+  const limitation = toolLimitation(options);
+  if (limitation !== undefined) return native(limitation);
   if (builder === 'auto' && minor === '3.4') return native('etcdctl 3.4 leaves the members of the old cluster in the database');
   const tool = restoreTool(minor);
   const found = await findRestoreTool(etcdutl ?? tool, minor, signal);
   if (typeof found === 'string') return native(found);
   const reason = builder === 'auto' ? `${tool} ${found.version} supports everything that was requested` : 'as requested';
-  return { name: 'etcdutl', reason, program: found.path };
+  return { name: 'etcdutl', reason, binary: found.path };
 }
 
 /** @returns why etcd's own tool cannot fulfill the request; undefined if it can */
-export function limitOfTool({ minor, content, kubernetes, alarms }: Omit<BuilderOptions, 'builder' | 'etcdutl'>): string | undefined {
+export function toolLimitation({ minor, content, kubernetes, alarms }: Omit<BuilderOptions, 'builder' | 'etcdutl'>): string | undefined {
   const tool = restoreTool(minor);
   if (content.revision !== undefined) return `${tool} cannot restore an older revision`;
   if (content.only.length > 0 || content.without.length > 0) return `${tool} cannot exclude keys`;

@@ -11,57 +11,57 @@ import { measureDatabase } from '../database/measure.ts';
 import { removeTree } from '../directory/leftovers.ts';
 import type { Staging } from '../directory/staging.ts';
 import { initialClusterOf } from '../identity.ts';
-import { quietEnvironment } from '../programs.ts';
+import { minimalEnvironment } from '../programs.ts';
 import type { BuildRequest, BuiltDatabase, DatabaseRead, DatabaseSink, NewCluster, RestoreContext, RestoreSource } from '../types.ts';
-import { limitOfTool } from './choose.ts';
+import { toolLimitation } from './choose.ts';
 
-const KEPT_OUTPUT_BYTES = 16 * 1024;
+const MAX_OUTPUT_BYTES = 16 * 1024;
 /** The tool copies the file, hashes it, and opens it three times. The timeout allows for that even on a slow disk. */
-const SLOWEST_BYTES_PER_SECOND = 2 * 2 ** 20;
-const EXTRA_TIME_MS = 5 * 60_000;
+const MIN_BYTES_PER_SECOND = 2 * 2 ** 20;
+const BASE_TIMEOUT_MS = 5 * 60_000;
 
 /**
  * Writes only `staging.database`. The WAL is written natively for every member.
  * @returns the reason if reading the full backup shows that the tool cannot build it
  */
-export async function buildByTool(
+export async function buildWithEtcdutl(
   request: BuildRequest,
-  program: string,
+  binary: string,
   staging: Staging,
   context: RestoreContext,
 ): Promise<BuiltDatabase | string> {
   const { cluster, source } = request;
   const { signal, progress } = context;
-  const plain = join(staging.folder, 'snapshot.db');
-  const made = join(staging.folder, 'made');
+  const plain = join(staging.directory, 'snapshot.db');
+  const outputDir = join(staging.directory, 'made');
   try {
     const read = await writePlain(source, plain, context);
-    const limit = limitOfTool({ ...request, kubernetes: false, alarms: await hasAlarms(plain, signal) });
-    if (limit !== undefined) return limit;
-    progress({ step: 'build', message: `running ${program}`, totalBytes: read.databaseBytes });
-    await runTool(program, argumentsFor(cluster, staging.place.target.member, plain, made), read.databaseBytes, signal);
+    const limitation = toolLimitation({ ...request, kubernetes: false, alarms: await hasAlarms(plain, signal) });
+    if (limitation !== undefined) return limitation;
+    progress({ step: 'build', message: `running ${binary}`, totalBytes: read.databaseBytes });
+    await runTool(binary, argumentsFor(cluster, staging.location.target.member, plain, outputDir), read.databaseBytes, signal);
     await rm(plain, { force: true });
-    await moveDatabase(join(made, 'member', 'snap', 'db'), staging.database);
+    await moveDatabase(join(outputDir, 'member', 'snap', 'db'), staging.database);
     const measured = await measureDatabase(staging.database, cluster, context);
-    const lateLimit = limitOfTool({ ...request, kubernetes: measured.kubernetes, alarms: false });
-    if (lateLimit !== undefined) {
+    const lateLimitation = toolLimitation({ ...request, kubernetes: measured.kubernetes, alarms: false });
+    if (lateLimitation !== undefined) {
       await rm(staging.database);
-      return lateLimit;
+      return lateLimitation;
     }
     return { ...measured, source: read, builder: 'etcdutl', raisedFrom: undefined, droppedAlarms: 0, orphanedLeases: 0 };
   } finally {
     await rm(plain, { force: true });
-    await removeTree(made);
+    await removeTree(outputDir);
   }
 }
 
-function argumentsFor(cluster: NewCluster, name: string, plain: string, made: string): readonly string[] {
+function argumentsFor(cluster: NewCluster, name: string, plain: string, outputDir: string): readonly string[] {
   return [
     'snapshot',
     'restore',
     plain,
     `--name=${name}`,
-    `--data-dir=${made}`,
+    `--data-dir=${outputDir}`,
     `--initial-cluster=${initialClusterOf(cluster)}`,
     `--initial-cluster-token=${cluster.token}`,
     `--initial-advertise-peer-urls=${cluster.members.find((member) => member.name === name)!.peerUrls.join(',')}`,
@@ -69,10 +69,10 @@ function argumentsFor(cluster: NewCluster, name: string, plain: string, made: st
 }
 
 async function runTool(path: string, args: readonly string[], bytes: number, signal: AbortSignal): Promise<void> {
-  const limitMs = EXTRA_TIME_MS + Math.ceil((bytes / SLOWEST_BYTES_PER_SECOND) * 1000);
-  const timeout = AbortSignal.timeout(limitMs);
+  const timeoutMs = BASE_TIMEOUT_MS + Math.ceil((bytes / MIN_BYTES_PER_SECOND) * 1000);
+  const timeout = AbortSignal.timeout(timeoutMs);
   const child = spawn(path, args, {
-    env: quietEnvironment(),
+    env: minimalEnvironment(),
     stdio: ['ignore', 'pipe', 'pipe'],
     killSignal: 'SIGKILL',
     signal: AbortSignal.any([signal, timeout]),
@@ -80,7 +80,7 @@ async function runTool(path: string, args: readonly string[], bytes: number, sig
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => {
-      output = (output + text).slice(-KEPT_OUTPUT_BYTES);
+      output = (output + text).slice(-MAX_OUTPUT_BYTES);
     });
   let failure: Error | undefined;
   child.on('error', (error) => {
@@ -92,7 +92,7 @@ async function runTool(path: string, args: readonly string[], bytes: number, sig
   });
   if (signal.aborted) throw asError(signal.reason);
   const hint = 'use --builder native';
-  if (timeout.aborted) throw new WardenError('timeout', `${path} did not finish within ${limitMs} ms and was killed`, { hint });
+  if (timeout.aborted) throw new WardenError('timeout', `${path} did not finish within ${timeoutMs} ms and was killed`, { hint });
   if (code === 0 && failure === undefined) return;
   throw new WardenError('failed', `${path} failed: ${failure?.message ?? lastLine(output)} (${code})`, { hint, cause: failure });
 }

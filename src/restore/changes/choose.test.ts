@@ -9,8 +9,8 @@ import type { Manifest } from '../../format/types.ts';
 import { WardenError } from '../../errors.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import type { BackupSelector } from '../choose-backup.ts';
-import { withOlder } from '../older.ts';
-import { chooseMoment, type ChosenMoment } from './choose.ts';
+import { withFallbackHint } from '../older.ts';
+import { chooseRecoveryPoint, type ChosenRecoveryPoint } from './choose.ts';
 
 const { signal } = new AbortController();
 const NOW = new Date('2026-11-22T20:30:00.000Z');
@@ -60,10 +60,14 @@ function record(first: number, last: number, begin: string, on: readonly MemoryS
   return key;
 }
 
-async function choose(selector: BackupSelector, notes: string[] = [], ask?: (question: string) => Promise<boolean>): Promise<ChosenMoment> {
+async function choose(
+  selector: BackupSelector,
+  notes: string[] = [],
+  ask?: (question: string) => Promise<boolean>,
+): Promise<ChosenRecoveryPoint> {
   const catalog = await readCatalog(stores, 'prod', { signal });
-  const command = (...words: readonly string[]): string => `restore ${words.join(' ')}`;
-  return chooseMoment(catalog, selector, {
+  const command = (...args: readonly string[]): string => `restore ${args.join(' ')}`;
+  return chooseRecoveryPoint(catalog, selector, {
     stores,
     identities: undefined,
     signal,
@@ -106,14 +110,14 @@ describe('a time without a zone', () => {
 
   test('an interactive user is prompted, and gets the intended data', async () => {
     inZone('Asia/Shanghai');
-    for (const [answer, id] of [
+    for (const [confirmed, id] of [
       [true, eight!.id],
       [false, ten!.id],
     ] as const) {
-      const questions: string[] = [];
-      const chosen = await choose({ reference: '2026-11-22 17:30' }, [], async (question) => (questions.push(question), answer));
+      const prompts: string[] = [];
+      const chosen = await choose({ reference: '2026-11-22 17:30' }, [], async (question) => (prompts.push(question), confirmed));
       expect(chosen.backup.id).toBe(id);
-      expect(questions).toEqual([expect.stringMatching(`UTC it means revision 300 of ${ten!.id}, in local time .* revision 100`)]);
+      expect(prompts).toEqual([expect.stringMatching(`UTC it means revision 300 of ${ten!.id}, in local time .* revision 100`)]);
     }
   });
 
@@ -216,7 +220,7 @@ describe('choosing the point in time', () => {
     expect((await choose({ revision: 310n })).substitute).toEqual(newest);
     expect((await choose({ reference: eight!.id })).substitute).toBeUndefined();
     const damage = new WardenError('verification-failed', 'frame 0 is damaged');
-    expect(withOlder(damage, [], newest)).toMatchObject({ hint: expect.stringContaining(`\`${eight!.id} --revision 310\``) });
+    expect(withFallbackHint(damage, [], newest)).toMatchObject({ hint: expect.stringContaining(`\`${eight!.id} --revision 310\``) });
   });
 
   test('a note reports a later backup that is known to be damaged', async () => {

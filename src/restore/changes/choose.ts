@@ -2,25 +2,25 @@
 import { findBackup, periodOf } from '../../catalog/find.ts';
 import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
 import {
-  findWay,
+  findRestorePath,
   nearest,
-  placeTime,
-  type PlacedTime,
+  bracketTime,
+  type TimeBracket,
   restorableRanges,
   searchFrom,
   type TimeMark,
-  type Way,
+  type RestorePath,
 } from '../../changes/moment.ts';
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/read.ts';
 import { chooseSegments, coverage } from '../../changes/segments.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
 import { firstRevision } from '../../changes/window.ts';
 import { WardenError } from '../../errors.ts';
-import { askedMs, type BackupSelector, chooseBackup, type ChosenBackup, explain, isFit } from '../choose-backup.ts';
-import type { Moment } from './types.ts';
+import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
+import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
-import { momentOf } from './moment-of.ts';
-import { bothTimes, inLocalTime, refuseFuture } from './zone.ts';
+import { recoveryPointOf } from './moment-of.ts';
+import { formatUtcAndLocal, inLocalTime, refuseFuture } from './zone.ts';
 
 /** An older backup, with the change log replayed up to this revision. */
 export interface Substitute {
@@ -28,19 +28,19 @@ export interface Substitute {
   readonly revision: bigint;
 }
 
-export interface ChosenMoment extends ChosenBackup {
+export interface ChosenRecoveryPoint extends ChosenBackup {
   /** Undefined if the backup alone is enough. */
-  readonly moment: Moment | undefined;
+  readonly moment: RecoveryPoint | undefined;
   /** The time marks around the requested time, if the user gave a time and there is a change log. */
-  readonly placed: PlacedTime | undefined;
+  readonly placed: TimeBracket | undefined;
   /** The fallback if the backup is damaged. It loses less data than an older backup alone. */
   readonly substitute?: Substitute | undefined;
 }
 
-export interface ChooseMomentOptions extends ReadSegmentOptions {
+export interface ChooseRecoveryPointOptions extends ReadSegmentOptions {
   readonly now: Date;
   /** Formats a command that uses a backup, for the user to copy. */
-  readonly command: (...words: readonly string[]) => string;
+  readonly command: (...args: readonly string[]) => string;
   /** Prompts the user for confirmation. Undefined without a terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
@@ -58,37 +58,44 @@ interface History {
 }
 
 /** The backups and change log segments of all lineages. */
-interface Known {
+interface AllLineages {
   readonly catalog: Catalog;
   readonly segments: readonly StoredSegment[];
 }
 
 /** @throws WardenError as `chooseBackup`, and `changes-damaged`, `key-missing` */
-export async function chooseMoment(catalog: Catalog, selector: BackupSelector, given: ChooseMomentOptions): Promise<ChosenMoment> {
+export async function chooseRecoveryPoint(
+  catalog: Catalog,
+  selector: BackupSelector,
+  given: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint> {
   const time = timeIn(selector);
   const options = { ...given, trust: trustInChanges(catalog) };
   if (time === undefined) return choose(catalog, selector, time, options);
   refuseFuture(time, options.now);
   const chosen = await choose(catalog, selector, time, options);
-  const { chosen: meant, time: read, notes } = await inMeantZone(catalog, selector, { time, chosen }, options);
-  return { ...meant, notes: [`the point in time is ${bothTimes(askedMs(read, options.now))}`, ...notes, ...meant.notes] };
+  const { chosen: resolved, time: read, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
+  return {
+    ...resolved,
+    notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(read, options.now))}`, ...notes, ...resolved.notes],
+  };
 }
 
-interface Reading {
+interface TimeInterpretation {
   readonly time: string;
-  readonly chosen: ChosenMoment;
+  readonly chosen: ChosenRecoveryPoint;
 }
 
 /** If the time has no zone, and local time would select different data, prompts for the intended zone or warns. */
-async function inMeantZone(
+async function resolveTimeZone(
   catalog: Catalog,
   selector: BackupSelector,
-  utc: Reading,
-  options: ChooseMomentOptions,
-): Promise<Reading & { readonly notes: readonly string[] }> {
+  utc: TimeInterpretation,
+  options: ChooseRecoveryPointOptions,
+): Promise<TimeInterpretation & { readonly notes: readonly string[] }> {
   const local = inLocalTime(utc.time);
   if (local === undefined) return { ...utc, notes: [] };
-  let chosen: ChosenMoment;
+  let chosen: ChosenRecoveryPoint;
   try {
     refuseFuture(local, options.now);
     chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, options);
@@ -105,8 +112,8 @@ async function inMeantZone(
   return { ...utc, notes: [warning] };
 }
 
-function dataOf({ backup, moment, revision }: ChosenMoment): string {
-  return `revision ${moment?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
+function dataOf({ backup, moment: point, revision }: ChosenRecoveryPoint): string {
+  return `revision ${point?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
 }
 
 /** If the user accepts a backup without a signature, the changes after it need no signature either. */
@@ -122,16 +129,17 @@ async function choose(
   catalog: Catalog,
   selector: BackupSelector,
   time: string | undefined,
-  options: ChooseMomentOptions,
-): Promise<ChosenMoment> {
+  options: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint> {
   const { now, stores, signal } = options;
   const { reference, revision } = selector;
-  const asBackup = (notes: readonly string[] = []): ChosenMoment => {
+  const asBackup = (notes: readonly string[] = []): ChosenRecoveryPoint => {
     const chosen = chooseBackup(catalog, selector, now);
     return { ...chosen, notes: [...notes, ...chosen.notes], moment: undefined, placed: undefined };
   };
-  const ways = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
-  if (ways > 1 || (ways === 0 && revision === undefined) || (time !== undefined && revision !== undefined)) return asBackup();
+  const selectorCount = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
+  if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
+    return asBackup();
   const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
   if (segments.length === 0) return asBackup();
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
@@ -140,7 +148,7 @@ async function choose(
   if (time !== undefined) return (await byTime(known, time, historyOf, options)) ?? asBackup(missing);
   if (selector.latest === true || reference === 'latest') {
     const chosen = asBackup();
-    const later = revision === undefined ? laterChanges(chosen.backup, historyOf(chosen.backup.manifest.lineage)) : [];
+    const later = revision === undefined ? laterChangesNotes(chosen.backup, historyOf(chosen.backup.manifest.lineage)) : [];
     return { ...chosen, notes: [...chosen.notes, ...later], substitute: substituteFor(chosen.backup, revision, known) };
   }
   if (reference !== undefined) {
@@ -148,15 +156,19 @@ async function choose(
     if (revision === undefined || revision <= BigInt(backup.manifest.revision))
       return { ...asBackup(), substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
     const history = historyOf(backup.manifest.lineage, [backup]);
-    const way = findWay(revision, history.bases, history.segments);
-    if (way === undefined) throw lost(revision, historyOf(backup.manifest.lineage), options);
-    return toRevision(known, way, revision, missing);
+    const restorePath = findRestorePath(revision, history.bases, history.segments);
+    if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.manifest.lineage), options);
+    return toRevision(known, restorePath, revision, missing);
   }
   return byRevision(known, revision!, historyOf, { ...options, missing, asBackup });
 }
 
 /** @param among defaults to all eligible backups */
-function historyIn({ catalog, segments }: Known, lineage: string, among: readonly Backup[] = catalog.backups.filter(isFit)): History {
+function historyIn(
+  { catalog, segments }: AllLineages,
+  lineage: string,
+  among: readonly Backup[] = catalog.backups.filter(isEligible),
+): History {
   return {
     bases: among
       .filter(({ manifest }) => manifest.lineage === lineage)
@@ -166,70 +178,70 @@ function historyIn({ catalog, segments }: Known, lineage: string, among: readonl
 }
 
 function byRevision(
-  known: Known,
+  known: AllLineages,
   revision: bigint,
   historyOf: (lineage: string) => History,
-  options: ChooseMomentOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenMoment },
-): ChosenMoment {
+  options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
+): ChosenRecoveryPoint {
   const lineages = [...new Set(known.catalog.backups.map(({ manifest }) => manifest.lineage))].toReversed();
   for (const lineage of lineages) {
     const { bases, segments } = historyOf(lineage);
-    const way = findWay(revision, bases, segments);
-    if (way !== undefined) {
-      const newer = lineages.slice(0, lineages.indexOf(lineage)).flatMap((each) => holderOf(revision, historyOf(each)) ?? []);
-      return toRevision(known, way, revision, [...options.missing, ...twoHistories(revision, newer[0], options)]);
+    const restorePath = findRestorePath(revision, bases, segments);
+    if (restorePath !== undefined) {
+      const newer = lineages.slice(0, lineages.indexOf(lineage)).flatMap((each) => findContainingBackup(revision, historyOf(each)) ?? []);
+      return toRevision(known, restorePath, revision, [...options.missing, ...duplicateRevisionNotes(revision, newer[0], options)]);
     }
   }
   try {
     return options.asBackup();
   } catch (error) {
     if (!(error instanceof WardenError) || !error.code.startsWith('revision-')) throw error;
-    throw lost(revision, historyOf(lineages[0]!), options);
+    throw revisionUnavailable(revision, historyOf(lineages[0]!), options);
   }
 }
 
 async function byTime(
-  known: Known,
+  known: AllLineages,
   time: string,
   historyOf: (lineage: string) => History,
-  options: ChooseMomentOptions,
-): Promise<ChosenMoment | undefined> {
-  const timeMs = askedMs(time, options.now);
+  options: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint | undefined> {
+  const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
   const own = known.catalog.backups.filter((backup) => !isImported(backup) && backup.doubt === undefined);
   const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
   if (lineage === undefined) return undefined;
   const history = historyOf(lineage);
   if (history.segments.length === 0) return undefined;
-  const seen = own
+  const backupMarks = own
     .filter(({ manifest }) => manifest.lineage === lineage)
     .flatMap(({ manifest }) => manifest.marks.map((mark) => ({ timeMs: Date.parse(mark.time), revision: BigInt(mark.revision) })));
-  const marks = await marksNear(history.segments, timeMs, options).catch((error: unknown) => {
-    throw withNewest(error, history.bases, timeMs, options);
+  const marks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
+    throw withNewestBackupHint(error, history.bases, timeMs, options);
   });
-  const placed = placeTime([...seen, ...marks], timeMs);
+  const placed = bracketTime([...backupMarks, ...marks], timeMs);
   if (placed === undefined) return undefined;
   const ranges = restorableRanges(history.bases, history.segments);
   const { before: revision, after } = nearest(ranges, placed.before.revision);
   if (revision === undefined) return undefined;
-  const way = findWay(revision, history.bases, history.segments) ?? holderOf(revision, history);
-  if (way === undefined) return undefined;
-  const next = after === undefined ? own.find((backup) => isFit(backup) && backup.timeMs > timeMs) : undefined;
+  const restorePath = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history);
+  if (restorePath === undefined) return undefined;
+  const next = after === undefined ? own.find((backup) => isEligible(backup) && backup.timeMs > timeMs) : undefined;
   const gap = after === undefined ? next !== undefined : after > revision + 1n;
-  const asked = new Date(timeMs).toISOString();
+  const requested = new Date(timeMs).toISOString();
   const nearby = [
     `earlier \`${commandFor(revision, history, options)}\``,
     `later \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
   ];
   return toRevision(
     known,
-    way,
+    restorePath,
     revision,
     [
       ...(revision === placed.before.revision
-        ? [`revision ${revision} is the last one known to exist at ${asked}: ${exactness(placed)}`]
+        ? [`revision ${revision} is the last one known to exist at ${requested}: ${describePrecision(placed)}`]
         : [
-            `revision ${placed.before.revision} existed at ${asked}, but its changes are lost; revision ${revision} is the nearest earlier revision`,
+            `revision ${placed.before.revision} existed at ${requested}, but its changes are lost; revision ${revision} is the nearest earlier revision`,
           ]),
       ...(gap ? [`changes after revision ${revision} are missing. Nearest recovery points: ${nearby.join(', ')}`] : []),
     ],
@@ -238,7 +250,7 @@ async function byTime(
 }
 
 /** The time of a damaged change is unknown, so the only safe suggestion is the newest backup before the requested time. */
-function withNewest(error: unknown, bases: readonly Base[], timeMs: number, { command }: ChooseMomentOptions): unknown {
+function withNewestBackupHint(error: unknown, bases: readonly Base[], timeMs: number, { command }: ChooseRecoveryPointOptions): unknown {
   const newest = bases.findLast(({ backup }) => backup.timeMs <= timeMs);
   if (!(error instanceof WardenError) || error.code !== 'changes-damaged' || newest === undefined) return error;
   const { id } = newest.backup;
@@ -250,7 +262,7 @@ function withNewest(error: unknown, bases: readonly Base[], timeMs: number, { co
   );
 }
 
-function exactness({ before, after }: PlacedTime): string {
+function describePrecision({ before, after }: TimeBracket): string {
   const text = ({ timeMs }: TimeMark): string => new Date(timeMs).toISOString();
   return after === undefined
     ? `it was observed at ${text(before)}, and no later revision is stored`
@@ -258,90 +270,97 @@ function exactness({ before, after }: PlacedTime): string {
 }
 
 /** Reads the marks of the segment that was being written at this time, and of the next segment if needed. */
-async function marksNear(segments: readonly StoredSegment[], timeMs: number, options: ReadSegmentOptions): Promise<TimeMark[]> {
-  const row = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
+async function readMarksNear(segments: readonly StoredSegment[], timeMs: number, options: ReadSegmentOptions): Promise<TimeMark[]> {
+  const chain = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
   // A segment is stored soon after its last change, unless the store was down.
-  const guess = row.findIndex(({ storedMs }) => storedMs >= timeMs);
-  const at = await searchFrom(guess === -1 ? row.length - 1 : guess, row.length, async (index) => {
-    const segment = row[index]!;
+  const guess = chain.findIndex(({ storedMs }) => storedMs >= timeMs);
+  const at = await searchFrom(guess === -1 ? chain.length - 1 : guess, chain.length, async (index) => {
+    const segment = chain[index]!;
     const mark = await readFirstMark(segment, options).catch((error: unknown) => {
       if (error instanceof WardenError && error.code === 'changes-damaged') return { timeMs: segment.storedMs };
       throw error;
     });
     return (mark?.timeMs ?? segment.storedMs) <= timeMs;
   });
-  const marks = at === -1 ? [] : await readMarks(row[at]!, options);
-  if (placeTime(marks, timeMs)?.after !== undefined || at + 1 === row.length) return marks;
-  const next = await readFirstMark(row[at + 1]!, options);
+  const marks = at === -1 ? [] : await readMarks(chain[at]!, options);
+  if (bracketTime(marks, timeMs)?.after !== undefined || at + 1 === chain.length) return marks;
+  const next = await readFirstMark(chain[at + 1]!, options);
   return next === undefined ? marks : [...marks, next];
 }
 
 function toRevision(
-  known: Known,
-  way: Way<Base, StoredSegment>,
+  known: AllLineages,
+  restorePath: RestorePath<Base, StoredSegment>,
   revision: bigint,
   notes: readonly string[],
-  placed?: PlacedTime,
-): ChosenMoment {
+  placed?: TimeBracket,
+): ChosenRecoveryPoint {
   const { catalog, segments } = known;
-  const { backup, revision: newest } = way.base;
+  const { backup, revision: newest } = restorePath.base;
   // Include the later backups that were skipped, so that the notes explain why they are not the base.
   const among = catalog.backups.filter(
     (each) =>
-      each === backup || (each.manifest.lineage === backup.manifest.lineage && BigInt(each.manifest.revision) <= revision && !isFit(each)),
+      each === backup ||
+      (each.manifest.lineage === backup.manifest.lineage && BigInt(each.manifest.revision) <= revision && !isEligible(each)),
   );
-  const chosen = explain(catalog, backup, revision < newest ? revision : undefined, among);
-  const moment =
-    way.segments.length === 0 ? undefined : momentOf(way, revision, { backups: catalog.backups, segments, trust: trustInChanges(catalog) });
-  const added = moment && `the data is ${backup.id} (revision ${newest}) with the change log replayed up to revision ${revision}`;
+  const chosen = explainChoice(catalog, backup, revision < newest ? revision : undefined, among);
+  const point =
+    restorePath.segments.length === 0
+      ? undefined
+      : recoveryPointOf(restorePath, revision, { backups: catalog.backups, segments, trust: trustInChanges(catalog) });
+  const added = point && `the data is ${backup.id} (revision ${newest}) with the change log replayed up to revision ${revision}`;
   return {
     ...chosen,
     notes: [...notes, ...(added === undefined ? [] : [added]), ...chosen.notes],
-    moment,
+    moment: point,
     placed,
     substitute: substituteFor(backup, revision, known),
   };
 }
 
 /** After a restore or a rollback, the same revision can exist in two histories. */
-function twoHistories(revision: bigint, newer: Way<Base, StoredSegment> | undefined, { command }: ChooseMomentOptions): string[] {
+function duplicateRevisionNotes(
+  revision: bigint,
+  newer: RestorePath<Base, StoredSegment> | undefined,
+  { command }: ChooseRecoveryPointOptions,
+): string[] {
   if (newer === undefined) return [];
   const { id } = newer.base.backup;
   return [`a newer history of the cluster also has a revision ${revision}: \`${command(id, '--revision', String(revision))}\``];
 }
 
 /** Finds a later backup whose history still contains the revision. */
-function holderOf(revision: bigint, { bases }: History): Way<Base, StoredSegment> | undefined {
+function findContainingBackup(revision: bigint, { bases }: History): RestorePath<Base, StoredSegment> | undefined {
   const base = bases.find((each) => each.first <= revision && revision <= each.revision);
   return base && { base, segments: [] };
 }
 
-function commandFor(revision: bigint, history: History, { command }: Pick<ChooseMomentOptions, 'command'>): string {
-  const { base } = findWay(revision, history.bases, history.segments) ?? holderOf(revision, history)!;
+function commandFor(revision: bigint, history: History, { command }: Pick<ChooseRecoveryPointOptions, 'command'>): string {
+  const { base } = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history)!;
   return command(base.backup.id, ...(base.revision === revision ? [] : ['--revision', String(revision)]));
 }
 
-function laterChanges(backup: Backup, history: History): string[] {
+function laterChangesNotes(backup: Backup, history: History): string[] {
   const own = BigInt(backup.manifest.revision);
   const last = restorableRanges(history.bases, history.segments).at(-1)?.last ?? own;
   if (last <= own) return [];
   // The user's command has other flags, so suggest only the part that selects the source.
-  const source = commandFor(last, history, { command: (...words) => words.join(' ') });
+  const source = commandFor(last, history, { command: (...args) => args.join(' ') });
   return [
     `NEWER DATA EXISTS: the change log extends to revision ${last}. To include it, rerun the command with \`${source}\` instead of --latest`,
   ];
 }
 
 /** @param revision the requested revision; undefined means the newest */
-function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, known: Known): Substitute | undefined {
+function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, known: AllLineages): Substitute | undefined {
   const { bases, segments } = historyIn(known, manifest.lineage);
   const others = bases.filter(({ backup }) => backup.id !== id);
   const wanted = revision ?? restorableRanges(others, segments).at(-1)?.last;
-  const way = wanted === undefined ? undefined : findWay(wanted, others, segments);
-  return way === undefined || way.segments.length === 0 ? undefined : { id: way.base.backup.id, revision: wanted! };
+  const restorePath = wanted === undefined ? undefined : findRestorePath(wanted, others, segments);
+  return restorePath === undefined || restorePath.segments.length === 0 ? undefined : { id: restorePath.base.backup.id, revision: wanted! };
 }
 
-function lost(revision: bigint, history: History, options: ChooseMomentOptions): WardenError {
+function revisionUnavailable(revision: bigint, history: History, options: ChooseRecoveryPointOptions): WardenError {
   const ranges = restorableRanges(history.bases, history.segments);
   const { before, after } = nearest(ranges, revision);
   const hints = [

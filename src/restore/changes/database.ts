@@ -6,31 +6,31 @@ import type { Backup } from '../../catalog/types.ts';
 import { buildAt, type HashEntry } from '../../changes/build.ts';
 import { readSegmentBlocks } from '../../changes/read.ts';
 import { createScratchDatabase } from '../../changes/scratch-database.ts';
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import { WardenError } from '../../errors.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
-import { recordsOf } from '../../mvcc/records.ts';
+import { openRecords } from '../../mvcc/records.ts';
 import type { Store } from '../../store/types.ts';
 import { createPlainScratch, type PlainScratch, readAhead } from '../database/rewrite.ts';
 import { sourceOfBackup, type SourceContext } from '../source.ts';
-import type { BuiltInPlace, BuiltPlace, DatabaseRead } from '../types.ts';
+import type { InPlaceDatabase, InPlaceBuildResult, DatabaseRead } from '../types.ts';
 import { ChangesError } from './errors.ts';
-import { OneHistory } from './one-history.ts';
-import { settleRivals } from './rivals.ts';
-import type { Moment } from './types.ts';
+import { HistoryContinuityCheck } from './one-history.ts';
+import { resolveOverlaps } from './rivals.ts';
+import type { RecoveryPoint } from './types.ts';
 
-export interface MomentInputs {
+export interface RecoveryPointInputs {
   /** The stores that contain the backups. */
   readonly stores: readonly Store[];
   readonly changeStores: readonly Store[];
   readonly identities: readonly string[] | undefined;
   /** Read the backup only from this store. */
   readonly store?: string | undefined;
-  readonly note?: ((sentence: string) => void) | undefined;
+  readonly note?: ((message: string) => void) | undefined;
 }
 
-export interface MomentDatabase {
+export interface RecoveryPointDatabase {
   /** Each read returns a new buffer. */
   readonly file: RandomAccess;
   readonly encrypted: boolean;
@@ -43,20 +43,24 @@ export interface MomentDatabase {
   close(): Promise<void>;
 }
 
-export function isEncrypted({ backup, segments }: Moment): boolean {
+export function isEncrypted({ backup, segments }: RecoveryPoint): boolean {
   return backup.manifest.stored.encryption !== 'none' || segments.some(({ encrypted }) => encrypted);
 }
 
 /**
  * Builds the database in a scratch file.
- * @throws WardenError as {@link buildMomentInto}
+ * @throws WardenError as {@link buildRecoveryPointInto}
  */
-export async function buildMoment(moment: Moment, inputs: MomentInputs, context: SourceContext): Promise<MomentDatabase> {
-  const encrypted = isEncrypted(moment);
-  const scratch = inspectScratch(scratchFolder(context.config), { encrypted });
+export async function buildRecoveryPoint(
+  point: RecoveryPoint,
+  inputs: RecoveryPointInputs,
+  context: SourceContext,
+): Promise<RecoveryPointDatabase> {
+  const encrypted = isEncrypted(point);
+  const scratch = inspectScratch(scratchDirectory(context.config), { encrypted });
   const file = await createScratchDatabase(scratch);
   try {
-    const { store, provedAt, doubts = [], databaseBytes } = await buildMomentInto(file, moment, inputs, context);
+    const { store, provedAt, doubts = [], databaseBytes } = await buildRecoveryPointInto(file, point, inputs, context);
     return { file: file.access(databaseBytes), encrypted, store, provedAt, doubts, close: () => file.close() };
   } catch (error) {
     await file.close();
@@ -65,50 +69,55 @@ export async function buildMoment(moment: Moment, inputs: MomentInputs, context:
 }
 
 /** @throws WardenError the errors of the backup; `changes-damaged`, `verification-failed`, `key-missing`, `disk-full` */
-export async function buildMomentInto(
-  file: BuiltInPlace,
-  moment: Moment,
-  inputs: MomentInputs,
+export async function buildRecoveryPointInto(
+  file: InPlaceDatabase,
+  point: RecoveryPoint,
+  inputs: RecoveryPointInputs,
   context: SourceContext,
-): Promise<BuiltPlace> {
-  const reading = { ...inputs, stores: inputs.changeStores, trust: moment.trust, signal: context.signal };
-  const segments = await settleRivals(moment, reading, async (some, revision) => {
-    const built = await buildMoment({ ...moment, revision, segments: some, others: [] }, { ...inputs, note: undefined }, context);
+): Promise<InPlaceBuildResult> {
+  const readOptions = { ...inputs, stores: inputs.changeStores, trust: point.trust, signal: context.signal };
+  const segments = await resolveOverlaps(point, readOptions, async (some, revision) => {
+    const built = await buildRecoveryPoint({ ...point, revision, segments: some, others: [] }, { ...inputs, note: undefined }, context);
     await built.close();
     return built.provedAt;
   });
-  return build(file, { ...moment, segments }, inputs, context);
+  return build(file, { ...point, segments }, inputs, context);
 }
 
-async function build(file: BuiltInPlace, moment: Moment, inputs: MomentInputs, context: SourceContext): Promise<BuiltPlace> {
-  const { backup, segments, revision } = moment;
+async function build(
+  file: InPlaceDatabase,
+  point: RecoveryPoint,
+  inputs: RecoveryPointInputs,
+  context: SourceContext,
+): Promise<InPlaceBuildResult> {
+  const { backup, segments, revision } = point;
   const { signal, progress, config } = context;
-  const scratch = inspectScratch(scratchFolder(config), { encrypted: isEncrypted(moment) });
+  const scratch = inspectScratch(scratchDirectory(config), { encrypted: isEncrypted(point) });
   const plain = await createPlainScratch(scratch);
   try {
     const { databaseBytes: baseBytes, store } = await readBase(plain, backup, inputs, context);
     let hash: HashEntry | undefined;
     const doubts: string[] = [];
-    const history = new OneHistory(moment);
+    const history = new HistoryContinuityCheck(point);
     const databaseBytes = await buildAt({
       base: await openBolt(plain.access(baseBytes), signal),
       from: BigInt(backup.manifest.revision),
       to: revision,
-      blocks: readSegmentBlocks(segments, { ...inputs, stores: inputs.changeStores, trust: moment.trust, signal }),
+      blocks: readSegmentBlocks(segments, { ...inputs, stores: inputs.changeStores, trust: point.trust, signal }),
       sink: file,
       signal,
       onRecords: (count) => progress({ step: 'build', message: `replaying the change log up to revision ${revision}: ${count} records` }),
       onHash: (entry) => (hash = entry),
-      onDamageBehind: (error) =>
+      onDamageAfterTarget: (error) =>
         doubts.push(`the changes after revision ${revision} are damaged, so some leases may lack their TTL: ${error.message}`),
-      ...history.notes,
+      ...history.callbacks,
     }).catch((error: unknown) => {
-      throw isDamage(error) ? damagedAfter(moment, history.reached, error) : error;
+      throw isDamage(error) ? damagedAfter(point, history.reached, error) : error;
     });
     const db = await openBolt(readAhead(file.access(databaseBytes)), signal);
     const isProvable = hash !== undefined && isComparable(hash, backup);
     if (isProvable) progress({ step: 'check', message: `comparing the data with a member's HashKV at revision ${hash!.revision}` });
-    const failure = isProvable ? await whyUnproved(db, hash!, moment, { scratch, signal }) : undefined;
+    const failure = isProvable ? await checkRecordedHash(db, hash!, point, { scratch, signal }) : undefined;
     const provedAt = isProvable && failure === undefined ? hash!.revision : undefined;
     // Check this first, because mixed histories would explain a hash mismatch.
     const otherHistory = await history.check(db, provedAt, signal);
@@ -125,7 +134,7 @@ async function build(file: BuiltInPlace, moment: Moment, inputs: MomentInputs, c
 function readBase(
   plain: PlainScratch,
   backup: Backup,
-  { stores, identities, store }: MomentInputs,
+  { stores, identities, store }: RecoveryPointInputs,
   context: SourceContext,
 ): Promise<DatabaseRead> {
   let at = 0;
@@ -150,13 +159,13 @@ function isComparable({ compactRevision }: HashEntry, { manifest }: Backup): boo
 }
 
 /** @returns an error if the data differs from what a member had */
-async function whyUnproved(
+async function checkRecordedHash(
   db: Bolt,
   { revision, compactRevision, hash }: HashEntry,
-  { backup }: Moment,
+  { backup }: RecoveryPoint,
   options: Pick<Parameters<typeof hashKv>[1], 'scratch' | 'signal'>,
 ): Promise<ChangesError | undefined> {
-  const found = await hashKv(await recordsOf(db, options.signal), { ...options, revision, compactRevision, seed: randomInt(2 ** 32) });
+  const found = await hashKv(await openRecords(db, options.signal), { ...options, revision, compactRevision, seed: randomInt(2 ** 32) });
   if (found === hash) return undefined;
   return new ChangesError(
     'verification-failed',
@@ -170,8 +179,9 @@ function isDamage(error: unknown): error is WardenError {
 }
 
 /** @param reached the last revision before the damage */
-function damagedAfter({ backup }: Moment, reached: bigint, error: WardenError): ChangesError {
+function damagedAfter({ backup }: RecoveryPoint, reached: bigint, error: WardenError): ChangesError {
   const { id, manifest } = backup;
-  const way = reached > BigInt(manifest.revision) ? `${id} with --revision ${reached}` : `${id}, at revision ${manifest.revision}`;
-  return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${way}`, error);
+  const recoveryPoint =
+    reached > BigInt(manifest.revision) ? `${id} with --revision ${reached}` : `${id}, at revision ${manifest.revision}`;
+  return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${recoveryPoint}`, error);
 }

@@ -1,21 +1,24 @@
 /** Collects what a restore needs to validate the changes that it replays onto a backup. Pure. */
 import type { Backup } from '../../catalog/types.ts';
-import type { Way } from '../../changes/moment.ts';
+import type { RestorePath } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
-import type { Moment } from './types.ts';
+import type { RecoveryPoint } from './types.ts';
 
-interface Known {
+interface AllLineages {
   readonly backups: readonly Backup[];
   readonly segments: readonly StoredSegment[];
-  readonly trust: Moment['trust'];
+  readonly trust: RecoveryPoint['trust'];
 }
 
 /** @param known the backups and segments of all lineages */
-export function momentOf(
-  { base: { backup }, segments }: Way<{ readonly backup: Backup; readonly revision: bigint; readonly first: bigint }, StoredSegment>,
+export function recoveryPointOf(
+  {
+    base: { backup },
+    segments,
+  }: RestorePath<{ readonly backup: Backup; readonly revision: bigint; readonly first: bigint }, StoredSegment>,
   revision: bigint,
-  known: Known,
-): Moment {
+  known: AllLineages,
+): RecoveryPoint {
   const { lineage } = backup.manifest;
   const newest = BigInt(backup.manifest.revision);
   return {

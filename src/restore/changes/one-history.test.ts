@@ -6,7 +6,7 @@ import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { saltOf } from '../../catalog/fingerprints.ts';
 import { Tail } from '../../changes/tail.ts';
-import { OneHistory } from './one-history.ts';
+import { HistoryContinuityCheck } from './one-history.ts';
 
 const { signal } = new AbortController();
 const manifest = sampleManifest({ revision: '10', compactRevision: '0' });
@@ -34,10 +34,10 @@ function fingerprints(text: string): readonly string[] {
 
 /** Checks a segment that starts after revision 50 and identifies the records before it. */
 async function checked(text: string, provedAt: bigint | undefined): Promise<string | undefined> {
-  const history = new OneHistory({ backup, segments: [], revision: 60n, trust: undefined });
-  history.notes.onComplete(50n);
-  history.notes.onSegment(header);
-  history.notes.onEarlier(fingerprints(text));
+  const history = new HistoryContinuityCheck({ backup, segments: [], revision: 60n, trust: undefined });
+  history.callbacks.onComplete(50n);
+  history.callbacks.onSegment(header);
+  history.callbacks.onEarlier(fingerprints(text));
   return history.check(await built(), provedAt, signal);
 }
 

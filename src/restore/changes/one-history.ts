@@ -8,14 +8,14 @@ import type { Backup } from '../../catalog/types.ts';
 import type { BuildOptions } from '../../changes/build.ts';
 import { firstRevision } from '../../changes/window.ts';
 import { parseFingerprint } from '../../format/fingerprint.ts';
-import type { Moment } from './types.ts';
+import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
 
 /** How many later backups have their fingerprints compared. A backup's samples are densest near its own revision. */
-const MOST_LATER = 8;
+const MAX_LATER_BACKUPS = 8;
 
-export class OneHistory {
-  readonly #moment: Moment;
+export class HistoryContinuityCheck {
+  readonly #point: RecoveryPoint;
   readonly #salt: string;
   /** Maps the fingerprint of each record that the changes continue from to the last revision before those changes. */
   readonly #links = new Map<string, bigint>();
@@ -23,10 +23,10 @@ export class OneHistory {
   readonly #segments: { readonly after: bigint; readonly isComparable: boolean; linked: boolean }[] = [];
   #reached: bigint;
 
-  constructor(moment: Moment) {
-    this.#moment = moment;
-    this.#salt = saltOf(moment.backup.manifest);
-    this.#reached = BigInt(moment.backup.manifest.revision);
+  constructor(point: RecoveryPoint) {
+    this.#point = point;
+    this.#salt = saltOf(point.backup.manifest);
+    this.#reached = BigInt(point.backup.manifest.revision);
   }
 
   /** The last complete revision of the build. */
@@ -35,7 +35,7 @@ export class OneHistory {
   }
 
   /** The callbacks for the database build. */
-  get notes(): Required<Pick<BuildOptions, 'onComplete' | 'onSegment' | 'onEarlier' | 'onCommon'>> {
+  get callbacks(): Required<Pick<BuildOptions, 'onComplete' | 'onSegment' | 'onEarlier' | 'onCommon'>> {
     return {
       onComplete: (revision) => (this.#reached = revision),
       onSegment: (header) => void this.#segments.push({ after: this.#reached, isComparable: saltOf(header) === this.#salt, linked: false }),
@@ -69,27 +69,30 @@ export class OneHistory {
    * @throws WardenError `changes-damaged`
    */
   async check(db: Bolt, provedAt: bigint | undefined, signal: AbortSignal): Promise<string | undefined> {
-    const { backup, revision, later = [] } = this.#moment;
+    const { backup, revision, later = [] } = this.#point;
     const records = await db.bucket('key', signal);
     if (records === undefined) return undefined;
     const head = { revision, compactRevision: BigInt(backup.manifest.compactRevision) };
     // A hash does not prove the changes after its revision.
     const unproved = [...this.#links].filter(([, after]) => provedAt === undefined || after >= provedAt).map(([text]) => text);
     const links = await compareFingerprints(unproved, records, head, { salt: this.#salt, signal });
-    if (links.kind === 'other') throw this.#mixed(links.reason);
-    const nearest = later.filter(({ manifest }) => BigInt(manifest.revision) > BigInt(backup.manifest.revision)).slice(0, MOST_LATER);
-    let doubt: string | undefined;
+    if (links.kind === 'other') throw this.#mixedHistoriesError(links.reason);
+    const nearest = later
+      .filter(({ manifest }) => BigInt(manifest.revision) > BigInt(backup.manifest.revision))
+      .slice(0, MAX_LATER_BACKUPS);
+    let warning: string | undefined;
     for (const each of nearest) {
       const { newest, same, reason } = await this.#compareLater(each, records, head, signal);
       if (reason === undefined) continue;
       // The newer records belong to the history of the later backup, but the older records do not.
-      if (newest === 'same' && (provedAt === undefined || same! > provedAt)) throw this.#mixed(`${reason} as in backup ${each.id}`);
-      doubt ??=
+      if (newest === 'same' && (provedAt === undefined || same! > provedAt))
+        throw this.#mixedHistoriesError(`${reason} as in backup ${each.id}`);
+      warning ??=
         newest === 'same'
           ? `${reason} as in backup ${each.id}, but a member had the same data as this restore: verify that backup`
           : `backup ${each.id} has a different history: ${reason}. The cluster was rolled back to an earlier state between them`;
     }
-    return doubt;
+    return warning;
   }
 
   /** @returns whether the newest common record is the same, its revision if so, and a difference if there is one */
@@ -112,8 +115,8 @@ export class OneHistory {
     return { newest };
   }
 
-  #mixed(reason: string): ChangesError {
-    const { backup, revision, later = [] } = this.#moment;
+  #mixedHistoriesError(reason: string): ChangesError {
+    const { backup, revision, later = [] } = this.#point;
     const holder = later.find(({ manifest }) => firstRevision(manifest) <= revision && revision <= BigInt(manifest.revision));
     return new ChangesError(
       'changes-damaged',

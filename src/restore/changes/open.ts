@@ -1,31 +1,35 @@
 /** Opens the keys at a point in time between two backups. */
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import { scanDirectory } from '../../inspect/scan.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { SourceContext } from '../source.ts';
-import { buildMoment, isEncrypted, type MomentInputs } from './database.ts';
-import type { Moment } from './types.ts';
+import { buildRecoveryPoint, isEncrypted, type RecoveryPointInputs } from './database.ts';
+import type { RecoveryPoint } from './types.ts';
 import { backupAt } from './source.ts';
 
-export interface OpenedMoment {
+export interface OpenedRecoveryPoint {
   readonly snapshot: OpenedSnapshot;
   readonly directory: KeyDirectory;
   close(): Promise<void>;
 }
 
-/** @throws WardenError as `buildMoment` */
-export async function openMoment(moment: Moment, inputs: MomentInputs, context: SourceContext): Promise<OpenedMoment> {
+/** @throws WardenError as `buildRecoveryPoint` */
+export async function openRecoveryPoint(
+  point: RecoveryPoint,
+  inputs: RecoveryPointInputs,
+  context: SourceContext,
+): Promise<OpenedRecoveryPoint> {
   const { identities, stores } = inputs;
-  const database = await buildMoment(moment, inputs, context);
+  const database = await buildRecoveryPoint(point, inputs, context);
   const snapshot: OpenedSnapshot = {
-    name: moment.backup.id,
+    name: point.backup.id,
     file: { ...database.file, encrypted: database.encrypted, compressed: false, close: () => Promise.resolve() },
-    backup: backupAt(moment),
+    backup: backupAt(point),
     store: stores.find(({ name }) => name === database.store),
     close: () => Promise.resolve(),
   };
-  const scratch = inspectScratch(scratchFolder(context.config), { encrypted: isEncrypted(moment) });
+  const scratch = inspectScratch(scratchDirectory(context.config), { encrypted: isEncrypted(point) });
   const directory = scanDirectory(snapshot, { scratch, identities, progress: context.progress });
   return {
     snapshot,

@@ -3,7 +3,7 @@ import { seedBackup } from '../../../test/support/backups.ts';
 import { memoryStore } from '../../../test/support/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
-import { randomMoment } from './random.ts';
+import { randomRecoveryPoint } from './random.ts';
 
 const { signal } = new AbortController();
 
@@ -24,9 +24,9 @@ test('every revision in the change log after a backup can be chosen, and no othe
   });
   // Revisions 103 and 107 are lost.
   const segments = [segment(99n, 102n), segment(104n, 106n), segment(108n, 109n)];
-  const moments = Array.from({ length: 100 }, (_, index) => randomMoment(catalog, segments, index / 100));
-  expect(new Set(moments.map((moment) => moment?.revision))).toEqual(new Set([101n, 102n, 105n, 106n]));
-  for (const { backup, revision } of moments.flatMap((moment) => moment ?? []))
+  const points = Array.from({ length: 100 }, (_, index) => randomRecoveryPoint(catalog, segments, index / 100));
+  expect(new Set(points.map((point) => point?.revision))).toEqual(new Set([101n, 102n, 105n, 106n]));
+  for (const { backup, revision } of points.flatMap((point) => point ?? []))
     expect(backup.manifest.revision).toBe(revision < 104n ? '100' : '104');
-  expect(randomMoment(catalog, [], 0.5)).toBeUndefined();
+  expect(randomRecoveryPoint(catalog, [], 0.5)).toBeUndefined();
 });

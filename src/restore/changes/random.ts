@@ -1,37 +1,39 @@
 /** Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure. */
 import type { Catalog } from '../../catalog/types.ts';
-import { continuedRows, findWay } from '../../changes/moment.ts';
+import { continuedRanges, findRestorePath } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 import { firstRevision } from '../../changes/window.ts';
-import { isFit } from '../choose-backup.ts';
-import type { Moment } from './types.ts';
-import { momentOf } from './moment-of.ts';
+import { isEligible } from '../choose-backup.ts';
+import type { RecoveryPoint } from './types.ts';
+import { recoveryPointOf } from './moment-of.ts';
 
 /**
  * @param random a number in [0, 1)
  * @returns undefined if no changes follow a backup of the newest history
  */
-export function randomMoment(
+export function randomRecoveryPoint(
   { backups, trust }: Pick<Catalog, 'backups' | 'trust'>,
   segments: readonly StoredSegment[],
   random: number,
-): Moment | undefined {
-  const fit = backups.filter(isFit);
-  const lineage = fit.at(-1)?.manifest.lineage;
-  const bases = fit
+): RecoveryPoint | undefined {
+  const eligible = backups.filter(isEligible);
+  const lineage = eligible.at(-1)?.manifest.lineage;
+  const bases = eligible
     .filter(({ manifest }) => manifest.lineage === lineage)
     .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) }));
   const own = segments.filter((segment) => segment.lineage === lineage);
   // Exclude the revisions of the backups themselves.
-  const rows = continuedRows(bases, own).map(({ first, last }) => ({ first: first + 1n, length: last - first }));
-  const all = rows.reduce((sum, { length }) => sum + length, 0n);
+  const ranges = continuedRanges(bases, own).map(({ first, last }) => ({ first: first + 1n, length: last - first }));
+  const all = ranges.reduce((sum, { length }) => sum + length, 0n);
   // This is precise enough, because a window has far fewer than 2^53 revisions.
   let at = BigInt(Math.floor(random * Number(all)));
-  for (const { first, length } of rows) {
+  for (const { first, length } of ranges) {
     if (at < length) {
       const revision = first + at;
-      const way = findWay(revision, bases, own);
-      return way === undefined || way.segments.length === 0 ? undefined : momentOf(way, revision, { backups, segments, trust });
+      const restorePath = findRestorePath(revision, bases, own);
+      return restorePath === undefined || restorePath.segments.length === 0
+        ? undefined
+        : recoveryPointOf(restorePath, revision, { backups, segments, trust });
     }
     at -= length;
   }

@@ -8,7 +8,7 @@ import { readSegments, type ReadSegmentOptions } from '../../changes/read.ts';
 import { chooseSegments, type RevisionRange } from '../../changes/segments.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 import { WardenError } from '../../errors.ts';
-import type { Moment } from './types.ts';
+import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
 
 interface Conflict {
@@ -27,39 +27,43 @@ export type ProvedAt = (segments: readonly StoredSegment[], revision: bigint) =>
  * @returns the segments to use
  * @throws ChangesError `changes-damaged` if it is unknown which content is right
  */
-export async function settleRivals(moment: Moment, options: ReadSegmentOptions, provedAt: ProvedAt): Promise<readonly StoredSegment[]> {
-  const { backup, revision, others = [] } = moment;
-  if (others.length === 0) return moment.segments;
+export async function resolveOverlaps(
+  point: RecoveryPoint,
+  options: ReadSegmentOptions,
+  provedAt: ProvedAt,
+): Promise<readonly StoredSegment[]> {
+  const { backup, revision, others = [] } = point;
+  if (others.length === 0) return point.segments;
   const from = BigInt(backup.manifest.revision);
-  const all = [...moment.segments, ...others];
+  const all = [...point.segments, ...others];
   const hashes = new Map<StoredSegment, readonly bigint[]>();
   const damaged = new Set<StoredSegment>();
   // Only overlapping segments can replace each other.
   for (const segment of all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last))) {
-    const found = await hashesIn(segment, options);
+    const found = await readHashRevisions(segment, options);
     if (found === undefined) damaged.add(segment);
     else hashes.set(segment, found);
   }
   const usable = all.filter((each) => !damaged.has(each));
   const chosen = chooseSegments(usable, from, revision);
   // The build will then report what is damaged.
-  if (chosen === undefined) return moment.segments;
-  const conflicts = await conflictsOf(chosen, usable, { first: from + 1n, last: revision }, options);
+  if (chosen === undefined) return point.segments;
+  const conflicts = await findConflicts(chosen, usable, { first: from + 1n, last: revision }, options);
   const [first] = conflicts.toSorted((a, b) => (a.revision < b.revision ? -1 : 1));
   if (first === undefined) return chosen;
   const proved: (readonly StoredSegment[])[] = [];
   for (const side of ['other', 'chosen'] as const) {
-    const left = usable.filter((each) => !conflicts.some((conflict) => conflict[side] === each));
-    const way = chooseSegments(left, from, revision);
-    if (way === undefined) continue;
-    const wanted = left.flatMap((each) => hashes.get(each) ?? []).filter((each) => each >= first.revision);
-    if (await isProved(left, from, wanted, provedAt)) proved.push(way);
+    const remaining = usable.filter((each) => !conflicts.some((conflict) => conflict[side] === each));
+    const chain = chooseSegments(remaining, from, revision);
+    if (chain === undefined) continue;
+    const wanted = remaining.flatMap((each) => hashes.get(each) ?? []).filter((each) => each >= first.revision);
+    if (await isProved(remaining, from, wanted, provedAt)) proved.push(chain);
   }
   if (proved.length === 1) return proved[0]!;
-  throw ambiguous(first, moment);
+  throw ambiguous(first, point);
 }
 
-async function conflictsOf(
+async function findConflicts(
   chosen: readonly StoredSegment[],
   usable: readonly StoredSegment[],
   wanted: RevisionRange,
@@ -79,10 +83,10 @@ async function conflictsOf(
 /** The first hash after the difference decides, even if its revision is later than the requested revision. */
 async function isProved(segments: readonly StoredSegment[], from: bigint, hashes: readonly bigint[], provedAt: ProvedAt): Promise<boolean> {
   for (const revision of hashes.toSorted((a, b) => (a < b ? -1 : 1))) {
-    const way = chooseSegments(segments, from, revision);
-    if (way === undefined) continue;
+    const chain = chooseSegments(segments, from, revision);
+    if (chain === undefined) continue;
     try {
-      return (await provedAt(way, revision)) === revision;
+      return (await provedAt(chain, revision)) === revision;
     } catch (error) {
       // The history is different, or the hash does not match the member's.
       if (error instanceof ChangesError) return false;
@@ -92,7 +96,7 @@ async function isProved(segments: readonly StoredSegment[], from: bigint, hashes
   return false;
 }
 
-function ambiguous({ revision, chosen, other }: Conflict, { backup }: Moment): ChangesError {
+function ambiguous({ revision, chosen, other }: Conflict, { backup }: RecoveryPoint): ChangesError {
   const before = revision - 1n;
   const isBackup = before <= BigInt(backup.manifest.revision);
   return new ChangesError(
@@ -106,7 +110,7 @@ function ambiguous({ revision, chosen, other }: Conflict, { backup }: Moment): C
  * Reads the revisions at which a member's hash was recorded. Returns undefined if no copy is readable, or none has the
  * required signature.
  */
-async function hashesIn(segment: StoredSegment, options: ReadSegmentOptions): Promise<readonly bigint[] | undefined> {
+async function readHashRevisions(segment: StoredSegment, options: ReadSegmentOptions): Promise<readonly bigint[] | undefined> {
   const revisions: bigint[] = [];
   try {
     for await (const entry of readSegments([segment], options)) if (entry.kind === 'hash') revisions.push(entry.revision);

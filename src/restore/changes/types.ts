@@ -2,7 +2,7 @@ import type { Backup, Trust } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 
 /** A point in time to restore: a backup, and the change log segments that lead from it to a later revision. */
-export interface Moment {
+export interface RecoveryPoint {
   readonly backup: Backup;
   readonly segments: readonly StoredSegment[];
   readonly revision: bigint;

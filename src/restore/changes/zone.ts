@@ -4,7 +4,7 @@ import { formatDuration } from '../../config/units.ts';
 import { WardenError } from '../../errors.ts';
 
 /** Clock skew between hosts is assumed to be smaller than this. */
-const AHEAD_MS = 5 * 60_000;
+const MAX_CLOCK_SKEW_MS = 5 * 60_000;
 
 const MINUTE_MS = 60_000;
 
@@ -19,7 +19,7 @@ export function inLocalTime(time: string): string | undefined {
 }
 
 /** Returns text such as `2026-11-22T15:10:00.000Z, which is 2026-11-22 23:10:00+08:00 in local time`. */
-export function bothTimes(ms: number): string {
+export function formatUtcAndLocal(ms: number): string {
   const utc = new Date(ms).toISOString();
   const zone = zoneAt(ms);
   if (zone === '+00:00') return `${utc}, which is also local time`;
@@ -30,9 +30,9 @@ export function bothTimes(ms: number): string {
 /** @throws WardenError `refused` for a time in the future */
 export function refuseFuture(time: string, now: Date): void {
   const aheadMs = (periodOf(time)?.fromMs ?? 0) - now.getTime();
-  if (aheadMs <= AHEAD_MS) return;
+  if (aheadMs <= MAX_CLOCK_SKEW_MS) return;
   const local = inLocalTime(time);
-  const isLocal = local !== undefined && periodOf(local)!.fromMs <= now.getTime() + AHEAD_MS;
+  const isLocal = local !== undefined && periodOf(local)!.fromMs <= now.getTime() + MAX_CLOCK_SKEW_MS;
   const ahead = formatDuration(Math.round(aheadMs / MINUTE_MS) * MINUTE_MS);
   throw new WardenError(
     'refused',
@@ -52,6 +52,6 @@ function offsetAt(ms: number): number {
 
 function zoneAt(ms: number): string {
   const minutes = offsetAt(ms);
-  const two = (value: number): string => String(Math.trunc(value)).padStart(2, '0');
-  return `${minutes < 0 ? '-' : '+'}${two(Math.abs(minutes) / 60)}:${two(Math.abs(minutes) % 60)}`;
+  const twoDigits = (value: number): string => String(Math.trunc(value)).padStart(2, '0');
+  return `${minutes < 0 ? '-' : '+'}${twoDigits(Math.abs(minutes) / 60)}:${twoDigits(Math.abs(minutes) % 60)}`;
 }

@@ -5,16 +5,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { compareHashes, type HashedMember, onlyMoved } from '../../etcd/hashes.ts';
+import { compareHashes, type HashedMember, hasOnlyTransientErrors } from '../../etcd/hashes.ts';
 import { hex } from '../../etcd/ids.ts';
-import { askHash } from '../../etcd/member-hash.ts';
+import { fetchMemberHash } from '../../etcd/member-hash.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { bugAffecting } from '../../etcd-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { RestoreContext } from '../types.ts';
-import { onlyExpired } from './expired.ts';
+import { readExpirations } from './expired.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
-import { lookAtRestored, type Look, type Seen } from './look.ts';
+import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } from './look.ts';
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
 
@@ -32,8 +32,8 @@ export interface CheckOptions {
   readonly hashTimeoutMs?: number;
 }
 
-const PATIENCE_MS = 60_000;
-const POLL_MS = 500;
+const DEFAULT_WAIT_MS = 60_000;
+const POLL_INTERVAL_MS = 500;
 
 /**
  * @throws WardenError an error that waiting cannot resolve: `login-failed`, `permission-denied` (HashKV needs the root
@@ -41,37 +41,37 @@ const POLL_MS = 500;
  */
 export async function checkRestored(options: CheckOptions): Promise<RestoredCheck> {
   const { record, access, signal, progress } = options;
-  const until = performance.now() + (options.timeoutMs ?? PATIENCE_MS);
+  const deadline = performance.now() + (options.timeoutMs ?? DEFAULT_WAIT_MS);
   for (;;) {
-    const look = await lookAtRestored(access, BigInt(`0x${record.clusterId}`), signal);
-    const comparison = compareMembers(record, look);
+    const probe = await probeRestoredCluster(access, BigInt(`0x${record.clusterId}`), signal);
+    const comparison = compareMembers(record, probe);
     const { different, late, present } = comparison;
-    const facts = { record, look, comparison, hashed: [] };
-    if (different.length > 0) return finished('differs', different, facts);
-    if (late.length === 0) return await checkHashes(options, facts);
-    if (performance.now() >= until) return finished('waiting', late, facts);
+    const state = { record, probe, comparison, hashed: [] };
+    if (different.length > 0) return checkResult('differs', different, state);
+    if (late.length === 0) return await checkHashes(options, state);
+    if (performance.now() >= deadline) return checkResult('waiting', late, state);
     progress({ step: 'members', message: `${present.size} of ${record.members.length} members respond; waiting: ${late[0]}` });
-    await sleep(POLL_MS, undefined, { signal });
+    await sleep(POLL_INTERVAL_MS, undefined, { signal });
   }
 }
 
-interface Facts {
+interface CheckState {
   readonly record: RestoreRecord;
-  readonly look: Look;
+  readonly probe: RestoredClusterProbe;
   readonly comparison: Comparison;
   readonly hashed: readonly (HashedMember & Partial<Pick<ComparedMember, 'verdict'>>)[];
 }
 
 /** Hashes the leader last, because no lease is renewed while the leader computes its hash. */
-async function checkHashes(options: CheckOptions, facts: Facts): Promise<RestoredCheck> {
+async function checkHashes(options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
   const { record, access, hashTimeoutMs: timeoutMs } = options;
-  const ask = ({ status }: Seen, revision: bigint) =>
-    askHash(access, status, { label: nameOf(record, hex(status.memberId)), revision, timeoutMs }, options);
-  const leads = ([, { status }]: readonly [string, Seen]): number => Number(status.role === 'leader');
+  const fetchHash = ({ status }: ObservedMember, revision: bigint) =>
+    fetchMemberHash(access, status, { label: nameOf(record, hex(status.memberId)), revision, timeoutMs }, options);
+  const leaderRank = ([, { status }]: readonly [string, ObservedMember]): number => Number(status.role === 'leader');
   const hashed: ComparedMember[] = [];
   try {
-    for (const [id, seen] of [...facts.comparison.present].toSorted((a, b) => leads(a) - leads(b))) {
-      const member = await compareHash(record, nameOf(record, id), seen, ask);
+    for (const [id, observed] of [...state.comparison.present].toSorted((a, b) => leaderRank(a) - leaderRank(b))) {
+      const member = await compareHash(record, nameOf(record, id), observed, fetchHash);
       hashed.push(member);
       // Compaction applies to all members, so the rest cannot be compared with the record either.
       if (member.verdict === 'past') break;
@@ -81,46 +81,52 @@ async function checkHashes(options: CheckOptions, facts: Facts): Promise<Restore
     if (options.signal.aborted || code === 'permission-denied') throw error;
     const { message } = asError(error);
     return code === 'revision-future'
-      ? finished('inconclusive', [`the members' revisions cannot be compared: ${message}`], { ...facts, hashed })
-      : finished('waiting', [message], { ...facts, hashed });
+      ? checkResult('inconclusive', [`the members' revisions cannot be compared: ${message}`], { ...state, hashed })
+      : checkResult('waiting', [message], { ...state, hashed });
   }
   const differing = hashed.filter(({ verdict }) => verdict === 'different');
-  if (differing.length > 0) return judgeDifferences(differing, { ...facts, hashed });
+  if (differing.length > 0) return evaluateMismatches(differing, { ...state, hashed });
   const past = hashed.find(({ verdict }) => verdict === 'past')?.reason;
-  return past === undefined ? finished('restored', [], { ...facts, hashed }) : compareWithEachOther(past, options, facts);
+  return past === undefined ? checkResult('restored', [], { ...state, hashed }) : compareWithEachOther(past, options, state);
 }
 
 /** Some etcd releases compute incorrect hashes. On those releases a mismatch proves nothing. */
-function judgeDifferences(differing: readonly ComparedMember[], facts: Facts): RestoredCheck {
+function evaluateMismatches(differing: readonly ComparedMember[], state: CheckState): RestoredCheck {
   const reasons = differing.flatMap(({ reason }) => reason ?? []);
-  const versions = differing.map(({ id }) => facts.comparison.present.get(hex(id))?.status.version ?? '');
-  const excuse = versions.map((version) => bugAffecting('hash', version)).find((each) => each !== undefined);
-  return excuse === undefined ? finished('differs', reasons, facts) : finished('inconclusive', [...reasons, `but ${excuse}`], facts);
+  const versions = differing.map(({ id }) => state.comparison.present.get(hex(id))?.status.version ?? '');
+  const knownBug = versions.map((version) => bugAffecting('hash', version)).find((each) => each !== undefined);
+  return knownBug === undefined
+    ? checkResult('differs', reasons, state)
+    : checkResult('inconclusive', [...reasons, `but ${knownBug}`], state);
 }
 
 /** @param past why the members can no longer be compared with the restore record */
-async function compareWithEachOther(past: string, options: CheckOptions, facts: Facts): Promise<RestoredCheck> {
+async function compareWithEachOther(past: string, options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
   const { record, access, signal, hashTimeoutMs: timeoutMs } = options;
-  const [first] = facts.comparison.present.values();
-  const since = first && (await onlyExpired(record, first, access, signal));
+  const [first] = state.comparison.present.values();
+  const since = first && (await readExpirations(record, first, access, signal));
   if (since !== undefined && since.keyCount !== record.keyCount)
-    return finished(
+    return checkResult(
       'differs',
       [`there are ${since.keyCount} keys at revision ${record.revision}, but ${record.keyCount} were restored`],
-      facts,
+      state,
     );
-  const { verdict, message, members } = await compareHashes(facts.look, { access, context: options, timeoutMs });
-  const compared = { ...facts, hashed: members };
+  const { verdict, message, members } = await compareHashes(state.probe, { access, context: options, timeoutMs });
+  const compared = { ...state, hashed: members };
   if (since !== undefined && (verdict === 'agree' || members.length === 1)) {
     const why = `only ${since.expired} keys have changed since the restore, because their leases expired. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
-    return finished('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
+    return checkResult('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
   }
-  const outcome = { agree: 'agreed', differ: 'differs', unclear: onlyMoved(members) ? 'inconclusive' : 'waiting' } as const;
+  const outcome = { agree: 'agreed', differ: 'differs', unclear: hasOnlyTransientErrors(members) ? 'inconclusive' : 'waiting' } as const;
   const why = `clients have written since the restore, so the members were only compared with each other: ${past}`;
-  return finished(outcome[verdict], [why, message], compared);
+  return checkResult(outcome[verdict], [why, message], compared);
 }
 
-function finished(outcome: RestoredOutcome, reasons: readonly string[], { record, look, comparison, hashed }: Facts): RestoredCheck {
+function checkResult(
+  outcome: RestoredOutcome,
+  reasons: readonly string[],
+  { record, probe, comparison, hashed }: CheckState,
+): RestoredCheck {
   const members = record.members.map(({ id, name }): RestoredMember => {
     const status = comparison.present.get(id)?.status;
     const found = hashed.find((each) => hex(each.id) === id);
@@ -137,5 +143,5 @@ function finished(outcome: RestoredOutcome, reasons: readonly string[], { record
       tookMs: found?.tookMs,
     };
   });
-  return { outcome, members, reasons, notes: [...comparison.renamed, ...look.notes] };
+  return { outcome, members, reasons, notes: [...comparison.renamed, ...probe.notes] };
 }

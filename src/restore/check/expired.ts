@@ -8,12 +8,12 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/watch.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
-import type { Seen } from './look.ts';
+import type { ObservedMember } from './look.ts';
 
-const WITHIN_MS = 15_000;
-const ASK_EVERY_MS = 5_000;
+const EXPIRATION_CHECK_TIMEOUT_MS = 15_000;
+const PROGRESS_REQUEST_INTERVAL_MS = 5_000;
 /** Kubernetes events live for an hour, so fewer keys than this expire during a check. */
-const MOST_KEYS = 1000;
+const MAX_EXPIRED_KEYS = 1000;
 
 export interface Expirations {
   readonly expired: number;
@@ -22,21 +22,21 @@ export interface Expirations {
 }
 
 /** @returns undefined if a client has written since the restore, or if that cannot be determined */
-export async function onlyExpired(
+export async function readExpirations(
   { revision }: RestoreRecord,
-  { status }: Seen,
+  { status }: ObservedMember,
   access: ClusterAccess,
   signal: AbortSignal,
 ): Promise<Expirations | undefined> {
   const restored = BigInt(revision);
-  const limit = AbortSignal.any([signal, AbortSignal.timeout(WITHIN_MS)]);
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(EXPIRATION_CHECK_TIMEOUT_MS)]);
   const range = new LiveRange(access);
   try {
-    const keys = await deletedKeys(restored + 1n, status, access, limit);
+    const keys = await readDeletedKeys(restored + 1n, status, access, deadline);
     if (keys === undefined) return undefined;
-    await range.pin({}, limit, restored);
-    for (const key of keys) if (((await range.get(key, limit))?.lease ?? 0n) === 0n) return undefined;
-    return { expired: keys.length, keyCount: Number(await range.count(limit)) };
+    await range.pin({}, deadline, restored);
+    for (const key of keys) if (((await range.get(key, deadline))?.lease ?? 0n) === 0n) return undefined;
+    return { expired: keys.length, keyCount: Number(await range.count(deadline)) };
   } catch {
     signal.throwIfAborted();
     return undefined;
@@ -46,31 +46,31 @@ export async function onlyExpired(
 }
 
 /** @returns undefined if a key was written, or if the history is compacted */
-async function deletedKeys(
+async function readDeletedKeys(
   from: bigint,
-  { endpoint, revision }: Seen['status'],
+  { endpoint, revision }: ObservedMember['status'],
   access: ClusterAccess,
   signal: AbortSignal,
 ): Promise<readonly Buffer[] | undefined> {
   const keys: Buffer[] = [];
-  let isOther = false;
+  let hasOtherChanges = false;
   await watchMember(access, {
     endpoint,
     from,
     signal,
-    askEveryMs: ASK_EVERY_MS,
-    onAnswer({ canceled, events }) {
+    progressIntervalMs: PROGRESS_REQUEST_INTERVAL_MS,
+    onResponse({ canceled, events }) {
       let last = 0n;
       for (const { deleted, record } of events) {
         const { key, modRevision } = parseKeyValue(record);
         // The response buffer is valid only until this function returns.
         keys.push(Buffer.from(key));
-        isOther ||= !deleted;
+        hasOtherChanges ||= !deleted;
         last = modRevision;
       }
-      isOther ||= canceled || keys.length > MOST_KEYS;
-      return isOther || last >= revision ? 'stop' : undefined;
+      hasOtherChanges ||= canceled || keys.length > MAX_EXPIRED_KEYS;
+      return hasOtherChanges || last >= revision ? 'stop' : undefined;
     },
   });
-  return isOther ? undefined : keys;
+  return hasOtherChanges ? undefined : keys;
 }

@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { RestoreContext } from '../types.ts';
-import { throwLasting } from './look.ts';
+import { throwIfPermanent } from './look.ts';
 
-const POLL_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
 export interface RecordSearch {
   /** The records may be in any order. A restore can leave one on each member. */
@@ -24,16 +24,16 @@ export interface RecordSearch {
  * @throws WardenError `verification-failed` if no record matches the responding cluster, `unreachable` if no member
  *   responds in time, and errors that waiting cannot resolve, such as `login-failed`
  */
-export async function recordOfCluster({ records, access, signal, progress, timeoutMs }: RecordSearch): Promise<RestoreRecord> {
+export async function findRestoreRecord({ records, access, signal, progress, timeoutMs }: RecordSearch): Promise<RestoreRecord> {
   const newestFirst = records.toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time));
-  const until = performance.now() + timeoutMs;
+  const deadline = performance.now() + timeoutMs;
   for (;;) {
     let found: RestoreRecord | undefined;
-    const choose = (answering: readonly bigint[]): bigint | undefined => {
-      found = newestFirst.find(({ clusterId }) => answering.some((id) => hex(id) === clusterId));
+    const choose = (responding: readonly bigint[]): bigint | undefined => {
+      found = newestFirst.find(({ clusterId }) => responding.some((id) => hex(id) === clusterId));
       return found && BigInt(`0x${found.clusterId}`);
     };
-    const view = await lookAtCluster(access, { signal, choose }).catch(asError);
+    const view = await probeCluster(access, { signal, choose }).catch(asError);
     if (found !== undefined) return found;
     const newest = newestFirst[0];
     if (!(view instanceof Error) && newest !== undefined)
@@ -45,10 +45,10 @@ export async function recordOfCluster({ records, access, signal, progress, timeo
         },
       );
     const failure = asError(view);
-    throwLasting(failure, signal);
-    if (performance.now() >= until)
+    throwIfPermanent(failure, signal);
+    if (performance.now() >= deadline)
       throw new WardenError('unreachable', `no member responded in time: ${failure.message}`, { cause: failure });
     progress({ step: 'members', message: `no member has responded yet: ${failure.message}` });
-    await sleep(POLL_MS, undefined, { signal });
+    await sleep(POLL_INTERVAL_MS, undefined, { signal });
   }
 }

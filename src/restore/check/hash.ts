@@ -10,10 +10,10 @@ import { WardenError } from '../../errors.ts';
 import { compactedTo, type HashedMember, hashedMember } from '../../etcd/hashes.ts';
 import type { MemberHash } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { Seen } from './look.ts';
+import type { ObservedMember } from './look.ts';
 
-/** @throws WardenError the same errors as `askHash` */
-export type AskMember = (seen: Seen, revision: bigint) => Promise<MemberHash>;
+/** @throws WardenError the same errors as `fetchMemberHash` */
+export type FetchMemberHash = (observed: ObservedMember, revision: bigint) => Promise<MemberHash>;
 
 export interface ComparedMember extends HashedMember {
   /** `past` means that the member no longer has the recorded state. */
@@ -22,16 +22,21 @@ export interface ComparedMember extends HashedMember {
 }
 
 /** @throws WardenError any error from `ask`, except that a compacted revision yields the verdict `past` */
-export async function compareHash(record: RestoreRecord, name: string, seen: Seen, ask: AskMember): Promise<ComparedMember> {
-  const { status } = seen;
+export async function compareHash(
+  record: RestoreRecord,
+  name: string,
+  observed: ObservedMember,
+  fetchHash: FetchMemberHash,
+): Promise<ComparedMember> {
+  const { status } = observed;
   const revision = BigInt(record.revision);
   if (status.revision === revision) {
-    const answer = await ask(seen, 0n);
+    const response = await fetchHash(observed, 0n);
     // If the revisions differ, a client has written since the probe.
-    if (answer.currentRevision === revision) return judged(record, name, answer, true);
+    if (response.currentRevision === revision) return evaluateHash(record, name, response, true);
   }
   try {
-    return judged(record, name, await ask(seen, revision), false);
+    return evaluateHash(record, name, await fetchHash(observed, revision), false);
   } catch (error) {
     if (!(error instanceof WardenError) || error.code !== 'revision-compacted') throw error;
     const reason =
@@ -42,20 +47,33 @@ export async function compareHash(record: RestoreRecord, name: string, seen: See
   }
 }
 
-function judged(record: RestoreRecord, name: string, answer: MemberHash, newest: boolean): ComparedMember {
-  const member = hashedMember(answer.memberId, name, answer);
-  const [theirs, recorded] = [compactedTo(answer), compactedTo({ compactRevision: BigInt(record.compactRevision) })];
-  const is = (verdict: ComparedMember['verdict'], reason?: string): ComparedMember => ({ ...member, verdict, reason });
-  if (theirs === recorded) {
-    if (answer.hash === record.hash) return is('recorded');
-    return is('different', `${name} has hash ${answer.hash} at revision ${record.revision}, but the restored hash is ${record.hash}`);
+function evaluateHash(record: RestoreRecord, name: string, response: MemberHash, newest: boolean): ComparedMember {
+  const member = hashedMember(response.memberId, name, response);
+  const [actual, recorded] = [compactedTo(response), compactedTo({ compactRevision: BigInt(record.compactRevision) })];
+  const withVerdict = (verdict: ComparedMember['verdict'], reason?: string): ComparedMember => ({ ...member, verdict, reason });
+  if (actual === recorded) {
+    if (response.hash === record.hash) return withVerdict('recorded');
+    return withVerdict(
+      'different',
+      `${name} has hash ${response.hash} at revision ${record.revision}, but the restored hash is ${record.hash}`,
+    );
   }
-  if (theirs > recorded)
-    return is('past', `${name} has compact revision ${theirs}, but the restored compact revision is ${shown(recorded)}`);
-  if (newest) return is('different', `${name} has compact revision ${shown(theirs)}, but the restored compact revision is ${recorded}`);
-  return is('past', `${name} returned a hash cached before its last compaction, for compact revision ${shown(theirs)}`);
+  if (actual > recorded)
+    return withVerdict(
+      'past',
+      `${name} has compact revision ${actual}, but the restored compact revision is ${formatCompactRevision(recorded)}`,
+    );
+  if (newest)
+    return withVerdict(
+      'different',
+      `${name} has compact revision ${formatCompactRevision(actual)}, but the restored compact revision is ${recorded}`,
+    );
+  return withVerdict(
+    'past',
+    `${name} returned a hash cached before its last compaction, for compact revision ${formatCompactRevision(actual)}`,
+  );
 }
 
-function shown(revision: bigint): string {
+function formatCompactRevision(revision: bigint): string {
   return revision === 0n ? 'nothing' : String(revision);
 }

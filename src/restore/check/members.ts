@@ -2,7 +2,7 @@
 import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { Look, Seen } from './look.ts';
+import type { RestoredClusterProbe, ObservedMember } from './look.ts';
 
 export interface Comparison {
   /** Differences that waiting cannot resolve. */
@@ -12,26 +12,26 @@ export interface Comparison {
   /** Names and peer URLs that have changed since the restore. They do not affect the data. */
   readonly renamed: readonly string[];
   /** The recorded members that responded, by hexadecimal ID. */
-  readonly present: ReadonlyMap<string, Seen>;
+  readonly present: ReadonlyMap<string, ObservedMember>;
 }
 
-export function compareMembers(record: RestoreRecord, look: Look): Comparison {
+export function compareMembers(record: RestoreRecord, probe: RestoredClusterProbe): Comparison {
   const different: string[] = [];
   const late: string[] = [];
   const renamed: string[] = [];
-  const present = new Map<string, Seen>();
-  for (const each of look.seen) {
+  const present = new Map<string, ObservedMember>();
+  for (const each of probe.observed) {
     const id = hex(each.status.memberId);
     const member = record.members.find((one) => one.id === id);
     if (member === undefined) different.push(`${each.status.endpoint} is member ${id}, which is not in the restore record`);
     else {
       present.set(id, each);
-      different.push(...wrongAt(record, member.name, each));
-      late.push(...lateAt(record, member.name, each));
-      renamed.push(...renamedIn(record, each.listed ?? []));
+      different.push(...memberDifferences(record, member.name, each));
+      late.push(...pendingConditions(record, member.name, each));
+      renamed.push(...renameNotes(record, each.listed ?? []));
     }
   }
-  for (const { endpoint, clusterId, memberId, removed } of look.strays)
+  for (const { endpoint, clusterId, memberId, removed } of probe.strays)
     different.push(
       removed
         ? `${endpoint} is member ${hex(memberId)}, which is not in the member list`
@@ -39,7 +39,7 @@ export function compareMembers(record: RestoreRecord, look: Look): Comparison {
     );
   const missing = record.members.filter(({ id }) => !present.has(id));
   if (missing.length > 0) {
-    const why = look.silent.length === 0 ? 'not reachable through any of the endpoints' : [...new Set(look.silent)].join('; ');
+    const why = probe.silent.length === 0 ? 'not reachable through any of the endpoints' : [...new Set(probe.silent)].join('; ');
     late.push(`${missing.map(({ name, id }) => `${name} (${id})`).join(', ')} did not respond: ${why}`);
   }
   const leaders = new Set([...present.values()].map(({ status }) => status.leader).filter((leader) => leader !== 0n));
@@ -47,30 +47,30 @@ export function compareMembers(record: RestoreRecord, look: Look): Comparison {
   return { different: [...new Set(different)], late, renamed: [...new Set(renamed)], present };
 }
 
-function wrongAt(record: RestoreRecord, name: string, { status, listed }: Seen): string[] {
-  const wrong: string[] = [];
-  if (status.role === 'learner') wrong.push(`${name} is a learner, but a restore creates only voters`);
+function memberDifferences(record: RestoreRecord, name: string, { status, listed }: ObservedMember): string[] {
+  const differences: string[] = [];
+  if (status.role === 'learner') differences.push(`${name} is a learner, but a restore creates only voters`);
   for (const { type, memberId } of status.alarms)
-    wrong.push(`the ${type} alarm is active${memberId === 0n ? '' : ` for member ${nameOf(record, hex(memberId))}`}`);
+    differences.push(`the ${type} alarm is active${memberId === 0n ? '' : ` for member ${nameOf(record, hex(memberId))}`}`);
   if (status.revision < BigInt(record.revision))
-    wrong.push(`${name} is at revision ${status.revision}, below the restored revision ${record.revision}`);
-  return listed === undefined ? wrong : [...wrong, ...wrongInList(record, name, listed)];
+    differences.push(`${name} is at revision ${status.revision}, below the restored revision ${record.revision}`);
+  return listed === undefined ? differences : [...differences, ...memberListDifferences(record, name, listed)];
 }
 
-function wrongInList(record: RestoreRecord, teller: string, listed: readonly ListedMember[]): string[] {
-  const wrong: string[] = [];
+function memberListDifferences(record: RestoreRecord, reporter: string, listed: readonly ListedMember[]): string[] {
+  const differences: string[] = [];
   for (const member of listed) {
     const id = hex(member.id);
     const recorded = record.members.find((one) => one.id === id);
-    if (recorded === undefined) wrong.push(`${teller} lists member ${member.name || id}, which is not in the restore record`);
-    else if (member.learner) wrong.push(`${recorded.name} is listed as a learner`);
+    if (recorded === undefined) differences.push(`${reporter} lists member ${member.name || id}, which is not in the restore record`);
+    else if (member.learner) differences.push(`${recorded.name} is listed as a learner`);
   }
-  const lost = record.members.filter(({ id }) => !listed.some((member) => hex(member.id) === id));
-  return [...wrong, ...lost.map(({ name }) => `${teller} does not list ${name}`)];
+  const unlisted = record.members.filter(({ id }) => !listed.some((member) => hex(member.id) === id));
+  return [...differences, ...unlisted.map(({ name }) => `${reporter} does not list ${name}`)];
 }
 
 /** etcd takes its name from `--name` on every start, and `etcdctl member update` changes the peer URLs. */
-function renamedIn(record: RestoreRecord, listed: readonly ListedMember[]): string[] {
+function renameNotes(record: RestoreRecord, listed: readonly ListedMember[]): string[] {
   return listed.flatMap((member) => {
     const recorded = record.members.find(({ id }) => id === hex(member.id));
     if (recorded === undefined) return [];
@@ -87,7 +87,7 @@ function renamedIn(record: RestoreRecord, listed: readonly ListedMember[]): stri
   });
 }
 
-function lateAt(record: RestoreRecord, name: string, { status, listed, failures }: Seen): string[] {
+function pendingConditions(record: RestoreRecord, name: string, { status, listed, failures }: ObservedMember): string[] {
   const late = failures.map((failure) => `${name}: ${failure}`);
   if (status.leader === 0n) late.push(`${name} has no leader`);
   else if (!record.members.some(({ id }) => id === hex(status.leader)))

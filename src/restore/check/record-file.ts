@@ -1,7 +1,7 @@
 /** Finds the restore record of a data directory. */
 import { realpath, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { RECORD } from '../directory/place.ts';
+import { RECORD_SUFFIX } from '../directory/place.ts';
 
 /**
  * A restore resolves symlinks, and writes the record inside the data directory if the parent directory is read-only.
@@ -9,11 +9,11 @@ import { RECORD } from '../directory/place.ts';
  * @param path `NAME.restore.json` next to the data directory
  * @returns the path of the record, or `path` if there is no record
  */
-export async function recordFileAt(path: string): Promise<string> {
-  if (!path.endsWith(RECORD)) return path;
-  const named = path.slice(0, -RECORD.length);
+export async function findRecordFile(path: string): Promise<string> {
+  if (!path.endsWith(RECORD_SUFFIX)) return path;
+  const named = path.slice(0, -RECORD_SUFFIX.length);
   const real = await realpath(named).catch(() => named);
-  for (const each of [path, `${real}${RECORD}`, join(real, `${basename(real)}${RECORD}`)])
+  for (const each of [path, `${real}${RECORD_SUFFIX}`, join(real, `${basename(real)}${RECORD_SUFFIX}`)])
     if ((await stat(each).catch(() => undefined)) !== undefined) return each;
   return path;
 }

@@ -4,23 +4,23 @@ import { join } from 'node:path';
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { boltFile, inMemory } from '../../../test/support/bolt-file.ts';
-import { restoreContext, snapshotSource, WHOLE } from '../../../test/support/database-source.ts';
+import { restoreContext, snapshotSource, FULL_CONTENT } from '../../../test/support/database-source.ts';
 import { compacted, naiveHashKv, randomHistory, rawOf, stateAt } from '../../../test/support/history.ts';
 import { sampleManifest } from '../../../test/support/manifests.ts';
 import { seeded } from '../../../test/support/random.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { check } from '../../boltdb/check.ts';
 import { readHead } from '../../mvcc/head.ts';
-import { membersOf } from '../../mvcc/members.ts';
+import { readStoredMembers } from '../../mvcc/members.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { newCluster, parseInitialCluster } from '../identity.ts';
 import type { BuiltDatabase, Content, EtcdMinor } from '../types.ts';
 import { buildDatabase } from './build.ts';
 import { measureDatabase } from './measure.ts';
-import { raisedRevision } from './raise.ts';
+import { bumpedRevision } from './raise.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'etcd-warden-database-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'etcd-warden-database-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const CLUSTER = newCluster(parseInitialCluster('m2=http://10.0.0.2:2380,m1=http://10.0.0.1:2380,m3=http://[2001:db8::3]:2380'), 'token');
 const history = randomHistory({ random: seeded(9), steps: 80, keys: 9, compaction: 'finished' });
@@ -53,22 +53,22 @@ function snapshot({ meta = {}, alarm = [], cluster = {}, bigEndian = false }: Ex
 
 let number = 0;
 
-interface Asked {
+interface BuildOptions {
   readonly content?: Content;
   readonly minor?: EtcdMinor;
   readonly acceptSuspect?: boolean;
   readonly source?: Parameters<typeof snapshotSource>[1];
   readonly signal?: AbortSignal;
-  readonly scratchFolder?: string;
+  readonly scratchDirectory?: string;
 }
 
 /** Builds in a separate directory, and expects a failure to leave that directory empty. */
 async function build(
   file: Buffer,
-  asked: Asked = {},
+  options: BuildOptions = {},
 ): Promise<{ readonly built: BuiltDatabase; readonly bytes: Buffer; readonly path: string }> {
-  const { content = WHOLE, minor = '3.6', acceptSuspect = false, source, signal } = asked;
-  const own = mkdtempSync(join(folder, `${(number += 1)}-`));
+  const { content = FULL_CONTENT, minor = '3.6', acceptSuspect = false, source, signal } = options;
+  const own = mkdtempSync(join(directory, `${(number += 1)}-`));
   const path = join(own, 'db');
   const request = {
     source: snapshotSource(file, source),
@@ -77,7 +77,7 @@ async function build(
     content,
     minor,
     acceptSuspect,
-    scratchFolder: asked.scratchFolder ?? join(own, 'scratch'),
+    scratchDirectory: options.scratchDirectory ?? join(own, 'scratch'),
   };
   try {
     const built = await buildDatabase(request, restoreContext(signal));
@@ -102,7 +102,7 @@ describe('prefixes that match no key', () => {
   const known = [Buffer.from('key-')];
 
   test('are refused if nothing is left to restore, with a hint that keys usually start with a slash', async () => {
-    await expect(build(snapshot(), { content: { ...WHOLE, only: bare } })).rejects.toMatchObject({
+    await expect(build(snapshot(), { content: { ...FULL_CONTENT, only: bare } })).rejects.toMatchObject({
       code: 'refused',
       message: 'no key is left to restore: none starts with no-such',
       hint: expect.stringContaining('try --only /no-such'),
@@ -110,24 +110,24 @@ describe('prefixes that match no key', () => {
   });
 
   test('are reported if other keys remain', async () => {
-    const only = await build(snapshot(), { content: { ...WHOLE, only: [...known, ...bare] } });
+    const only = await build(snapshot(), { content: { ...FULL_CONTENT, only: [...known, ...bare] } });
     expect(only.built.unmatched).toEqual(bare);
-    const without = await build(snapshot(), { content: { ...WHOLE, without: bare } });
+    const without = await build(snapshot(), { content: { ...FULL_CONTENT, without: bare } });
     expect(without.built.unmatched).toEqual(bare);
     expect(without.built.keyCount).toBe(only.built.keyCount);
-    expect((await build(snapshot(), { content: { ...WHOLE, only: known } })).built.unmatched).toEqual([]);
+    expect((await build(snapshot(), { content: { ...FULL_CONTENT, only: known } })).built.unmatched).toEqual([]);
   });
 });
 
 test('a database can be rewritten even if the state directory is read-only, as in some containers', async () => {
-  const { built } = await build(snapshot(), { content: { ...WHOLE, defragmented: true }, scratchFolder: '/dev/null/none' });
+  const { built } = await build(snapshot(), { content: { ...FULL_CONTENT, defragmented: true }, scratchDirectory: '/dev/null/none' });
   expect(built.keyCount).toBeGreaterThan(0);
 });
 
 describe('a built database', () => {
   test.each([
-    ['copied', WHOLE],
-    ['rewritten', { ...WHOLE, defragmented: true }],
+    ['copied', FULL_CONTENT],
+    ['rewritten', { ...FULL_CONTENT, defragmented: true }],
   ])('contains only the new members, and the position of the new raft log: %s', async (_, content) => {
     const { built, bytes, path } = await build(snapshot({ alarm: [alarmOf(1)], cluster: { clusterVersion: '3.6.0', downgrade: '{}' } }), {
       content,
@@ -136,7 +136,7 @@ describe('a built database', () => {
     expect(bytes.length).toBe(built.bytes);
     await check(inMemory(bytes));
     const db = await openBolt(inMemory(bytes));
-    const { members, removed } = await membersOf(db);
+    const { members, removed } = await readStoredMembers(db);
     expect(
       members.map(({ id, name, peerUrls, isLearner }) => ({ id, name, peerUrls, isLearner })).toSorted((a, b) => (a.id < b.id ? -1 : 1)),
     ).toEqual(CLUSTER.members.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, isLearner: false })));
@@ -164,11 +164,11 @@ describe('a built database', () => {
 
   test('property: has the hash of the reference implementation after a revision bump or at an older revision', async () => {
     const target = history.revision + 1_000_000n;
-    const raised = await build(snapshot(), { content: { ...WHOLE, bump: { by: 1_000_000n } } });
-    expect(raised.built).toMatchObject({ revision: target, compactRevision: target, raisedFrom: history.revision });
-    expect(raised.built.hash).toBe(naiveHashKv(history.records, target, target));
+    const bumped = await build(snapshot(), { content: { ...FULL_CONTENT, bump: { by: 1_000_000n } } });
+    expect(bumped.built).toMatchObject({ revision: target, compactRevision: target, raisedFrom: history.revision });
+    expect(bumped.built.hash).toBe(naiveHashKv(history.records, target, target));
     for (let revision = history.compactRevision; revision <= history.revision; revision += 41n) {
-      const { built } = await build(snapshot(), { content: { ...WHOLE, revision } });
+      const { built } = await build(snapshot(), { content: { ...FULL_CONTENT, revision } });
       const records = compacted(history.changes, history.compactRevision)
         .filter(({ main }) => main <= revision)
         .map(rawOf);
@@ -180,7 +180,7 @@ describe('a built database', () => {
 
   test('property: contains only the selected keys, at any revision', async () => {
     for (const revision of [undefined, history.revision - 3n]) {
-      const content = { ...WHOLE, revision, only: [Buffer.from('key-x')], without: [Buffer.from('key-xxxx')] };
+      const content = { ...FULL_CONTENT, revision, only: [Buffer.from('key-x')], without: [Buffer.from('key-xxxx')] };
       const { built, bytes } = await build(snapshot(), { content, source: { encrypted: true } });
       const at = revision ?? history.revision;
       const kept = [...stateAt(history.changes, at).values()].filter(({ key }) => key.startsWith('key-x') && !key.startsWith('key-xxxx'));
@@ -192,7 +192,7 @@ describe('a built database', () => {
 
   test('is identical if the first copy was abandoned midway', async () => {
     const file = snapshot();
-    for (const content of [WHOLE, { ...WHOLE, defragmented: true }]) {
+    for (const content of [FULL_CONTENT, { ...FULL_CONTENT, defragmented: true }]) {
       const [whole, again] = [await build(file, { content }), await build(file, { content, source: { restarts: 1 } })];
       expect(again.bytes.equals(whole.bytes)).toBe(true);
     }
@@ -213,7 +213,7 @@ describe('a built database', () => {
     writeFileSync(path, file.subarray(0, file.length - 32));
     expect(await measureDatabase(path, CLUSTER, restoreContext())).toMatchObject({ revision, hash });
     const db = await openBolt(inMemory(readFileSync(path)));
-    expect((await membersOf(db)).members.map(({ name }) => name).toSorted()).toEqual(['m1', 'm2', 'm3']);
+    expect((await readStoredMembers(db)).members.map(({ name }) => name).toSorted()).toEqual(['m1', 'm2', 'm3']);
     expect((await readHead(db)).alarms).toEqual([]);
   });
 });
@@ -227,7 +227,7 @@ describe('the build fails and leaves no files', () => {
     damaged.fill(0xff, 1024 * 4, 1024 * 4 + 4);
   });
 
-  test.each<readonly [string, () => Buffer, Asked, string | RegExp]>([
+  test.each<readonly [string, () => Buffer, BuildOptions, string | RegExp]>([
     ['for a damaged page', () => damaged, {}, /damaged|not an etcd database/],
     ['if the members reported a different hash', snapshot, { source: { proof } }, /members? ?.*reported 0|a reported 0/],
     ['for a snapshot of a corrupt member', () => snapshot({ alarm: [alarmOf(2)] }), {}, /CORRUPT alarm of member 5/],
@@ -250,41 +250,46 @@ describe('the build fails and leaves no files', () => {
       { minor: '3.7' },
       /would not be reliable/,
     ],
-    ['for a compacted revision', snapshot, { content: { ...WHOLE, revision: history.compactRevision - 1n } }, /is no longer available/],
-    ['for a future revision', snapshot, { content: { ...WHOLE, revision: history.revision + 1n } }, /is newer than the newest/],
+    [
+      'for a compacted revision',
+      snapshot,
+      { content: { ...FULL_CONTENT, revision: history.compactRevision - 1n } },
+      /is no longer available/,
+    ],
+    ['for a future revision', snapshot, { content: { ...FULL_CONTENT, revision: history.revision + 1n } }, /is newer than the newest/],
     [
       'for a bump beyond the highest etcd revision',
       snapshot,
-      { content: { ...WHOLE, bump: { by: 2n ** 63n - 1n } } },
+      { content: { ...FULL_CONTENT, bump: { by: 2n ** 63n - 1n } } },
       /beyond 9223372036854775807/,
     ],
     ['for a copy with a different byte order', () => snapshot({ bigEndian: true }), {}, /big-endian host/],
-  ])('%s', async (_, file, asked, sentence) => {
-    await expect(build(file(), asked)).rejects.toThrow(sentence);
+  ])('%s', async (_, file, options, message) => {
+    await expect(build(file(), options)).rejects.toThrow(message);
   });
 
   test('if the manifest does not match the database', async () => {
-    const said = {
+    const matching = {
       revision: String(history.revision),
       compactRevision: String(history.compactRevision),
       keyCount: stateAt(history.changes, history.revision).size,
     };
-    for (const [changed, sentence] of [
+    for (const [changed, message] of [
       [{ revision: '99999' }, 'revision of snapshot.db is \\d+, but its manifest says 99999'],
       [{ compactRevision: '0' }, 'compact revision of snapshot.db is \\d+, but its manifest says 0'],
       [{ keyCount: 99_999 }, 'number of keys of snapshot.db is \\d+, but its manifest says 99999'],
     ] as const)
-      await expect(build(snapshot(), { source: { manifest: sampleManifest({ ...said, ...changed }) } })).rejects.toMatchObject({
+      await expect(build(snapshot(), { source: { manifest: sampleManifest({ ...matching, ...changed }) } })).rejects.toMatchObject({
         code: 'verification-failed',
-        message: expect.stringMatching(sentence) as string,
+        message: expect.stringMatching(message) as string,
       });
-    await build(snapshot(), { source: { manifest: sampleManifest(said) } });
+    await build(snapshot(), { source: { manifest: sampleManifest(matching) } });
   });
 
   test('if it is interrupted midway', async () => {
     const abort = new AbortController();
     const source = { onBlock: () => abort.abort(new Error('stopped')) };
-    for (const content of [WHOLE, { ...WHOLE, defragmented: true }])
+    for (const content of [FULL_CONTENT, { ...FULL_CONTENT, defragmented: true }])
       await expect(build(Buffer.concat([snapshot(), Buffer.alloc(200_000)]), { signal: abort.signal, source, content })).rejects.toThrow(
         'stopped',
       );
@@ -296,10 +301,10 @@ describe('the build fails and leaves no files', () => {
       source: snapshotSource(snapshot()),
       path,
       cluster: CLUSTER,
-      content: WHOLE,
+      content: FULL_CONTENT,
       minor: '3.6',
       acceptSuspect: false,
-      scratchFolder: folder,
+      scratchDirectory: directory,
     } as const;
     await expect(buildDatabase(request, restoreContext())).rejects.toMatchObject({ code: 'disk-failed' });
     expect(statSync(path).size).toBe(built.bytes);
@@ -313,19 +318,20 @@ describe('the build fails and leaves no files', () => {
 
   test('except for a corrupt member with --accept-suspect, or a different byte order with --defragmented', async () => {
     expect((await build(snapshot({ alarm: [alarmOf(2)] }), { acceptSuspect: true })).built.droppedAlarms).toBe(1);
-    const { built } = await build(snapshot({ bigEndian: true }), { content: { ...WHOLE, defragmented: true } });
+    const { built } = await build(snapshot({ bigEndian: true }), { content: { ...FULL_CONTENT, defragmented: true } });
     expect(built.hash).toBe(naiveHashKv(history.records, history.revision, history.compactRevision));
   });
 });
 
 describe('the revision bump', () => {
   test('depends on the bump option and on Kubernetes keys, and must be at least 1', () => {
-    const raised = (bump: Content['bump'], kubernetes = false): bigint | undefined => raisedRevision(5n, { ...WHOLE, bump }, kubernetes);
-    expect(raised('none', true)).toBeUndefined();
-    expect(raised('auto')).toBeUndefined();
-    expect(raised('auto', true)).toBe(1_000_000_005n);
-    expect(raised({ by: 3n })).toBe(8n);
-    expect(() => raised({ by: 0n })).toThrow(/by 0/);
-    expect(raised({ by: 2n ** 63n - 6n })).toBe(2n ** 63n - 1n);
+    const bumped = (bump: Content['bump'], kubernetes = false): bigint | undefined =>
+      bumpedRevision(5n, { ...FULL_CONTENT, bump }, kubernetes);
+    expect(bumped('none', true)).toBeUndefined();
+    expect(bumped('auto')).toBeUndefined();
+    expect(bumped('auto', true)).toBe(1_000_000_005n);
+    expect(bumped({ by: 3n })).toBe(8n);
+    expect(() => bumped({ by: 0n })).toThrow(/by 0/);
+    expect(bumped({ by: 2n ** 63n - 6n })).toBe(2n ** 63n - 1n);
   });
 });

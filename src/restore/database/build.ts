@@ -7,8 +7,8 @@ import { refused } from '../errors.ts';
 import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '../types.ts';
 import { clusterEdits, requireStartable } from './cluster.ts';
 import { createDatabaseFile, HOST_ORDER, type DatabaseFile } from './file.ts';
-import { figuresOf } from './measure.ts';
-import { mustCompact, raisedRevision } from './raise.ts';
+import { computeStats } from './measure.ts';
+import { mustCompact, bumpedRevision } from './raise.ts';
 import { rewrite } from './rewrite.ts';
 import { withVerified } from './verified.ts';
 
@@ -43,7 +43,7 @@ function needsRewriting(content: Content): boolean {
 }
 
 async function copy(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
-  const { source, cluster, content, minor, scratchFolder } = request;
+  const { source, cluster, content, minor, scratchDirectory } = request;
   const { signal, progress } = context;
   const plain = {
     ahead: WRITES_AHEAD,
@@ -52,8 +52,8 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
     clear: () => file.truncate(0),
     access: (size: number) => file.access(size),
   };
-  return await withVerified({ source, file: plain, scratchFolder }, context, async ({ read, db, examined }) => {
-    const { head, kubernetes } = examined;
+  return await withVerified({ source, file: plain, scratchDirectory }, context, async ({ read, db, scanned }) => {
+    const { head, kubernetes } = scanned;
     const order = db.meta.order.name;
     if (order !== HOST_ORDER)
       throw refused(
@@ -61,17 +61,17 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
         '`--defragmented` rewrites the database in the byte order of this host',
       );
     await requireStartable(db, head, request, signal);
-    const raised = raisedRevision(head.revision, content, kubernetes);
-    const figures = await figuresOf(examined, raised, signal);
+    const bumped = bumpedRevision(head.revision, content, kubernetes);
+    const stats = await computeStats(scanned, bumped, signal);
     progress({ step: 'build', message: `writing the members into ${request.path}` });
-    const edits = await clusterEdits(db, { cluster, minor, compacted: raised }, signal);
+    const edits = await clusterEdits(db, { cluster, minor, compacted: bumped }, signal);
     const { bytes } = await editBuckets(file.access(read.databaseBytes), edits, file, signal);
     await file.truncate(bytes);
     return {
-      ...figures,
+      ...stats,
       source: read,
       bytes,
-      raisedFrom: raised === undefined ? undefined : head.revision,
+      raisedFrom: bumped === undefined ? undefined : head.revision,
       droppedAlarms: head.alarms.length,
       orphanedLeases: 0,
       builder: 'native',

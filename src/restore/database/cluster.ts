@@ -31,7 +31,7 @@ export interface SmallBucket {
 const MAX_BUCKET_BYTES = 2 ** 20;
 
 export async function clusterEdits(db: Bolt, change: ClusterChange, signal?: AbortSignal): Promise<SmallBucket[]> {
-  const meta = metaEntries(await entriesOf(db, 'meta', signal), change);
+  const meta = metaEntries(await readBucketEntries(db, 'meta', signal), change);
   return [...(await membershipEdits(db, change.cluster, signal)), { name: 'meta', entries: meta }];
 }
 
@@ -43,7 +43,7 @@ export async function membershipEdits(db: Bolt, cluster: NewCluster, signal?: Ab
     // exceeded. CORRUPT applies to a member that no longer exists.
     { name: 'alarm', entries: [] },
     // Otherwise the new members would continue a downgrade that the old members had started.
-    { name: 'cluster', entries: (await entriesOf(db, 'cluster', signal)).filter(({ key }) => key.toString() !== 'downgrade') },
+    { name: 'cluster', entries: (await readBucketEntries(db, 'cluster', signal)).filter(({ key }) => key.toString() !== 'downgrade') },
   ];
 }
 
@@ -80,7 +80,7 @@ function metaEntries(old: readonly NewEntry[], { cluster, minor, compacted }: Cl
 }
 
 /** Copies a small bucket. A missing bucket has no entries. */
-export async function entriesOf(db: Bolt, name: string, signal?: AbortSignal): Promise<NewEntry[]> {
+export async function readBucketEntries(db: Bolt, name: string, signal?: AbortSignal): Promise<NewEntry[]> {
   const bucket = await db.bucket(name, signal);
   if (bucket === undefined) return [];
   const entries: NewEntry[] = [];
@@ -102,7 +102,9 @@ export async function requireStartable(
   signal?: AbortSignal,
 ): Promise<void> {
   requireKnownSchema(head, 'a cluster restored from it');
-  const clusterVersion = (await entriesOf(db, 'cluster', signal)).find(({ key }) => key.toString() === 'clusterVersion')?.value.toString();
+  const clusterVersion = (await readBucketEntries(db, 'cluster', signal))
+    .find(({ key }) => key.toString() === 'clusterVersion')
+    ?.value.toString();
   for (const [what, version] of [
     ['storage version', head.storageVersion],
     ['cluster version', clusterVersion],

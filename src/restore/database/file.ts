@@ -16,7 +16,7 @@ export const HOST_ORDER: ByteOrder['name'] = endianness() === 'LE' ? 'little-end
  * A background sync starts after this many bytes. This keeps the final sync short, and an etcd on the same disk never
  * waits for gigabytes to be written.
  */
-const WRITEBACK_STEP = 32 * 2 ** 20;
+const WRITEBACK_INTERVAL_BYTES = 32 * 2 ** 20;
 
 export interface DatabaseFile extends EditSink {
   write(offset: number, bytes: Buffer): Promise<void>;
@@ -81,7 +81,7 @@ class OpenDatabase implements DatabaseFile {
       }
     }
     this.#written += bytes.length;
-    if (this.#written - this.#writtenBack >= WRITEBACK_STEP && this.#writeback === undefined) this.#startWriteback();
+    if (this.#written - this.#writtenBack >= WRITEBACK_INTERVAL_BYTES && this.#writeback === undefined) this.#startWriteback();
   }
 
   async barrier(): Promise<void> {
@@ -130,9 +130,9 @@ class OpenDatabase implements DatabaseFile {
     if (this.#created) await unlink(this.#path).catch(() => undefined); // the caller reports the first error
   }
 
-  #failed(verb: string): (error: unknown) => Promise<never> {
+  #failed(operation: string): (error: unknown) => Promise<never> {
     return async (error) => {
-      throw await diskError(error, verb, this.#path, 0);
+      throw await diskError(error, operation, this.#path, 0);
     };
   }
 

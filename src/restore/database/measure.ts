@@ -7,16 +7,16 @@ import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { editBuckets } from '../../boltdb/write/edit.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
-import { createExamination } from '../../mvcc/examination/examination.ts';
-import type { Examined } from '../../mvcc/examination/types.ts';
+import { createIntegrityScan } from '../../mvcc/examination/examination.ts';
+import type { IntegrityScanResult } from '../../mvcc/examination/types.ts';
 import { release } from '../../store/release.ts';
 import type { BuiltDatabase, NewCluster, RestoreContext } from '../types.ts';
-import { entriesOf, membershipEdits, type SmallBucket } from './cluster.ts';
+import { readBucketEntries, membershipEdits, type SmallBucket } from './cluster.ts';
 import { openDatabaseFile, type DatabaseFile } from './file.ts';
 
-export type Figures = Pick<BuiltDatabase, 'revision' | 'compactRevision' | 'hash' | 'keyCount' | 'kubernetes'>;
+export type DatabaseStats = Pick<BuiltDatabase, 'revision' | 'compactRevision' | 'hash' | 'keyCount' | 'kubernetes'>;
 
-const STEP = 2 ** 20;
+const BLOCK_BYTES = 2 ** 20;
 
 /**
  * Measures a database that etcdutl built, and repairs it: etcdctl 3.4 leaves the members of the old cluster in it, and
@@ -26,19 +26,19 @@ export async function measureDatabase(
   path: string,
   cluster: NewCluster,
   { signal, progress }: RestoreContext,
-): Promise<Figures & Pick<BuiltDatabase, 'bytes'>> {
+): Promise<DatabaseStats & Pick<BuiltDatabase, 'bytes'>> {
   const file = await openDatabaseFile(path);
   try {
     const bytes = await correctBuckets(file, cluster, signal);
-    const figures = await examineFile(file.access(bytes), {
-      scratchFolder: dirname(path),
+    const stats = await scanDatabaseFile(file.access(bytes), {
+      scratchDirectory: dirname(path),
       // Whether the backup was encrypted is unknown here.
       encrypted: true,
       signal,
       onBytes: (done) => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes }),
     });
     await file.finish();
-    return { ...figures, bytes };
+    return { ...stats, bytes };
   } catch (error) {
     await file.discard();
     throw error;
@@ -50,7 +50,7 @@ async function correctBuckets(file: DatabaseFile & { readonly size: number }, cl
   const db = await openBolt(access, signal);
   const edits: SmallBucket[] = [];
   for (const edit of await membershipEdits(db, cluster, signal))
-    if (!isDeepStrictEqual(await entriesOf(db, edit.name, signal), edit.entries)) edits.push(edit);
+    if (!isDeepStrictEqual(await readBucketEntries(db, edit.name, signal), edit.entries)) edits.push(edit);
   if (edits.length === 0) return db.length;
   const { bytes } = await editBuckets(access, edits, file, signal);
   // bbolt preallocates space after the last page. It may stay, but a file that is too short cannot be opened.
@@ -58,8 +58,8 @@ async function correctBuckets(file: DatabaseFile & { readonly size: number }, cl
   return bytes;
 }
 
-export interface ExamineOptions {
-  readonly scratchFolder: string;
+export interface DatabaseScanOptions {
+  readonly scratchDirectory: string;
   readonly encrypted: boolean;
   readonly signal: AbortSignal;
   readonly onBytes?: (done: number) => void;
@@ -69,28 +69,28 @@ export interface ExamineOptions {
  * Scans a database in file order.
  * @param file must return a new buffer for each read
  */
-export async function examineFile(file: RandomAccess, options: ExamineOptions): Promise<Figures> {
-  const { scratchFolder, encrypted, signal, onBytes } = options;
-  const examination = await createExamination({ scratch: inspectScratch(scratchFolder, { encrypted }), seed: randomInt(2 ** 32) });
+export async function scanDatabaseFile(file: RandomAccess, options: DatabaseScanOptions): Promise<DatabaseStats> {
+  const { scratchDirectory, encrypted, signal, onBytes } = options;
+  const scan = await createIntegrityScan({ scratch: inspectScratch(scratchDirectory, { encrypted }), seed: randomInt(2 ** 32) });
   try {
     const sweep = createSweeper();
-    for (let at = 0; at < file.size; at += STEP) {
-      const block = await file.read(at, Math.min(STEP, file.size - at), signal);
-      examination.write(block);
+    for (let at = 0; at < file.size; at += BLOCK_BYTES) {
+      const block = await file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
+      scan.write(block);
       sweep(block.length);
       release(block);
-      onBytes?.(Math.min(file.size, at + STEP));
+      onBytes?.(Math.min(file.size, at + BLOCK_BYTES));
     }
-    return await figuresOf(await examination.finish(file, signal), undefined, signal);
+    return await computeStats(await scan.finish(file, signal), undefined, signal);
   } finally {
-    await examination.close();
+    await scan.close();
   }
 }
 
-/** @param raised the revision that the scanned database is bumped to; undefined if it keeps its revision */
-export async function figuresOf(examined: Examined, raised: bigint | undefined, signal: AbortSignal): Promise<Figures> {
-  const { head, keyCount, kubernetes } = examined;
-  const compactRevision = raised ?? (head.compactRevision > 0n ? head.compactRevision : -1n);
-  const hash = await examined.hashKv(compactRevision, signal);
-  return { revision: raised ?? head.revision, compactRevision, hash, keyCount, kubernetes };
+/** @param bumped the revision that the scanned database is bumped to; undefined if it keeps its revision */
+export async function computeStats(scanned: IntegrityScanResult, bumped: bigint | undefined, signal: AbortSignal): Promise<DatabaseStats> {
+  const { head, keyCount, kubernetes } = scanned;
+  const compactRevision = bumped ?? (head.compactRevision > 0n ? head.compactRevision : -1n);
+  const hash = await scanned.hashKv(compactRevision, signal);
+  return { revision: bumped ?? head.revision, compactRevision, hash, keyCount, kubernetes };
 }

@@ -1,5 +1,5 @@
 /** Decides whether a restore bumps the revisions, and to which value. Pure. */
-import { RAISED_FROM } from '../../mvcc/head.ts';
+import { BUMP_DETECTION_GAP } from '../../mvcc/head.ts';
 import { refused, usageError } from '../errors.ts';
 import type { Content } from '../types.ts';
 
@@ -7,22 +7,22 @@ import type { Content } from '../types.ts';
  * The value that the etcd documentation gives for Kubernetes: one week at 1500 writes per second. The restored cluster
  * must start above every revision that a client has seen in the old cluster.
  */
-export const DEFAULT_RAISE = 1_000_000_000n;
+export const DEFAULT_REVISION_BUMP = 1_000_000_000n;
 
 /** etcd counts revisions in an int64. */
-const LAST_REVISION = 2n ** 63n - 1n;
+const MAX_REVISION = 2n ** 63n - 1n;
 
 /**
  * @param kubernetes whether the new database contains Kubernetes keys
  * @returns undefined if the revision stays unchanged
  */
-export function raisedRevision(revision: bigint, { bump }: Content, kubernetes: boolean): bigint | undefined {
+export function bumpedRevision(revision: bigint, { bump }: Content, kubernetes: boolean): bigint | undefined {
   if (bump === 'none' || (bump === 'auto' && !kubernetes)) return undefined;
-  const by = bump === 'auto' ? DEFAULT_RAISE : bump.by;
+  const by = bump === 'auto' ? DEFAULT_REVISION_BUMP : bump.by;
   if (by < 1n) throw usageError(`revisions cannot be bumped by ${by}`, 'bump them by 1 or more');
-  if (revision + by > LAST_REVISION)
+  if (revision + by > MAX_REVISION)
     throw refused(
-      `revision ${revision} bumped by ${by} is beyond ${LAST_REVISION}, the highest revision that etcd supports`,
+      `revision ${revision} bumped by ${by} is beyond ${MAX_REVISION}, the highest revision that etcd supports`,
       'use a smaller bump, or disable it with `--no-bump`',
     );
   return revision + by;
@@ -34,5 +34,5 @@ export function raisedRevision(revision: bigint, { bump }: Content, kubernetes: 
  * (mvcc/head.ts).
  */
 export function mustCompact({ bump }: Content): boolean {
-  return typeof bump === 'object' && bump.by < RAISED_FROM;
+  return typeof bump === 'object' && bump.by < BUMP_DETECTION_GAP;
 }

@@ -3,7 +3,7 @@ import { boltFile, inMemory } from '../../../test/support/bolt-file.ts';
 import { memoryScratch, naiveHashKv } from '../../../test/support/history.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { createBoltWriter } from '../../boltdb/write/writer.ts';
-import { createExamination } from '../../mvcc/examination/examination.ts';
+import { createIntegrityScan } from '../../mvcc/examination/examination.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { copyRecords, selectionOf } from './records.ts';
@@ -29,17 +29,17 @@ const records = Array.from({ length: 12 }, (_, i) => {
 test('a partial restore records the hash of the verified bytes, so that the restore check detects a disk that returned different bytes', async () => {
   const { bytes } = boltFile({ key: records.map(({ key, value }) => [key, value] as const), meta: [], alarm: [] }, { fanout: 2 });
   const scratch = memoryScratch();
-  const examination = await createExamination({ scratch });
-  examination.write(bytes);
-  const examined = await examination.finish(inMemory(bytes), signal);
-  const copy = async (spoil: (read: Buffer) => void): Promise<number> => {
+  const scan = await createIntegrityScan({ scratch });
+  scan.write(bytes);
+  const examined = await scan.finish(inMemory(bytes), signal);
+  const copy = async (corrupt: (read: Buffer) => void): Promise<number> => {
     const read = async (offset: number, length: number): Promise<Buffer> => {
       const found = Buffer.from(bytes.subarray(offset, offset + length));
-      spoil(found);
+      corrupt(found);
       return found;
     };
     const writer = createBoltWriter({ write: async () => {} }, { pageSize: 1024 });
-    const verified = { read: {} as never, db: await openBolt(inMemory(bytes), signal), examined, scratch };
+    const verified = { read: {} as never, db: await openBolt(inMemory(bytes), signal), scanned: examined, scratch };
     const selection = selectionOf(
       { revision: undefined, only: [Buffer.from('/registry/')], without: [], defragmented: false, bump: 'none' },
       examined.head,
@@ -48,17 +48,17 @@ test('a partial restore records the hash of the verified bytes, so that the rest
     expect(count).toBe(records.length);
     return hash;
   };
-  const right = naiveHashKv(records, 13n, -1n);
-  expect(await copy(() => {})).toBe(right);
-  let spoiled = 0;
+  const expected = naiveHashKv(records, 13n, -1n);
+  expect(await copy(() => {})).toBe(expected);
+  let corrupted = 0;
   expect(
     await copy((read) => {
       const at = read.indexOf(Buffer.alloc(100, 5));
       if (at < 0) return;
       read[at + 50]! ^= 1;
-      spoiled += 1;
+      corrupted += 1;
     }),
-  ).toBe(right);
-  expect(spoiled).toBe(1);
-  await examination.close();
+  ).toBe(expected);
+  expect(corrupted).toBe(1);
+  await scan.close();
 });

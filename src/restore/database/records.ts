@@ -3,12 +3,12 @@ import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { compareBytes, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../../boltdb/page.ts';
 import type { BoltWriter, BucketWriter } from '../../boltdb/write/writer.ts';
 import { createRunningSum } from '../../mvcc/crc32c/crc32c.ts';
-import type { ExaminedLeaf, LeafGroup } from '../../mvcc/examination/types.ts';
+import type { ScannedLeaf, LeafGroup } from '../../mvcc/examination/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { keyOf, parseKeyValue } from '../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../mvcc/kubernetes.ts';
-import { leaseIdsOf } from '../../mvcc/leases.ts';
-import { recordsOf } from '../../mvcc/records.ts';
+import { readLeaseIds } from '../../mvcc/leases.ts';
+import { openRecords } from '../../mvcc/records.ts';
 import { mainOf } from '../../mvcc/revision.ts';
 import type { RawRecord } from '../../mvcc/source.ts';
 import { liveRecords, requireRevision } from '../../mvcc/state.ts';
@@ -61,11 +61,11 @@ export async function copyRecords(
   options: CopyOptions,
 ): Promise<CopiedRecords> {
   const { read, signal } = options;
-  const { examined } = verified;
+  const { scanned } = verified;
   // The integrity scan knows which keys exist only for the newest revision.
-  const live = selection.live && selection.revision === examined.head.revision;
-  const groups = selection.live && !live ? undefined : examined.readLeaves?.(read, { live, signal });
-  const copy = new Copy(selection, writer.bucket('key'));
+  const live = selection.live && selection.revision === scanned.head.revision;
+  const groups = selection.live && !live ? undefined : scanned.readLeaves?.(read, { live, signal });
+  const copy = new RecordCopier(selection, writer.bucket('key'));
   if (groups === undefined) await copy.walk(verified, options);
   else {
     const found = await groups;
@@ -75,7 +75,7 @@ export async function copyRecords(
   return await copy.end();
 }
 
-class Copy {
+class RecordCopier {
   readonly #selection: Selection;
   readonly #bucket: BucketWriter;
   readonly #filtered: boolean;
@@ -138,7 +138,7 @@ class Copy {
   }
 
   /** Whether all records of a leaf are selected, and the writer can copy the leaf unchanged. */
-  #wantsWhole(group: LeafGroup, leaf: ExaminedLeaf, live: boolean): boolean {
+  #wantsWhole(group: LeafGroup, leaf: ScannedLeaf, live: boolean): boolean {
     const { bytes } = group;
     const { size, firstRecord } = leaf;
     if (!this.#takesLeaves || !this.#bucket.takesLeaf(size, tableLength(size) + leaf.length)) return false;
@@ -157,7 +157,7 @@ class Copy {
    * @param live if true, the hash is that of the scanned bytes, so that `restore --check` detects a disk that returned
    *   different bytes. Otherwise the caller compares the hash of the copied bytes.
    */
-  #addWhole(bytes: Buffer, { at, size, crc, length }: ExaminedLeaf, live: boolean): void | Promise<void> {
+  #addWhole(bytes: Buffer, { at, size, crc, length }: ScannedLeaf, live: boolean): void | Promise<void> {
     const table = tableLength(size);
     if (live) this.#hash.append(crc, length);
     else this.#hash.update(bytes.subarray(at + table, at + table + length));
@@ -165,7 +165,7 @@ class Copy {
     return this.#bucket.addLeaf(bytes, at, size, table + length);
   }
 
-  async #addSome(group: LeafGroup, leaf: ExaminedLeaf, live: boolean, revision: number): Promise<void> {
+  async #addSome(group: LeafGroup, leaf: ScannedLeaf, live: boolean, revision: number): Promise<void> {
     const { bytes } = group;
     // Adjacent records are hashed in a single update.
     let [pieceAt, pieceEnd] = [0, 0];
@@ -200,8 +200,8 @@ class Copy {
       to = from + key.length;
       if (key.length === 0) from = to = at;
     }
-    if (this.#unmatched.length > 0 && beginsWithOne(bytes, from, to, this.#unmatched))
-      this.#unmatched = this.#unmatched.filter((prefix) => !beginsWithOne(bytes, from, to, [prefix]));
+    if (this.#unmatched.length > 0 && startsWithAny(bytes, from, to, this.#unmatched))
+      this.#unmatched = this.#unmatched.filter((prefix) => !startsWithAny(bytes, from, to, [prefix]));
     if (this.#filtered && !isWantedAt(bytes, from, to, this.#selection)) return false;
     this.#kubernetes ||= isKubernetesKey(bytes, from, to);
     return true;
@@ -219,12 +219,12 @@ const KEY_TAG = 0x0a;
 
 /** Counts the selected keys whose lease is missing: it expired or was revoked after the selected revision. */
 export async function countOrphans(verified: Verified, selection: Selection, signal: AbortSignal): Promise<number> {
-  const { db, examined, scratch } = verified;
+  const { db, scanned, scratch } = verified;
   const leases = new Set<bigint>();
-  for await (const id of leaseIdsOf(db, signal)) leases.add(id);
-  const source = await recordsOf(db, signal);
+  for await (const id of readLeaseIds(db, signal)) leases.add(id);
+  const source = await openRecords(db, signal);
   let count = 0;
-  for await (const batch of liveRecords(source, examined.head, selection.revision, { scratch, signal })) {
+  for await (const batch of liveRecords(source, scanned.head, selection.revision, { scratch, signal })) {
     for (const { value } of batch) {
       const { key, lease } = parseKeyValue(value);
       if (lease !== 0n && !leases.has(lease) && isWanted(key, selection)) count += 1;
@@ -234,13 +234,13 @@ export async function countOrphans(verified: Verified, selection: Selection, sig
 }
 
 async function* selected(
-  { db, examined, scratch }: Verified,
+  { db, scanned, scratch }: Verified,
   { revision, live }: Selection,
   signal: AbortSignal,
 ): AsyncGenerator<readonly RawRecord[], void, undefined> {
-  const source = await recordsOf(db, signal);
+  const source = await openRecords(db, signal);
   if (live) {
-    yield* liveRecords(source, examined.head, revision, { scratch, signal });
+    yield* liveRecords(source, scanned.head, revision, { scratch, signal });
     return;
   }
   for await (const batch of source.records({ signal })) {
@@ -260,10 +260,10 @@ export function isWanted(key: Buffer, selection: Pick<Selection, 'only' | 'witho
 
 /** Tests a key in place within a larger buffer, because a database has millions of keys. */
 function isWantedAt(bytes: Buffer, from: number, to: number, { only, without }: Pick<Selection, 'only' | 'without'>): boolean {
-  return (only.length === 0 || beginsWithOne(bytes, from, to, only)) && !beginsWithOne(bytes, from, to, without);
+  return (only.length === 0 || startsWithAny(bytes, from, to, only)) && !startsWithAny(bytes, from, to, without);
 }
 
-function beginsWithOne(bytes: Buffer, from: number, to: number, prefixes: readonly Buffer[]): boolean {
+function startsWithAny(bytes: Buffer, from: number, to: number, prefixes: readonly Buffer[]): boolean {
   for (const prefix of prefixes) {
     const end = from + prefix.length;
     if (end <= to && compareBytes(bytes, from, end, prefix, 0, prefix.length) === 0) return true;

@@ -14,16 +14,16 @@ import { refused } from '../errors.ts';
 import type { BuiltDatabase, DatabaseRequest, RestoreContext } from '../types.ts';
 import { clusterEdits, requireStartable } from './cluster.ts';
 import { HOST_ORDER, type DatabaseFile } from './file.ts';
-import { examineFile, figuresOf, type Figures } from './measure.ts';
-import { raisedRevision } from './raise.ts';
+import { scanDatabaseFile, computeStats, type DatabaseStats } from './measure.ts';
+import { bumpedRevision } from './raise.ts';
 import { copyRecords, countOrphans, selectionOf, type CopiedRecords } from './records.ts';
 import { type PlainFile, type Verified, withVerified } from './verified.ts';
 
 export async function rewrite(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
-  const { source, scratchFolder } = request;
-  const plain = await createPlainScratch(inspectScratch(scratchFolder, source));
+  const { source, scratchDirectory } = request;
+  const plain = await createPlainScratch(inspectScratch(scratchDirectory, source));
   try {
-    return await withVerified({ source, file: plain, scratchFolder }, context, (verified) =>
+    return await withVerified({ source, file: plain, scratchDirectory }, context, (verified) =>
       build(request, verified, { file, read: plain.read }, context),
     );
   } finally {
@@ -42,26 +42,26 @@ async function build(
   { file, read }: { readonly file: DatabaseFile; readonly read: Read },
   context: RestoreContext,
 ): Promise<BuiltDatabase> {
-  const { path, cluster, content, minor, scratchFolder } = request;
+  const { path, cluster, content, minor, scratchDirectory } = request;
   const { signal, progress } = context;
-  const { db, examined } = verified;
-  const { head } = examined;
+  const { db, scanned } = verified;
+  const { head } = scanned;
   await requireStartable(db, head, request, signal);
   const selection = selectionOf(content, head);
   const orphanedLeases = content.revision === undefined ? 0 : await countOrphans(verified, selection, signal);
 
   const writer = createBoltWriter(file, { pageSize: db.meta.pageSize, order: HOST_ORDER, signal });
   let bytes: number;
-  let raised: bigint | undefined;
+  let bumped: bigint | undefined;
   let copied: CopiedRecords;
   try {
     const onRecords = (count: number): void =>
-      progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: examined.recordCount });
+      progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: scanned.recordCount });
     copied = await copyRecords(verified, selection, writer, { read, signal, onRecords });
     if (copied.count === 0 && selection.only.length > 0) throw nothingLeft(selection.only);
-    raised = raisedRevision(selection.revision, content, copied.kubernetes);
+    bumped = bumpedRevision(selection.revision, content, copied.kubernetes);
     // Without history, the restored revision is the oldest one that clients can read.
-    const compacted = raised ?? (selection.live ? selection.revision : undefined);
+    const compacted = bumped ?? (selection.live ? selection.revision : undefined);
     const edits = await clusterEdits(db, { cluster, minor, compacted }, signal);
     for (const { name, entries } of edits) await writer.smallBucket(name, entries);
     const done = new Set(['key', ...edits.map(({ name }) => name)]);
@@ -72,26 +72,26 @@ async function build(
     throw error;
   }
 
-  let figures: Figures;
+  let stats: DatabaseStats;
   if (selection.everything) {
-    if (copied.hash !== (await examined.hashKv(-1n, signal)))
+    if (copied.hash !== (await scanned.hashKv(-1n, signal)))
       throw new WardenError('changed-meanwhile', 'the records in the new database differ from those that were verified', {
-        hint: `the disk of ${scratchFolder} returned different data than was written to it: check the kernel log, and do not trust this disk`,
+        hint: `the disk of ${scratchDirectory} returned different data than was written to it: check the kernel log, and do not trust this disk`,
       });
-    figures = await figuresOf(examined, raised, signal);
+    stats = await computeStats(scanned, bumped, signal);
   } else if (selection.live) {
     // Every copied record is the last change of its key, so the sum over all of them is HashKV (mvcc/hash-kv.ts).
-    const revision = raised ?? selection.revision;
-    figures = { revision, compactRevision: revision, hash: copied.hash, keyCount: copied.count, kubernetes: copied.kubernetes };
+    const revision = bumped ?? selection.revision;
+    stats = { revision, compactRevision: revision, hash: copied.hash, keyCount: copied.count, kubernetes: copied.kubernetes };
   } else {
     const onBytes = (done: number): void => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes });
-    figures = await examineFile(file.access(bytes), { scratchFolder, encrypted: request.source.encrypted, signal, onBytes });
+    stats = await scanDatabaseFile(file.access(bytes), { scratchDirectory, encrypted: request.source.encrypted, signal, onBytes });
   }
   return {
-    ...figures,
+    ...stats,
     source: verified.read,
     bytes,
-    raisedFrom: raised === undefined ? undefined : selection.revision,
+    raisedFrom: bumped === undefined ? undefined : selection.revision,
     droppedAlarms: head.alarms.length,
     orphanedLeases,
     unmatched: copied.unmatched,
@@ -135,7 +135,7 @@ export async function createPlainScratch(scratch: Scratch): Promise<PlainScratch
 /** Most record leaves are adjacent, and reading a megabyte costs as much as reading a few pages. */
 const SEQUENTIAL_BYTES = 2 ** 20;
 /** The read size after a seek: one page, and usually its overflow pages. */
-const JUMP_BYTES = 2 ** 15;
+const SEEK_BYTES = 2 ** 15;
 
 /** Adds read-ahead for reading a database in tree order. A buffer is valid only until the next read. */
 export function readAhead(inner: RandomAccess): RandomAccess {
@@ -147,8 +147,8 @@ export function readAhead(inner: RandomAccess): RandomAccess {
       const at = offset - from;
       if (at >= 0 && at + length <= held.length) return held.subarray(at, at + length);
       signal?.throwIfAborted();
-      const onwards = at >= 0 && at <= held.length + JUMP_BYTES;
-      const wanted = Math.max(length, onwards ? SEQUENTIAL_BYTES : JUMP_BYTES);
+      const sequential = at >= 0 && at <= held.length + SEEK_BYTES;
+      const wanted = Math.max(length, sequential ? SEQUENTIAL_BYTES : SEEK_BYTES);
       release(held); // a buffer is valid only until the next read
       held = await inner.read(offset, Math.max(length, Math.min(wanted, inner.size - offset)));
       from = offset;

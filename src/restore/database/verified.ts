@@ -6,10 +6,10 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { WardenError } from '../../errors.ts';
 import { isComparable } from '../../format/proof.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
-import { createExamination } from '../../mvcc/examination/examination.ts';
-import type { Examination, Examined } from '../../mvcc/examination/types.ts';
+import { createIntegrityScan } from '../../mvcc/examination/examination.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/examination/types.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
-import { recordsOf } from '../../mvcc/records.ts';
+import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { buildAndRead } from './built.ts';
 import type { DatabaseRead, RestoreContext, RestoreSource } from '../types.ts';
@@ -26,7 +26,7 @@ export interface PlainFile {
 export interface Verified {
   readonly read: DatabaseRead;
   readonly db: Bolt;
-  readonly examined: Examined;
+  readonly scanned: IntegrityScanResult;
   readonly scratch: Scratch;
 }
 
@@ -38,18 +38,19 @@ export interface Verified {
  *   match what was recorded
  */
 export async function withVerified<Result>(
-  { source, file, scratchFolder }: { readonly source: RestoreSource; readonly file: PlainFile; readonly scratchFolder: string },
+  { source, file, scratchDirectory }: { readonly source: RestoreSource; readonly file: PlainFile; readonly scratchDirectory: string },
   context: RestoreContext,
   use: (verified: Verified) => Promise<Result>,
 ): Promise<Result> {
   const { signal, progress } = context;
-  const scratch = inspectScratch(scratchFolder, { encrypted: source.encrypted });
-  const begin = (): Promise<Examination> => createExamination({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity) });
+  const scratch = inspectScratch(scratchDirectory, { encrypted: source.encrypted });
+  const startScan = (): Promise<IntegrityScan> =>
+    createIntegrityScan({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity) });
   const sweep = createSweeper();
-  let examination = await begin();
+  let scan = await startScan();
   try {
     let at = 0;
-    const take = (block: Buffer): void => examination.write(block);
+    const onBlock = (block: Buffer): void => scan.write(block);
     const build = file.anyOrder === true ? source.buildInto : undefined;
     const readInto = (): Promise<DatabaseRead> =>
       source.readInto(
@@ -58,36 +59,36 @@ export async function withVerified<Result>(
           write(block) {
             const writing = file.write(at, block);
             at += block.length;
-            examination.write(block);
+            scan.write(block);
             return writing;
           },
           async restart() {
-            await examination.close();
-            examination = await begin();
+            await scan.close();
+            scan = await startScan();
             at = 0;
             await file.clear();
           },
         },
         signal,
       );
-    const read = build === undefined ? await readInto() : await buildAndRead(build, file, take, signal);
+    const read = build === undefined ? await readInto() : await buildAndRead(build, file, onBlock, signal);
     progress({ step: 'check', message: `proving ${source.name}` });
-    const examined = await examination.finish(file.access(read.databaseBytes), signal);
+    const examined = await scan.finish(file.access(read.databaseBytes), signal);
     // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
-    const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), examined, scratch };
+    const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), scanned: examined, scratch };
     await compareWithMembers(source, verified, signal);
     return await use(verified);
   } finally {
-    await examination.close();
+    await scan.close();
   }
 }
 
 async function compareWithMembers(
   { name, proof, backup }: RestoreSource,
-  { examined, db, scratch }: Verified,
+  { scanned, db, scratch }: Verified,
   signal: AbortSignal,
 ): Promise<void> {
-  const { head, keyCount } = examined;
+  const { head, keyCount } = scanned;
   const manifest = backup?.manifest;
   // The source also relied on the manifest's compact revision when it decided which hashes to compute.
   for (const [what, found, expected] of [
@@ -96,22 +97,22 @@ async function compareWithMembers(
     ['number of keys', keyCount, manifest?.keyCount],
   ] as const)
     if (expected !== undefined && String(found) !== String(expected))
-      throw unequal(`the ${what} of ${name} is ${found}, but its manifest says ${expected}`);
+      throw mismatchError(`the ${what} of ${name} is ${found}, but its manifest says ${expected}`);
   if (proof === undefined) return;
   const compactRevision = BigInt(proof.compactRevision);
-  if (!isComparable(proof, head) || (await examined.hashKv(compactRevision, signal)) === proof.hash) return;
+  if (!isComparable(proof, head) || (await scanned.hashKv(compactRevision, signal)) === proof.hash) return;
   // The integrity scan distinguishes keys by seeded digests. Recompute the hash with a different seed, in case two keys collided.
   const { revision, compactionFinished } = head;
   const options = { revision, compactRevision, compactionFinished, scratch, seed: randomInt(2 ** 32), signal };
-  const hash = await hashKv(await recordsOf(db, signal), options);
+  const hash = await hashKv(await openRecords(db, signal), options);
   if (hash !== proof.hash)
-    throw unequal(
+    throw mismatchError(
       `HashKV of ${name} at revision ${proof.revision} with compact revision ${proof.compactRevision} is ${hash}, but ${proof.members.join(', ')} reported ${proof.hash}`,
     );
 }
 
-function unequal(sentence: string): WardenError {
-  return new WardenError('verification-failed', sentence, {
+function mismatchError(message: string): WardenError {
+  return new WardenError('verification-failed', message, {
     hint: "restore another backup: this backup does not match its cluster's data",
   });
 }

@@ -13,20 +13,20 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
-import { labelLike } from '../../store/local/label.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { copySelinuxLabel } from '../../store/local/label.ts';
 import type { BuildTarget } from '../types.ts';
 import { checkTargets } from './check.ts';
 import { findLeftovers, removeLeftovers } from './leftovers.ts';
-import { findPlace, stagingName } from './place.ts';
+import { resolveLocation, stagingName } from './place.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('check');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('check');
+  return () => removeDirectory(directory);
 });
 
-const at = (...names: string[]): string => join(folder, ...names);
+const at = (...names: string[]): string => join(directory, ...names);
 const target = (member: string, dataDir: string, walDir?: string): BuildTarget => ({ member, dataDir, walDir });
 const check = (targets: readonly BuildTarget[], replace = false): Promise<void> => checkTargets(targets, { neededBytes: 1000, replace });
 
@@ -39,7 +39,7 @@ describe('a target directory', () => {
   test('may be missing or empty, and so may the WAL directory', async () => {
     mkdirSync(at('empty'));
     await check([target('m1', at('missing'), at('wal')), target('m2', at('empty'))]);
-    expect(readdirSync(folder)).toEqual(['empty']);
+    expect(readdirSync(directory)).toEqual(['empty']);
   });
 
   test('that is not empty is refused, and the error lists its contents', async () => {
@@ -114,11 +114,11 @@ describe('old data that was moved away', () => {
   test('is the template for the new directory if an interruption left nothing at its path', async () => {
     oldMember(at(`m1.replaced-${TIME}`));
     writeFileSync(at(`m1.before-restore-${TIME}.restore.json`), '{}');
-    expect((await findPlace(target('m1', at('m1')))).data.model?.path).toBe(at(`m1.replaced-${TIME}`));
+    expect((await resolveLocation(target('m1', at('m1')))).data.template?.path).toBe(at(`m1.replaced-${TIME}`));
     renameSync(at(`m1.replaced-${TIME}`), at(`m1.before-restore-${TIME}-2`));
-    expect((await findPlace(target('m1', at('m1')))).data.model?.path).toBe(at(`m1.before-restore-${TIME}-2`));
+    expect((await resolveLocation(target('m1', at('m1')))).data.template?.path).toBe(at(`m1.before-restore-${TIME}-2`));
     mkdirSync(at('m1'));
-    expect((await findPlace(target('m1', at('m1')))).data.model?.path).toBe(at('m1'));
+    expect((await resolveLocation(target('m1', at('m1')))).data.template?.path).toBe(at('m1'));
   });
 
   test('does not make a mount point count as occupied, and can be replaced in an ordinary directory', async () => {
@@ -137,20 +137,20 @@ describe('the leftovers of a killed restore', () => {
   test('from another host are removed once they are old', async () => {
     const staging = at(stagingName(at('m1'), DEAD));
     mkdirSync(join(staging, 'data'), { recursive: true });
-    const place = await findPlace(target('m1', at('m1')));
-    expect(await findLeftovers(place)).toEqual({ staging: [], data: undefined, blocked: false });
+    const location = await resolveLocation(target('m1', at('m1')));
+    expect(await findLeftovers(location)).toEqual({ staging: [], data: undefined, blocked: false });
     for (const path of [join(staging, 'data'), staging]) utimesSync(path, 1, 1);
-    expect((await findLeftovers(place)).staging).toEqual([staging]);
-    await removeLeftovers(place, await findLeftovers(place));
-    expect(readdirSync(folder)).toEqual([]);
+    expect((await findLeftovers(location)).staging).toEqual([staging]);
+    await removeLeftovers(location, await findLeftovers(location));
+    expect(readdirSync(directory)).toEqual([]);
   });
 
   test('are kept if they belong to a different directory, or only have a similar name', async () => {
     mkdirSync(at(stagingName('m2', DEAD)));
     mkdirSync(at('.m1.restore-mine'));
-    const place = await findPlace(target('m1', at('m1')));
-    await removeLeftovers(place, await findLeftovers(place));
-    expect(readdirSync(folder)).toHaveLength(2);
+    const location = await resolveLocation(target('m1', at('m1')));
+    await removeLeftovers(location, await findLeftovers(location));
+    expect(readdirSync(directory)).toHaveLength(2);
   });
 
   test('in a WAL directory count only if no WAL file is next to them', async () => {
@@ -161,19 +161,19 @@ describe('the leftovers of a killed restore', () => {
     });
     rmSync(at('wal/unfinished-restore.wal'));
     writeFileSync(at('wal/0000000000000000-0000000000000000.wal'), '');
-    const place = await findPlace(target('m1', at('m1'), at('wal')));
-    expect((await findLeftovers(place)).blocked).toBe(false);
+    const location = await resolveLocation(target('m1', at('m1'), at('wal')));
+    expect((await findLeftovers(location)).blocked).toBe(false);
   });
 
   test('in a WAL directory include only the matching data directory, and only if etcd has not been started on it', async () => {
     for (const path of ['m1/member/snap', 'elsewhere', 'wal']) mkdirSync(at(path), { recursive: true });
-    const place = await findPlace(target('m1', at('m1'), at('wal')));
+    const location = await resolveLocation(target('m1', at('m1'), at('wal')));
     const markedFor = async (path: string, inode = at(path)): Promise<Awaited<ReturnType<typeof findLeftovers>>> => {
       const { dev, ino } = statSync(inode);
       const blocker = { writer: DEAD, data: { path: at(path), dev: String(dev), ino: String(ino) } };
       writeFileSync(at('wal/unfinished-restore.wal'), JSON.stringify(blocker));
       utimesSync(at('wal/unfinished-restore.wal'), 1, 1);
-      return findLeftovers({ ...place, wal: (await findPlace(place.target)).wal });
+      return findLeftovers({ ...location, wal: (await resolveLocation(location.target)).wal });
     };
     expect(await markedFor('m1')).toEqual({ staging: [], data: at('m1'), blocked: true });
     expect(await markedFor('m1', at('elsewhere'))).toEqual({ staging: [], data: undefined, blocked: true });
@@ -195,13 +195,13 @@ describe('the SELinux label', () => {
   }
 
   test('is copied from the directory that is replaced', async () => {
-    await labelLike('/old', '/new', { signal, hint: '' }, fakeChcon(`echo "$@" >${at('said')}`));
+    await copySelinuxLabel('/old', '/new', { signal, hint: '' }, fakeChcon(`echo "$@" >${at('said')}`));
     expect(readFileSync(at('said'), 'utf8')).toBe('--recursive --reference=/old /new\n');
   });
 
   test('that cannot be set is reported, because etcd would be denied access', async () => {
     const failing = fakeChcon('echo chcon: permission denied >&2; exit 1');
-    await expect(labelLike('/old', '/new', { signal, hint: '' }, failing)).rejects.toMatchObject({
+    await expect(copySelinuxLabel('/old', '/new', { signal, hint: '' }, failing)).rejects.toMatchObject({
       code: 'refused',
       message: 'cannot give /new the SELinux label of /old: chcon: permission denied',
     });
@@ -209,7 +209,7 @@ describe('the SELinux label', () => {
 
   test('is ignored on a host without SELinux', async () => {
     const { chcon } = fakeChcon(`touch ${at('ran')}`);
-    await labelLike('/old', '/new', { signal, hint: '' }, { selinux: at('no'), chcon });
+    await copySelinuxLabel('/old', '/new', { signal, hint: '' }, { selinux: at('no'), chcon });
     expect(existsSync(at('ran'))).toBe(false);
   });
 });

@@ -2,18 +2,18 @@
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { whyNotWrite } from '../../local-data/files.ts';
+import { findWriteObstacle } from '../../local-data/files.ts';
 import { findProcessUsing } from '../../local-data/in-use.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
 import type { Owner } from '../../local-data/owner.ts';
-import { occupiedMeanwhile } from '../../local-data/renames.ts';
-import { roomIn } from '../../store/local/room.ts';
+import { concurrentChangeError } from '../../local-data/renames.ts';
+import { readFreeBytes } from '../../store/local/room.ts';
 import { refused, usageError } from '../errors.ts';
 import type { BuildTarget } from '../types.ts';
 import { findLeftovers } from './leftovers.ts';
-import { checkOwner, ownerOf } from './owner.ts';
-import { BLOCKER, BUILDING, findPlace, type Directory, type Place } from './place.ts';
+import { checkOwner, resolveOwner } from './owner.ts';
+import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './place.ts';
 import { WAL_FILE_BYTES } from './wal.ts';
 
 export interface CheckOptions {
@@ -35,27 +35,27 @@ const SMALL_FILES_BYTES = 2 ** 20;
  *   `disk-full`; `usage` when two members share a directory
  */
 export async function checkTargets(targets: readonly BuildTarget[], options: CheckOptions): Promise<void> {
-  await checkPlaces(await Promise.all(targets.map(findPlace)), options);
+  await checkLocations(await Promise.all(targets.map(resolveLocation)), options);
 }
 
-export async function checkPlaces(places: readonly Place[], options: CheckOptions): Promise<void> {
-  refuseSharedDirectories(places);
-  for (const place of places) await checkPlace(place, options);
-  await checkSpace(places.flatMap((place, index) => demandsOf(place, options, index === 0)));
+export async function checkLocations(locations: readonly TargetLocation[], options: CheckOptions): Promise<void> {
+  refuseSharedDirectories(locations);
+  for (const location of locations) await checkLocation(location, options);
+  await checkSpace(locations.flatMap((location, index) => spaceRequirementsOf(location, options, index === 0)));
 }
 
 /** Rechecks before anything is moved. Building takes minutes, and etcd may have started in the meantime. */
-export async function checkUnchanged(places: readonly Place[], signal: AbortSignal): Promise<void> {
-  for (const place of places) {
-    const now = await findPlace(place.target);
+export async function checkUnchanged(locations: readonly TargetLocation[], signal: AbortSignal): Promise<void> {
+  for (const location of locations) {
+    const now = await resolveLocation(location.target);
     for (const [before, after] of [
-      [place.data, now.data],
-      [place.wal, now.wal],
+      [location.data, now.data],
+      [location.wal, now.wal],
     ] as const)
       if (before !== undefined && (after === undefined || stateOf(before) !== stateOf(after)))
-        throw occupiedMeanwhile(before.path, BUILDING);
-    const occupied = directoriesOf(place).filter(({ contents }) => contents.length > 0);
-    await refuseUsed(place, occupied, signal);
+        throw concurrentChangeError(before.path, BUILDING);
+    const occupied = directoriesOf(location).filter(({ contents }) => contents.length > 0);
+    await refuseInUse(location, occupied, signal);
   }
 }
 
@@ -63,11 +63,11 @@ function stateOf({ built, existing, contents }: Directory): string {
   return JSON.stringify([built, existing?.dev, existing?.ino, contents.toSorted()]);
 }
 
-function directoriesOf({ data, wal }: Place): readonly Directory[] {
+function directoriesOf({ data, wal }: TargetLocation): readonly Directory[] {
   return wal === undefined ? [data] : [data, wal];
 }
 
-async function refuseUsed({ target }: Place, directories: readonly Directory[], signal: AbortSignal | undefined): Promise<void> {
+async function refuseInUse({ target }: TargetLocation, directories: readonly Directory[], signal: AbortSignal | undefined): Promise<void> {
   if (directories.length === 0) return;
   const paths = directories.map(({ path }) => path);
   const timeout = AbortSignal.timeout(IN_USE_TIMEOUT_MS);
@@ -75,29 +75,29 @@ async function refuseUsed({ target }: Place, directories: readonly Directory[], 
   if (found !== undefined) throw refused(`${paths.join(' and ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
 }
 
-async function checkPlace(place: Place, { replace, owner, signal }: CheckOptions): Promise<void> {
-  const { data } = place;
-  const leftovers = await findLeftovers(place);
-  const directories = directoriesOf(place);
+async function checkLocation(location: TargetLocation, { replace, owner, signal }: CheckOptions): Promise<void> {
+  const { data } = location;
+  const leftovers = await findLeftovers(location);
+  const directories = directoriesOf(location);
   const isLeftover = (each: Directory): boolean => (each === data ? leftovers.data !== undefined : leftovers.blocked);
   // The restore automatically removes the leftovers of a killed restore.
   const occupied = directories.filter((each) => each.contents.length > 0 && !isLeftover(each));
   if (replace) for (const each of occupied) refuseForeign(each, each === data);
-  await refuseUsed(place, occupied, signal);
+  await refuseInUse(location, occupied, signal);
   if (!replace) for (const each of occupied) refuseOccupied(each, each === data);
   for (const each of directories) {
-    if ((await whyNotWrite(each.buildFolder)) !== undefined)
+    if ((await findWriteObstacle(each.buildDirectory)) !== undefined)
       throw refused(
-        `cannot create ${each.path}: the current user (${process.geteuid?.()}) has no write permission for ${each.buildFolder}`,
+        `cannot create ${each.path}: the current user (${process.geteuid?.()}) has no write permission for ${each.buildDirectory}`,
         'run the restore as root, or restore to a directory that you own and move the result',
       );
-    checkOwner(each.path, await ownerOf(each, owner));
+    checkOwner(each.path, await resolveOwner(each, owner));
   }
 }
 
 function refuseOccupied({ path, built, contents }: Directory, isData: boolean): void {
   throw refused(
-    `the ${isData ? 'data' : 'WAL'} directory ${path} is not empty: it contains ${some(contents)}`,
+    `the ${isData ? 'data' : 'WAL'} directory ${path} is not empty: it contains ${listFirstNames(contents)}`,
     contents.includes(BLOCKER)
       ? `another restore is building it, or was killed less than an hour ago on another host or in another container, or ${BLOCKER} refers to a different data directory`
       : built === 'inside'
@@ -110,17 +110,17 @@ function refuseOccupied({ path, built, contents }: Directory, isData: boolean): 
 function refuseForeign({ path, contents }: Directory, isData: boolean): void {
   if (contents.some((name) => (isData ? name === 'member' || isMovedAway(name) : name.endsWith('.wal')))) return;
   throw refused(
-    `${path} is not an etcd ${isData ? 'data' : 'WAL'} directory: it contains ${some(contents)}`,
+    `${path} is not an etcd ${isData ? 'data' : 'WAL'} directory: it contains ${listFirstNames(contents)}`,
     `${isData ? `a data directory contains ${join(path, 'member')}; ` : ''}if you do not need this directory, move it away manually`,
   );
 }
 
-function some(names: readonly string[]): string {
+function listFirstNames(names: readonly string[]): string {
   return names.slice(0, 3).join(', ') + (names.length > 3 ? ', ...' : '');
 }
 
-function refuseSharedDirectories(places: readonly Place[]): void {
-  const all = places.flatMap((place) => directoriesOf(place).map(({ path }) => ({ member: place.target.member, path })));
+function refuseSharedDirectories(locations: readonly TargetLocation[]): void {
+  const all = locations.flatMap((location) => directoriesOf(location).map(({ path }) => ({ member: location.target.member, path })));
   for (const [index, a] of all.entries())
     for (const b of all.slice(index + 1)) {
       if (a.member === b.member || !(isWithin(a.path, b.path) || isWithin(b.path, a.path))) continue;
@@ -131,34 +131,38 @@ function refuseSharedDirectories(places: readonly Place[]): void {
     }
 }
 
-interface Demand {
-  readonly folder: string;
+interface SpaceRequirement {
+  readonly directory: string;
   readonly bytes: number;
   readonly what: string;
 }
 
-function demandsOf({ data, wal, target }: Place, { neededBytes, plainFile }: CheckOptions, first: boolean): readonly Demand[] {
+function spaceRequirementsOf(
+  { data, wal, target }: TargetLocation,
+  { neededBytes, plainFile }: CheckOptions,
+  first: boolean,
+): readonly SpaceRequirement[] {
   return [
-    { folder: data.buildFolder, bytes: neededBytes + SMALL_FILES_BYTES, what: `the database of ${target.member}` },
-    { folder: wal?.buildFolder ?? data.buildFolder, bytes: WAL_FILE_BYTES, what: `the WAL of ${target.member}` },
+    { directory: data.buildDirectory, bytes: neededBytes + SMALL_FILES_BYTES, what: `the database of ${target.member}` },
+    { directory: wal?.buildDirectory ?? data.buildDirectory, bytes: WAL_FILE_BYTES, what: `the WAL of ${target.member}` },
     ...(first && plainFile === true
-      ? [{ folder: data.buildFolder, bytes: neededBytes, what: 'the plain snapshot file that etcdutl reads' }]
+      ? [{ directory: data.buildDirectory, bytes: neededBytes, what: 'the plain snapshot file that etcdutl reads' }]
       : []),
   ];
 }
 
-async function checkSpace(demands: readonly Demand[]): Promise<void> {
-  const byDevice = new Map<number, Demand[]>();
-  for (const demand of demands) {
-    const { dev } = await stat(demand.folder);
-    byDevice.set(dev, [...(byDevice.get(dev) ?? []), demand]);
+async function checkSpace(requirements: readonly SpaceRequirement[]): Promise<void> {
+  const byDevice = new Map<number, SpaceRequirement[]>();
+  for (const requirement of requirements) {
+    const { dev } = await stat(requirement.directory);
+    byDevice.set(dev, [...(byDevice.get(dev) ?? []), requirement]);
   }
   for (const group of byDevice.values()) {
-    const folder = group[0]!.folder;
-    const free = await roomIn(folder);
+    const directory = group[0]!.directory;
+    const free = await readFreeBytes(directory);
     const needed = group.reduce((sum, { bytes }) => sum + bytes, 0);
     if (free === undefined || needed <= free) continue;
-    throw new WardenError('disk-full', `not enough disk space in ${folder}: ${free} bytes are free, ${needed} are needed`, {
+    throw new WardenError('disk-full', `not enough disk space in ${directory}: ${free} bytes are free, ${needed} are needed`, {
       hint: `${group.map(({ what, bytes }) => `${bytes} for ${what}`).join(', ')}; free up ${needed - free} bytes, or restore to another disk`,
     });
   }

@@ -2,7 +2,7 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { syncFolder } from '../../store/local/folders.ts';
+import { syncDirectory } from '../../store/local/folders.ts';
 import { makePrivate } from '../../store/local/share.ts';
 
 /**
@@ -25,10 +25,10 @@ export async function writeNew(path: string, bytes: Uint8Array, length = bytes.l
   }
 }
 
-export async function syncTree(folder: string): Promise<void> {
+export async function syncTree(directory: string): Promise<void> {
   try {
-    for (const entry of await readdir(folder, { withFileTypes: true })) {
-      const path = join(folder, entry.name);
+    for (const entry of await readdir(directory, { withFileTypes: true })) {
+      const path = join(directory, entry.name);
       if (entry.isDirectory()) await syncTree(path);
       else {
         const handle = await open(path, 'r');
@@ -39,8 +39,8 @@ export async function syncTree(folder: string): Promise<void> {
         }
       }
     }
-    await syncFolder(folder);
+    await syncDirectory(directory);
   } catch (error) {
-    throw await diskError(error, 'sync', folder, 0);
+    throw await diskError(error, 'sync', directory, 0);
   }
 }

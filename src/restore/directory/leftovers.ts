@@ -5,9 +5,9 @@
  */
 import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncFolder } from '../../store/local/folders.ts';
-import { isLeftBehind } from '../../store/temporary.ts';
-import { BLOCKER, stagingName, type Directory, type Place } from './place.ts';
+import { syncDirectory } from '../../store/local/folders.ts';
+import { isAbandoned } from '../../store/temporary.ts';
+import { BLOCKER, stagingName, type Directory, type TargetLocation } from './place.ts';
 
 /** The content of the file that prevents etcd from starting on an unfinished pair. */
 export interface Blocker {
@@ -28,36 +28,36 @@ export interface Leftovers {
 /** A process on another host or in another container is considered dead once it has not written for this long. */
 const ABANDONED_AFTER_MS = 3_600_000;
 
-export async function findLeftovers({ data, wal }: Place): Promise<Leftovers> {
-  const staging = [...(await stagingOf(data)), ...(wal === undefined ? [] : await stagingOf(wal))];
+export async function findLeftovers({ data, wal }: TargetLocation): Promise<Leftovers> {
+  const staging = [...(await findAbandonedStaging(data)), ...(wal === undefined ? [] : await findAbandonedStaging(wal))];
   const blocker = wal === undefined ? undefined : await readBlocker(wal);
   if (blocker === undefined) return { staging, data: undefined, blocked: false };
   const { path, dev, ino } = blocker.data;
   const found = await lstat(path, { bigint: true }).catch(() => undefined);
   if (found === undefined || `${found.dev}:${found.ino}` !== `${dev}:${ino}`) return { staging, data: undefined, blocked: true };
   // Other users may be able to write the blocker, so its path is removed only if it is the data directory of this restore.
-  const ours = (path === data.path || path === join(data.path, 'member')) && !(await hasLog(path));
+  const ours = (path === data.path || path === join(data.path, 'member')) && !(await hasWal(path));
   return { staging, data: ours ? path : undefined, blocked: ours };
 }
 
 /** An etcd that was started without the WAL directory has created its own WAL here. The data is then in use, and not a leftover. */
-async function hasLog(path: string): Promise<boolean> {
+async function hasWal(path: string): Promise<boolean> {
   const found = await Promise.all([join(path, 'wal'), join(path, 'member', 'wal')].map((log) => lstat(log).catch(() => undefined)));
   return found.some((each) => each !== undefined);
 }
 
-export async function removeLeftovers({ data, wal }: Place, leftovers: Leftovers): Promise<void> {
+export async function removeLeftovers({ data, wal }: TargetLocation, leftovers: Leftovers): Promise<void> {
   for (const path of leftovers.staging) await removeTree(path);
   if (leftovers.data !== undefined) {
     await removeTree(leftovers.data);
-    await syncFolder(data.buildFolder);
+    await syncDirectory(data.buildDirectory);
   }
   if (!leftovers.blocked || wal === undefined) return;
   // The blocker is removed last: without it, etcd would start on half of the pair.
   await rm(join(wal.path, BLOCKER), { force: true });
   // The directory is not empty if it still contains an old WAL.
   if (wal.built === 'beside') await rmdir(wal.path).catch(() => undefined);
-  await syncFolder(wal.buildFolder);
+  await syncDirectory(wal.buildDirectory);
 }
 
 /** Retries, because a killed etcdutl may still write for a moment. */
@@ -65,13 +65,14 @@ export async function removeTree(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
 }
 
-async function stagingOf({ path, buildFolder }: Directory): Promise<readonly string[]> {
+async function findAbandonedStaging({ path, buildDirectory }: Directory): Promise<readonly string[]> {
   const prefix = stagingName(path, '');
-  const names = await readdir(buildFolder).catch(() => []); // without permission to list the directory, no restore can have staged there
+  const names = await readdir(buildDirectory).catch(() => []); // without permission to list the directory, no restore can have staged there
   const found: string[] = [];
   for (const name of names.filter((each) => each.startsWith(prefix))) {
-    const staging = join(buildFolder, name);
-    if (isLeftBehind(name.slice(prefix.length), Date.now() - (await newestMs(staging)), ABANDONED_AFTER_MS) === true) found.push(staging);
+    const staging = join(buildDirectory, name);
+    if (isAbandoned(name.slice(prefix.length), Date.now() - (await readNewestMtimeMs(staging)), ABANDONED_AFTER_MS) === true)
+      found.push(staging);
   }
   return found;
 }
@@ -83,14 +84,14 @@ async function readBlocker({ path, existing, contents }: Directory): Promise<Blo
     const file = join(path, BLOCKER);
     const blocker = JSON.parse(await readFile(file, 'utf8')) as Blocker;
     const { mtimeMs } = await stat(file);
-    return isLeftBehind(blocker.writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true ? blocker : undefined;
+    return isAbandoned(blocker.writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true ? blocker : undefined;
   } catch {
     return undefined; // no file, or not one of ours: the check then reports that the directory is not empty
   }
 }
 
-async function newestMs(folder: string): Promise<number> {
-  const names = await readdir(folder, { recursive: true }).catch(() => []);
-  const stats = await Promise.all(['', ...names].map((name) => stat(join(folder, name)).catch(() => undefined)));
+async function readNewestMtimeMs(directory: string): Promise<number> {
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
+  const stats = await Promise.all(['', ...names].map((name) => stat(join(directory, name)).catch(() => undefined)));
   return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
 }

@@ -2,21 +2,21 @@
 import { execFile } from 'node:child_process';
 import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { isRoot, mayGiveTo, ourselves, type Owner } from '../../local-data/owner.ts';
+import { isRoot, mayChownTo, currentOwner, type Owner } from '../../local-data/owner.ts';
 import { refused, usageError } from '../errors.ts';
 import type { Directory } from './place.ts';
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
 const LOOKUP_TIMEOUT_MS = 5_000;
-const LARGEST_ID = 2 ** 32 - 2;
+const MAX_ID = 2 ** 32 - 2;
 
 /** @param text `USER` or `USER:GROUP`, names or numbers, as chown accepts them */
 export async function parseOwner(text: string, signal: AbortSignal): Promise<Owner> {
   const [user = '', group = ''] = text.split(':');
-  const uid = await idOf(user, ['id', '-u', '--', user], signal);
+  const uid = await lookUpId(user, ['id', '-u', '--', user], signal);
   // Omit `--`, which Alpine's getent treats as a name.
-  if (group !== '') return { uid, gid: await idOf(group, ['getent', 'group', group], signal) };
-  const gid = await idOf('', ['id', '-g', '--', user], signal).catch((error: unknown) => {
+  if (group !== '') return { uid, gid: await lookUpId(group, ['getent', 'group', group], signal) };
+  const gid = await lookUpId('', ['id', '-g', '--', user], signal).catch((error: unknown) => {
     // A numeric user may be unknown on this host. Containers use the same number for the group.
     if (/^\d+$/.test(user)) return uid;
     throw error;
@@ -24,16 +24,16 @@ export async function parseOwner(text: string, signal: AbortSignal): Promise<Own
   return { uid, gid };
 }
 
-async function idOf(name: string, [program, ...args]: readonly [string, ...string[]], signal: AbortSignal): Promise<number> {
-  if (/^\d{1,10}$/.test(name) && Number(name) <= LARGEST_ID) return Number(name);
+async function lookUpId(name: string, [binary, ...args]: readonly [string, ...string[]], signal: AbortSignal): Promise<number> {
+  if (/^\d{1,10}$/.test(name) && Number(name) <= MAX_ID) return Number(name);
   try {
-    const { stdout } = await promisify(execFile)(program, args, { timeout: LOOKUP_TIMEOUT_MS, signal });
+    const { stdout } = await promisify(execFile)(binary, args, { timeout: LOOKUP_TIMEOUT_MS, signal });
     const found = /^(?:[^:\n]*:[^:\n]*:)?(\d+)/.exec(stdout)?.[1];
     if (found !== undefined) return Number(found);
   } catch {
     signal.throwIfAborted();
   }
-  const kind = program === 'getent' ? 'group' : 'user';
+  const kind = binary === 'getent' ? 'group' : 'user';
   throw usageError(`--owner: this host has no ${kind} ${JSON.stringify(args.at(-1))}`, 'give USER, USER:GROUP, or their numbers');
 }
 
@@ -41,14 +41,14 @@ async function idOf(name: string, [program, ...args]: readonly [string, ...strin
  * A new directory gets the owner of the directory that it replaces. If there is none, root uses the owner of the parent
  * directory. Other users keep ownership themselves, because a parent such as /tmp belongs to root.
  */
-export async function ownerOf({ model, buildFolder }: Directory, wanted: Owner | undefined): Promise<Owner> {
+export async function resolveOwner({ template, buildDirectory }: Directory, wanted: Owner | undefined): Promise<Owner> {
   if (wanted !== undefined) return wanted;
-  const like = model?.stats ?? (isRoot() ? await stat(buildFolder) : undefined);
-  return like === undefined ? ourselves() : { uid: like.uid, gid: like.gid };
+  const like = template?.stats ?? (isRoot() ? await stat(buildDirectory) : undefined);
+  return like === undefined ? currentOwner() : { uid: like.uid, gid: like.gid };
 }
 
 export function checkOwner(path: string, owner: Owner): void {
-  if (mayGiveTo(owner)) return;
+  if (mayChownTo(owner)) return;
   const { uid, gid } = owner;
   throw refused(
     `${path} must belong to user ${uid} and group ${gid}, but the current user (${process.getuid?.()}) is not permitted to change file ownership`,

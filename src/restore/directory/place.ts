@@ -6,7 +6,7 @@ import type { Stats } from 'node:fs';
 import { lstat, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { asError } from '../../errors.ts';
-import { whyNotWrite } from '../../local-data/files.ts';
+import { findWriteObstacle } from '../../local-data/files.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
 import { isWithin, mountIn, readMounts, type Mount } from '../../local-data/mounts.ts';
 import { command } from '../../quote.ts';
@@ -18,18 +18,18 @@ export interface Directory {
   readonly path: string;
   readonly built: 'beside' | 'inside';
   /** The parent directory for staging, which is on the same file system. */
-  readonly buildFolder: string;
+  readonly buildDirectory: string;
   readonly existing: Stats | undefined;
   /**
    * The directory whose owner, mode and SELinux label the new directory gets. After an interruption, it may already
    * have been moved away.
    */
-  readonly model: { readonly path: string; readonly stats: Stats } | undefined;
+  readonly template: { readonly path: string; readonly stats: Stats } | undefined;
   /** The entries that etcd or a user created in the directory. */
   readonly contents: readonly string[];
 }
 
-export interface Place {
+export interface TargetLocation {
   readonly target: BuildTarget;
   readonly data: Directory;
   /** Undefined if the WAL is in the data directory and is renamed together with the data. */
@@ -40,9 +40,9 @@ export interface Place {
   readonly recordPath: string;
 }
 
-export const RECORD = '.restore.json';
+export const RECORD_SUFFIX = '.restore.json';
 /** The suffix of a directory that was moved away. A timestamp follows it. */
-export const KEPT = '.before-restore-';
+export const KEPT_SUFFIX = '.before-restore-';
 /** Keeps etcd from starting on an incomplete WAL directory, see publish.ts. */
 export const BLOCKER = 'unfinished-restore.wal';
 
@@ -56,7 +56,7 @@ export function stagingName(path: string, writer: string): string {
   return `.${basename(path).slice(0, 100)}.restore-${writer}`;
 }
 
-export async function findPlace(target: BuildTarget): Promise<Place> {
+export async function resolveLocation(target: BuildTarget): Promise<TargetLocation> {
   const mounts = await readMounts();
   const dataPath = await resolveDirectory(target.dataDir, 'data directory');
   const walPath = target.walDir === undefined ? undefined : await resolveWal(target.walDir, target.dataDir, dataPath);
@@ -73,13 +73,13 @@ export async function findPlace(target: BuildTarget): Promise<Place> {
     );
   const renamed = data.built === 'beside' ? dataPath : join(dataPath, 'member');
   const together = walPath === undefined || isWithin(walPath, renamed);
-  const recordFolder = (await whyNotWrite(dirname(dataPath))) === undefined ? dirname(dataPath) : dataPath;
+  const recordDirectory = (await findWriteObstacle(dirname(dataPath))) === undefined ? dirname(dataPath) : dataPath;
   return {
     target,
     data,
     wal: together ? undefined : await findDirectory(walPath, 'WAL directory', mounts, undefined),
     walInside: walPath === undefined ? join('member', 'wal') : relative(dataPath, walPath),
-    recordPath: join(recordFolder, `${basename(dataPath)}${RECORD}`),
+    recordPath: join(recordDirectory, `${basename(dataPath)}${RECORD_SUFFIX}`),
   };
 }
 
@@ -94,21 +94,21 @@ async function findDirectory(path: string, kind: Kind, mounts: readonly Mount[],
   return {
     path,
     built: inside ? 'inside' : 'beside',
-    buildFolder: inside ? path : dirname(path),
+    buildDirectory: inside ? path : dirname(path),
     existing,
-    model: existing === undefined ? await movedAwayFrom(path) : { path, stats: existing },
+    template: existing === undefined ? await findMovedDirectory(path) : { path, stats: existing },
     contents: inside || kind === 'WAL directory' ? names.filter((name) => isContent(name, path, walPath)) : names,
   };
 }
 
 /** @returns the directory that was most recently at this path, if a restore or a member replacement moved it away */
-async function movedAwayFrom(path: string): Promise<Directory['model']> {
-  const folder = dirname(path);
-  const names = (await readdir(folder).catch(() => [])).filter((name) => name.startsWith(`${basename(path)}.`) && isMovedAway(name));
+async function findMovedDirectory(path: string): Promise<Directory['template']> {
+  const directory = dirname(path);
+  const names = (await readdir(directory).catch(() => [])).filter((name) => name.startsWith(`${basename(path)}.`) && isMovedAway(name));
   const found = await Promise.all(
     names.map(async (name) => {
-      const stats = await lstat(join(folder, name)).catch(() => undefined);
-      return stats?.isDirectory() === true ? [{ path: join(folder, name), stats }] : [];
+      const stats = await lstat(join(directory, name)).catch(() => undefined);
+      return stats?.isDirectory() === true ? [{ path: join(directory, name), stats }] : [];
     }),
   );
   // The rename updated the ctime.
@@ -117,7 +117,13 @@ async function movedAwayFrom(path: string): Promise<Directory['model']> {
 
 /** Ignores the leftovers of earlier restores and replacements, `lost+found` of ext file systems, and the separate WAL directory. */
 function isContent(name: string, path: string, walPath: string | undefined): boolean {
-  if (name === 'lost+found' || STAGING.test(name) || name.includes(KEPT) || isMovedAway(name) || name === `${basename(path)}${RECORD}`)
+  if (
+    name === 'lost+found' ||
+    STAGING.test(name) ||
+    name.includes(KEPT_SUFFIX) ||
+    isMovedAway(name) ||
+    name === `${basename(path)}${RECORD_SUFFIX}`
+  )
     return false;
   return walPath === undefined || !isWithin(walPath, join(path, name));
 }

@@ -17,15 +17,15 @@ import { lstat, mkdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { crashPoint } from '../../crash-points.ts';
-import { giveTo, type Owner } from '../../local-data/owner.ts';
+import { changeOwner, type Owner } from '../../local-data/owner.ts';
 import { Renames } from '../../local-data/renames.ts';
-import { syncFolder } from '../../store/local/folders.ts';
-import { labelLike } from '../../store/local/label.ts';
+import { syncDirectory } from '../../store/local/folders.ts';
+import { copySelinuxLabel } from '../../store/local/label.ts';
 import { temporaryName } from '../../store/temporary.ts';
 import { writeNew } from './durable.ts';
 import type { Blocker } from './leftovers.ts';
-import { ownerOf } from './owner.ts';
-import { BLOCKER, BUILDING, KEPT, RECORD, stagingName, type Directory, type Place } from './place.ts';
+import { resolveOwner } from './owner.ts';
+import { BLOCKER, BUILDING, KEPT_SUFFIX, RECORD_SUFFIX, stagingName, type Directory, type TargetLocation } from './place.ts';
 import type { Staging } from './staging.ts';
 import { WAL_FILE_NAME } from './wal.ts';
 
@@ -44,54 +44,58 @@ export interface Published {
 }
 
 /** The subdirectory of the staging directory that becomes the WAL directory if there is none yet. */
-const WAL_FOLDER = 'wal';
+const WAL_DIRECTORY = 'wal';
 
 /** Sets owner, mode and SELinux label, and writes the blocker. The caller must sync afterwards. */
 export async function finishStaging(staging: Staging, owner: Owner | undefined, signal: AbortSignal): Promise<void> {
-  const { place, data, wal, folder } = staging;
-  const dataOwner = await ownerOf(place.data, owner);
-  if (wal !== undefined && place.wal !== undefined) {
+  const { location, data, wal, directory } = staging;
+  const dataOwner = await resolveOwner(location.data, owner);
+  if (wal !== undefined && location.wal !== undefined) {
     const { from, to } = dataRename(staging);
     const { dev, ino } = await stat(from, { bigint: true });
     const blocker: Blocker = { writer: staging.writer, data: { path: to, dev: String(dev), ino: String(ino) } };
-    const inner = join(wal.folder, WAL_FOLDER);
+    const inner = join(wal.directory, WAL_DIRECTORY);
     await mkdir(inner, { mode: 0o700 });
     await writeNew(join(inner, BLOCKER), Buffer.from(`${JSON.stringify(blocker)}\n`));
-    await giveTo(wal.folder, await ownerOf(place.wal, owner), undefined);
-    await copyLabel(place.wal, wal.folder, signal);
+    await changeOwner(wal.directory, await resolveOwner(location.wal, owner), undefined);
+    await copyLabel(location.wal, wal.directory, signal);
   }
   // The staging directory itself keeps its owner until it is removed.
-  await giveTo(data, dataOwner, place.data.built === 'beside' ? place.data.model?.stats : undefined);
-  await copyLabel(place.data, folder, signal);
+  await changeOwner(data, dataOwner, location.data.built === 'beside' ? location.data.template?.stats : undefined);
+  await copyLabel(location.data, directory, signal);
 }
 
 /** With a different SELinux label, etcd could not open the files. A new directory needs no change: it inherits the label of its parent. */
-async function copyLabel({ model }: Directory, to: string, signal: AbortSignal): Promise<void> {
-  if (model !== undefined) await labelLike(model.path, to, { signal, hint: LABEL_HINT });
+async function copyLabel({ template }: Directory, to: string, signal: AbortSignal): Promise<void> {
+  if (template !== undefined) await copySelinuxLabel(template.path, to, { signal, hint: LABEL_HINT });
 }
 
 /** @param record the encoded restore record */
 export async function publish(staging: Staging, record: Buffer, time: Date): Promise<Published> {
-  const { place, wal } = staging;
+  const { location, wal } = staging;
   const renames = new Renames(BUILDING);
   // The timestamp is sortable and has no colons, as in backup IDs.
-  const suffix = `${KEPT}${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
+  const suffix = `${KEPT_SUFFIX}${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
   const { from, to } = dataRename(staging);
   try {
-    await putRecord(place, record, suffix, renames);
+    await putRecord(location, record, suffix, renames);
     crashPoint('restore-recorded');
-    if (place.wal !== undefined && wal !== undefined) {
-      await putBlocker(place.wal, join(wal.folder, WAL_FOLDER), renames);
+    if (location.wal !== undefined && wal !== undefined) {
+      await putBlocker(location.wal, join(wal.directory, WAL_DIRECTORY), renames);
       crashPoint('restore-wal-blocked');
-      await setLogAside(place.wal, suffix, renames);
+      await setWalAside(location.wal, suffix, renames);
       crashPoint('restore-old-wal-aside');
     }
-    if (place.data.contents.length > 0) renames.kept.push(await renames.setAside(to, `${to}${suffix}`));
+    if (location.data.contents.length > 0) renames.kept.push(await renames.setAside(to, `${to}${suffix}`));
     crashPoint('restore-old-data-aside');
-    await renames.put(from, to, place.data.built === 'beside' && place.data.contents.length === 0 ? place.data.existing : undefined);
+    await renames.put(
+      from,
+      to,
+      location.data.built === 'beside' && location.data.contents.length === 0 ? location.data.existing : undefined,
+    );
     crashPoint('restore-data-put');
-    if (place.wal !== undefined && wal !== undefined) {
-      await renames.put(wal.file, join(place.wal.path, WAL_FILE_NAME));
+    if (location.wal !== undefined && wal !== undefined) {
+      await renames.put(wal.file, join(location.wal.path, WAL_FILE_NAME));
       crashPoint('restore-wal-put');
     }
   } catch (error) {
@@ -100,30 +104,30 @@ export async function publish(staging: Staging, record: Buffer, time: Date): Pro
   return {
     kept: renames.kept,
     finish: async () => {
-      if (place.wal === undefined) return;
-      await rm(join(place.wal.path, BLOCKER), { force: true });
-      await syncFolder(place.wal.path);
+      if (location.wal === undefined) return;
+      await rm(join(location.wal.path, BLOCKER), { force: true });
+      await syncDirectory(location.wal.path);
     },
     undo: (cause) => renames.undo(cause),
   };
 }
 
-function dataRename({ place, data }: Staging): { readonly from: string; readonly to: string } {
-  if (place.data.built === 'beside') return { from: data, to: place.data.path };
-  return { from: join(data, 'member'), to: join(place.data.path, 'member') };
+function dataRename({ location, data }: Staging): { readonly from: string; readonly to: string } {
+  if (location.data.built === 'beside') return { from: data, to: location.data.path };
+  return { from: join(data, 'member'), to: join(location.data.path, 'member') };
 }
 
 /** Runs before the data is moved, so that every restored directory has a record. */
-async function putRecord({ recordPath, data, target }: Place, record: Buffer, suffix: string, renames: Renames): Promise<void> {
+async function putRecord({ recordPath, data, target }: TargetLocation, record: Buffer, suffix: string, renames: Renames): Promise<void> {
   // The record of a directory that no longer exists is overwritten.
   const old = data.contents.length > 0 ? await lstat(recordPath).catch(() => undefined) : undefined;
-  if (old !== undefined) await renames.setAside(recordPath, `${recordPath.slice(0, -RECORD.length)}${suffix}${RECORD}`);
+  if (old !== undefined) await renames.setAside(recordPath, `${recordPath.slice(0, -RECORD_SUFFIX.length)}${suffix}${RECORD_SUFFIX}`);
   const temporary = join(dirname(recordPath), stagingName(data.path, temporaryName()));
   try {
     await writeNew(temporary, record);
     await rename(temporary, recordPath);
     renames.onUndo(() => rm(recordPath, { force: true }));
-    await syncFolder(dirname(recordPath));
+    await syncDirectory(dirname(recordPath));
   } catch (error) {
     await rm(temporary, { force: true });
     throw await diskError(error, `record the restore of ${target.member} in`, recordPath, record.length);
@@ -138,7 +142,7 @@ async function putBlocker(wal: Directory, staged: string, renames: Renames): Pro
 }
 
 /** Moves only the files: the WAL directory stays, with the blocker in it. */
-async function setLogAside({ path, built, contents }: Directory, suffix: string, renames: Renames): Promise<void> {
+async function setWalAside({ path, built, contents }: Directory, suffix: string, renames: Renames): Promise<void> {
   const old = contents.filter((name) => name !== BLOCKER);
   if (old.length === 0) return;
   const logs = old.filter((name) => name.endsWith('.wal')).toSorted();

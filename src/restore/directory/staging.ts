@@ -7,63 +7,63 @@ import { temporaryName } from '../../store/temporary.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { syncTree, writeNew } from './durable.ts';
 import { removeTree } from './leftovers.ts';
-import { stagingName, type Place } from './place.ts';
+import { stagingName, type TargetLocation } from './place.ts';
 import { encodeSnap, snapFileName } from './snap.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from './wal.ts';
 
 export interface Staging {
-  readonly place: Place;
+  readonly location: TargetLocation;
   /** The `temporaryName()` that identifies this process. */
   readonly writer: string;
   /** The staging directory, next to the data directory or inside it. */
-  readonly folder: string;
+  readonly directory: string;
   readonly data: string;
   readonly database: string;
   /** Undefined if the WAL is in the data directory. */
-  readonly wal: { readonly folder: string; readonly file: string } | undefined;
+  readonly wal: { readonly directory: string; readonly file: string } | undefined;
 }
 
 /** Without the suffix `.wal`, etcd does not find the file. */
 const STAGED_WAL = 'wal-to-be';
 
-export async function openStaging(place: Place): Promise<Staging> {
+export async function openStaging(location: TargetLocation): Promise<Staging> {
   const writer = temporaryName();
-  const folder = join(place.data.buildFolder, stagingName(place.data.path, writer));
-  const walFolder = place.wal === undefined ? undefined : join(place.wal.buildFolder, stagingName(place.wal.path, writer));
-  const data = join(folder, 'data');
+  const directory = join(location.data.buildDirectory, stagingName(location.data.path, writer));
+  const walDirectory = location.wal === undefined ? undefined : join(location.wal.buildDirectory, stagingName(location.wal.path, writer));
+  const data = join(directory, 'data');
   try {
-    await mkdir(folder, { mode: 0o700 });
-    if (walFolder !== undefined) await mkdir(walFolder, { mode: 0o700 });
+    await mkdir(directory, { mode: 0o700 });
+    if (walDirectory !== undefined) await mkdir(walDirectory, { mode: 0o700 });
     await mkdir(join(data, 'member', 'snap'), { recursive: true, mode: 0o700 });
   } catch (error) {
-    await removeTree(folder);
-    throw await diskError(error, 'create', folder, 0);
+    await removeTree(directory);
+    throw await diskError(error, 'create', directory, 0);
   }
   crashPoint('restore-staged');
   return {
-    place,
+    location,
     writer,
-    folder,
+    directory,
     data,
     database: join(data, 'member', 'snap', 'db'),
-    wal: walFolder === undefined ? undefined : { folder: walFolder, file: join(walFolder, STAGED_WAL) },
+    wal: walDirectory === undefined ? undefined : { directory: walDirectory, file: join(walDirectory, STAGED_WAL) },
   };
 }
 
-export async function removeStaging({ folder, wal }: Staging): Promise<void> {
-  await removeTree(folder);
-  if (wal !== undefined) await removeTree(wal.folder);
+export async function removeStaging({ directory, wal }: Staging): Promise<void> {
+  await removeTree(directory);
+  if (wal !== undefined) await removeTree(wal.directory);
 }
 
-export async function writeLogs({ place, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor): Promise<void> {
-  const member = cluster.members.find(({ name }) => name === place.target.member)!; // build.ts has checked the names
-  const walFile = wal?.file ?? join(data, place.walInside, WAL_FILE_NAME);
+export async function writeLogs({ location, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor): Promise<void> {
+  const member = cluster.members.find(({ name }) => name === location.target.member)!; // build.ts has checked the names
+  const walFile = wal?.file ?? join(data, location.walInside, WAL_FILE_NAME);
   await mkdir(dirname(walFile), { recursive: true, mode: 0o700 });
   await writeNew(walFile, encodeWal(member, cluster, minor), WAL_FILE_BYTES);
   await writeNew(join(data, 'member', 'snap', snapFileName(cluster)), encodeSnap(cluster, minor));
 }
 
-export async function syncStaging({ folder, wal }: Staging): Promise<void> {
-  await syncTree(folder);
-  if (wal !== undefined) await syncTree(wal.folder);
+export async function syncStaging({ directory, wal }: Staging): Promise<void> {
+  await syncTree(directory);
+  if (wal !== undefined) await syncTree(wal.directory);
 }

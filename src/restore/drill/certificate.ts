@@ -19,7 +19,7 @@ const ECDSA_WITH_SHA256 = tlv(SEQUENCE, oid('1.2.840.10045.4.3.2'));
 const LOOPBACK = Buffer.from([127, 0, 0, 1]);
 const DAY_MS = 86_400_000;
 
-export function drillCertificate(now: Date): DrillCertificate {
+export function createDrillCertificate(now: Date): DrillCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const name = tlv(SEQUENCE, tlv(SET, tlv(SEQUENCE, oid('2.5.4.3'), tlv(0x0c, Buffer.from('root')))));
   const serial = randomBytes(16);

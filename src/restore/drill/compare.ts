@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
 import { DELETE } from '../../etcd/codecs.ts';
-import { CoordinationClient } from '../../etcd/coordination-client.ts';
+import { FailoverClient } from '../../etcd/coordination-client.ts';
 import { RANGE_PAGE } from '../../etcd/range-page.ts';
 import { readKey, writeKey } from '../../etcd/single-key.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -15,24 +15,24 @@ import { checkRestored } from '../check/check.ts';
 import type { RestoreContext } from '../types.ts';
 
 /** These timeouts are generous, because the scratch etcd runs at the lowest priority. The drill timeout cancels slow calls. */
-const READY_MS = 10 * 60_000;
-const HASH_MS = 60 * 60_000;
+const READY_TIMEOUT_MS = 10 * 60_000;
+const HASH_TIMEOUT_MS = 60 * 60_000;
 /** A value is at most 1.5 MiB, unless etcd is configured differently. */
-const MAX_REPLY = 256 * 2 ** 20;
+const MAX_REPLY_BYTES = 256 * 2 ** 20;
 /** etcd interprets this as "from the first key" and "to the last key". */
 const NUL = Buffer.alloc(1);
 
 export class Comparison {
   readonly #access: ClusterAccess;
   readonly #record: RestoreRecord;
-  readonly #keys: CoordinationClient;
+  readonly #keys: FailoverClient;
   readonly #context: Pick<RestoreContext, 'signal' | 'progress'>;
 
   constructor(access: ClusterAccess, record: RestoreRecord, context: Pick<RestoreContext, 'signal' | 'progress'>) {
     this.#access = access;
     this.#record = record;
     this.#context = context;
-    this.#keys = new CoordinationClient(access, { maxReplyBytes: MAX_REPLY });
+    this.#keys = new FailoverClient(access, { maxReplyBytes: MAX_REPLY_BYTES });
   }
 
   close(): void {
@@ -46,10 +46,16 @@ export class Comparison {
    */
   async record(): Promise<string> {
     const { signal, progress } = this.#context;
-    const limits = { timeoutMs: READY_MS, hashTimeoutMs: HASH_MS };
-    const { outcome, reasons, members } = await checkRestored({ record: this.#record, access: this.#access, signal, progress, ...limits });
+    const timeouts = { timeoutMs: READY_TIMEOUT_MS, hashTimeoutMs: HASH_TIMEOUT_MS };
+    const { outcome, reasons, members } = await checkRestored({
+      record: this.#record,
+      access: this.#access,
+      signal,
+      progress,
+      ...timeouts,
+    });
     const why = reasons.join('; ');
-    if (outcome === 'differs') throw differs(why);
+    if (outcome === 'differs') throw mismatchError(why);
     if (outcome === 'waiting') throw new WardenError('timeout', `the scratch etcd did not respond in time: ${why}`);
     if (outcome !== 'restored')
       throw new WardenError('unproved', `cannot compare the data in the scratch etcd: ${why}`, {
@@ -65,7 +71,8 @@ export class Comparison {
       call(RANGE_PAGE, { key: NUL, rangeEnd: NUL, countOnly: true, revision: BigInt(revision) }),
     );
     const count = Number(reply.count);
-    if (count !== keyCount) throw differs(`etcd counts ${count} keys at revision ${revision}, but the restore record has ${keyCount}`);
+    if (count !== keyCount)
+      throw mismatchError(`etcd counts ${count} keys at revision ${revision}, but the restore record has ${keyCount}`);
     return count;
   }
 
@@ -82,14 +89,14 @@ export class Comparison {
       if (raisedFrom !== undefined || at < BigInt(compactRevision)) return false;
       found = await this.#get(expected.key, at);
     }
-    if (found === undefined) throw differs(`etcd is missing the change at revision ${at}`);
+    if (found === undefined) throw mismatchError(`etcd is missing the change at revision ${at}`);
     const same =
       found.modRevision === at &&
       found.createRevision === expected.createRevision &&
       found.version === expected.version &&
       found.lease === expected.lease &&
       found.value.equals(expected.value);
-    if (!same) throw differs(`etcd and the backup have different data for the key that was changed at revision ${at}`);
+    if (!same) throw mismatchError(`etcd and the backup have different data for the key that was changed at revision ${at}`);
     return true;
   }
 
@@ -100,9 +107,9 @@ export class Comparison {
     await this.#keys.run('writing a key', this.#context.signal, (attempt) => writeKey(attempt, name, name));
     const found = await this.#get(key);
     if (found === undefined || !found.value.equals(key) || found.modRevision <= BigInt(this.#record.revision))
-      throw differs('etcd accepted a new key, but does not return it');
+      throw mismatchError('etcd accepted a new key, but does not return it');
     await this.#keys.run('deleting a key', this.#context.signal, ({ call }) => call(DELETE, { key }));
-    if ((await this.#get(key)) !== undefined) throw differs('etcd still returns a key after it was deleted');
+    if ((await this.#get(key)) !== undefined) throw mismatchError('etcd still returns a key after it was deleted');
   }
 
   #get(key: Buffer, revision?: bigint): Promise<KeyValue | undefined> {
@@ -110,8 +117,8 @@ export class Comparison {
   }
 }
 
-export function differs(sentence: string): WardenError {
-  return new WardenError('verification-failed', `the restored data differs from the backup: ${sentence}`, {
+export function mismatchError(detail: string): WardenError {
+  return new WardenError('verification-failed', `the restored data differs from the backup: ${detail}`, {
     hint: 'restore from a different backup, and keep this one to investigate the cause',
   });
 }

@@ -6,7 +6,7 @@
  * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
  * not run: this implies nothing about the backup, and the drill counts as not done.
  */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { openObject } from '../../archive/open.ts';
 import { writeCheck } from '../../catalog/facts.ts';
 import { findBackup } from '../../catalog/find.ts';
@@ -19,26 +19,26 @@ import { formatDuration } from '../../config/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorCode } from '../../errors.ts';
 import { dataKey } from '../../format/keys.ts';
-import type { DrillFigures } from '../../format/types.ts';
-import { needsInWords } from '../../kubernetes/encryption/words.ts';
-import { dataDirBeside } from '../../platform/shared-device.ts';
+import type { DrillStats } from '../../format/types.ts';
+import { describeNeeds } from '../../kubernetes/encryption/words.ts';
+import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { areTrusted, type ReadSegmentOptions } from '../../changes/read.ts';
 import { readStoredChanges } from '../../changes/stored.ts';
-import type { MomentInputs } from '../changes/database.ts';
-import type { Moment } from '../changes/types.ts';
-import { randomMoment } from '../changes/random.ts';
-import { sourceOfMoment } from '../changes/source.ts';
+import type { RecoveryPointInputs } from '../changes/database.ts';
+import type { RecoveryPoint } from '../changes/types.ts';
+import { randomRecoveryPoint } from '../changes/random.ts';
+import { sourceOfRecoveryPoint } from '../changes/source.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { refused, usageError } from '../errors.ts';
-import { findEtcd, type EtcdProgram } from '../programs.ts';
+import { findEtcd, type EtcdBinary } from '../programs.ts';
 import { sourceOfBackup } from '../source.ts';
 import type { EtcdMinor } from '../types.ts';
 import { chooseMinor } from '../versions.ts';
 import { sweepDrills } from './folder.ts';
-import { rehearse, type RehearsalRequest } from './rehearse.ts';
+import { restoreAndVerify, type ScratchRestoreRequest } from './rehearse.ts';
 
 export interface DrillRequest {
   readonly cluster: string;
@@ -49,7 +49,7 @@ export interface DrillRequest {
 }
 
 /** The result for one store. */
-export interface DrillLine extends Partial<DrillFigures> {
+export interface DrillResult extends Partial<DrillStats> {
   readonly store: string;
   /** Undefined if the store holds no backup that can be restored. */
   readonly id?: string;
@@ -65,13 +65,13 @@ export interface DrillLine extends Partial<DrillFigures> {
  * @returns one result for each store
  * @throws WardenError `usage` for an unknown store or cluster; `ambiguous`, `nothing-found` for an unknown ID
  */
-export async function drill(request: DrillRequest, context: JobContext): Promise<readonly DrillLine[]> {
+export async function drill(request: DrillRequest, context: JobContext): Promise<readonly DrillResult[]> {
   const settings = clusterOf(context.config, request.cluster);
   const { backup, changes } = settings;
   return withStores(context.config, [...new Set([...backup.stores, ...changes.stores])], context.logger, (all) => {
-    const among = (names: readonly string[]): Store[] => all.filter(({ name }) => names.includes(name));
-    const subject = { ...request, cluster: settings.name, settings, changeStores: among(changes.stores) };
-    return drillStores(among(backup.stores), subject, context);
+    const storesNamed = (names: readonly string[]): Store[] => all.filter(({ name }) => names.includes(name));
+    const subject = { ...request, cluster: settings.name, settings, changeStores: storesNamed(changes.stores) };
+    return drillStores(storesNamed(backup.stores), subject, context);
   });
 }
 
@@ -79,7 +79,7 @@ export interface DrillSubject extends DrillRequest {
   readonly settings: Pick<ClusterConfig, 'drill' | 'dataDir' | 'endpoints' | 'encryption'>;
   /** The stores that hold the change log. Defaults to the backup stores. */
   readonly changeStores?: readonly Store[];
-  /** See `ownCatalog`. */
+  /** See `readTrustedCatalog`. */
   readonly except?: readonly string[] | undefined;
 }
 
@@ -87,7 +87,7 @@ export interface DrillSubject extends DrillRequest {
  * See {@link drill}.
  * @param stores all stores of the cluster, because the results are written to each of them
  */
-export async function drillStores(stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<readonly DrillLine[]> {
+export async function drillStores(stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<readonly DrillResult[]> {
   const { cluster, settings } = subject;
   const { signal, config, logger } = context;
   const unknown = subject.stores?.find((name) => !stores.some((store) => store.name === name));
@@ -95,78 +95,82 @@ export async function drillStores(stores: readonly Store[], subject: DrillSubjec
     throw usageError(`cluster ${cluster} has no store ${unknown}`, `its stores are: ${stores.map(({ name }) => name).join(', ')}`);
   // Report an invalid ID once, instead of one inconclusive drill for each store.
   const id = subject.id === undefined ? undefined : findBackup(await loadCatalog(stores, cluster, context, subject), subject.id).id;
-  await sweepDrills(folderOf(settings, context), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
-  const lines: DrillLine[] = [];
+  await sweepDrills(directoryOf(settings, context), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
+  const results: DrillResult[] = [];
   for (const store of stores) {
     if (subject.stores?.includes(store.name) === false) continue;
-    const line = await drillStore(store, stores, { ...subject, id }, context);
-    lines.push(line);
-    const { outcome, ...fields } = line;
-    const error = { code: line.code, message: line.reason };
+    const result = await drillStore(store, stores, { ...subject, id }, context);
+    results.push(result);
+    const { outcome, ...fields } = result;
+    const error = { code: result.code, message: result.reason };
     if (outcome === 'failed') logger.error({ ...fields, error }, 'the drill failed: the restored data differs from the backup');
     else if (outcome === 'inconclusive') logger.warn({ ...fields, error }, 'the drill could not run');
     else logger.info(fields, 'the drill succeeded');
   }
-  return lines;
+  return results;
 }
 
-function folderOf({ drill }: DrillSubject['settings'], { config }: JobContext): string {
+function directoryOf({ drill }: DrillSubject['settings'], { config }: JobContext): string {
   return drill.folder ?? config.stateDir;
 }
 
-async function drillStore(store: Store, stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<DrillLine> {
+async function drillStore(store: Store, stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<DrillResult> {
   const { cluster, id, settings, changeStores = stores } = subject;
   const { timeoutMs } = settings.drill;
-  const limit = AbortSignal.timeout(timeoutMs);
-  const signal = AbortSignal.any([context.signal, limit]);
-  const limited = { ...context, signal };
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const signal = AbortSignal.any([context.signal, timeout]);
+  const timedContext = { ...context, signal };
   let backup: Backup | undefined;
-  let level: DrillLine['level'];
-  let line: DrillLine;
+  let level: DrillResult['level'];
+  let result: DrillResult;
   try {
-    const catalog = await loadCatalog([store], cluster, limited, subject);
-    const identities = await identityFor(settings);
-    const moment =
+    const catalog = await loadCatalog([store], cluster, timedContext, subject);
+    const identities = await loadIdentities(settings);
+    const pointInTime =
       id === undefined
-        ? await rehearsable(randomMoment(catalog, (await readStoredChanges(changeStores, cluster, signal)).segments, Math.random()), {
-            stores: changeStores,
-            identities,
-            signal,
-          })
+        ? await trustedPointInTime(
+            randomRecoveryPoint(catalog, (await readStoredChanges(changeStores, cluster, signal)).segments, Math.random()),
+            {
+              stores: changeStores,
+              identities,
+              signal,
+            },
+          )
         : undefined;
-    backup = moment?.backup ?? (id === undefined ? chooseBackup(catalog, { latest: true }, context.now()).backup : findBackup(catalog, id));
-    const what = `${backup.id}${moment === undefined ? '' : ` with the changes up to revision ${moment.revision}`}`;
+    backup =
+      pointInTime?.backup ?? (id === undefined ? chooseBackup(catalog, { latest: true }, context.now()).backup : findBackup(catalog, id));
+    const what = `${backup.id}${pointInTime === undefined ? '' : ` with the changes up to revision ${pointInTime.revision}`}`;
     context.progress({ step: 'drill', message: `running a restore drill of ${what} from ${store.name}`, subject: store.name });
     const { encryption } = backup.manifest.stored;
     if (encryption === 'age' && identities === undefined)
       throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
         hint: 'set encryption.identity, or run the drill on the host that has the identity',
       });
-    const parent = folderOf(settings, context);
+    const parent = directoryOf(settings, context);
     if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
     const { etcd, minor, why } = await chooseServer(backup.manifest.etcdVersion, settings.drill.etcd, signal);
     level = etcd === undefined ? 'offline' : 'started';
     const { source, open } =
-      moment === undefined
-        ? ofBackup(backup, store, identities, limited)
-        : ofMoment(moment, { stores: [store], changeStores, identities, store: store.name }, limited);
+      pointInTime === undefined
+        ? inputFromBackup(backup, store, identities, timedContext)
+        : inputFromPointInTime(pointInTime, { stores: [store], changeStores, identities, store: store.name }, timedContext);
     const request = { source, etcd, minor, parent, sample: settings.drill.sample, open };
-    const figures = await rehearse(request, limited).finally(() => void source.close());
+    const stats = await restoreAndVerify(request, timedContext).finally(() => void source.close());
     const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which is a weaker check` };
     const { kubernetes } = backup.manifest;
-    const needs = kubernetes === undefined ? {} : { needs: needsInWords(kubernetes) };
-    line = { store: store.name, id: backup.id, outcome: 'ok', level, ...reason, ...needs, ...figures };
+    const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
+    result = { store: store.name, id: backup.id, outcome: 'ok', level, ...reason, ...needs, ...stats };
   } catch (thrown) {
     context.signal.throwIfAborted();
-    const late = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
+    const timeoutError = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
       hint: 'increase drill.timeout',
     });
-    const error = limit.aborted ? late : asError(thrown);
+    const error = timeout.aborted ? timeoutError : asError(thrown);
     const { code, message, hint } = errorDetails(error);
     context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
       return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was being read` };
-    line = {
+    result = {
       store: store.name,
       ...(backup === undefined ? {} : { id: backup.id }),
       outcome: provesDamage(code) ? 'failed' : 'inconclusive',
@@ -176,21 +180,21 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
       code,
     };
   }
-  if (backup !== undefined) await record(line, backup, stores, context);
-  return line;
+  if (backup !== undefined) await recordResult(result, backup, stores, context);
+  return result;
 }
 
 /** Changes recorded before the first signature cannot be restored, so the drill then uses the backup alone. */
-async function rehearsable(moment: Moment | undefined, reading: ReadSegmentOptions): Promise<Moment | undefined> {
+async function trustedPointInTime(pointInTime: RecoveryPoint | undefined, reading: ReadSegmentOptions): Promise<RecoveryPoint | undefined> {
   // Without the identity no drill is possible. The caller reports that.
-  const isBlind = reading.identities === undefined && moment?.segments.some(({ encrypted }) => encrypted) === true;
-  if (moment === undefined || isBlind) return moment;
-  return (await areTrusted(moment.segments, { ...reading, trust: moment.trust })) ? moment : undefined;
+  const lacksIdentity = reading.identities === undefined && pointInTime?.segments.some(({ encrypted }) => encrypted) === true;
+  if (pointInTime === undefined || lacksIdentity) return pointInTime;
+  return (await areTrusted(pointInTime.segments, { ...reading, trust: pointInTime.trust })) ? pointInTime : undefined;
 }
 
-type Rehearsed = Pick<RehearsalRequest, 'source' | 'open'>;
+type DrillInput = Pick<ScratchRestoreRequest, 'source' | 'open'>;
 
-function ofBackup(backup: Backup, store: Store, identities: readonly string[] | undefined, context: JobContext): Rehearsed {
+function inputFromBackup(backup: Backup, store: Store, identities: readonly string[] | undefined, context: JobContext): DrillInput {
   const key = dataKey(backup.cluster, backup.id, backup.manifest.stored.encryption);
   return {
     source: sourceOfBackup(backup, [store], identities, context, { store: store.name }),
@@ -198,15 +202,18 @@ function ofBackup(backup: Backup, store: Store, identities: readonly string[] | 
   };
 }
 
-function ofMoment(moment: Moment, inputs: MomentInputs, context: JobContext): Rehearsed {
-  const source = sourceOfMoment(moment, inputs, context, undefined);
+function inputFromPointInTime(pointInTime: RecoveryPoint, inputs: RecoveryPointInputs, context: JobContext): DrillInput {
+  const source = sourceOfRecoveryPoint(pointInTime, inputs, context, undefined);
   // The source closes the file.
-  const open = async (): ReturnType<RehearsalRequest['open']> => ({ ...(await source.database()).file, close: () => Promise.resolve() });
+  const open = async (): ReturnType<ScratchRestoreRequest['open']> => ({
+    ...(await source.database()).file,
+    close: () => Promise.resolve(),
+  });
   return { source, open };
 }
 
 interface ScratchServer {
-  readonly etcd: EtcdProgram | undefined;
+  readonly etcd: EtcdBinary | undefined;
   readonly minor: EtcdMinor;
   /** Set when there is no etcd to start. */
   readonly why: string | undefined;
@@ -246,7 +253,7 @@ async function refuseSharedDisk(
   { dataDir, endpoints }: DrillSubject['settings'],
   clusterIds: readonly string[],
 ): Promise<void> {
-  const shared = await dataDirBeside(parent, dataDir, { endpoints, clusterIds });
+  const shared = await findDataDirOnSameDevice(parent, dataDir, { endpoints, clusterIds });
   if (shared === undefined) return;
   throw refused(
     `${parent} is on the same disk as the etcd data directory ${shared}`,
@@ -254,9 +261,9 @@ async function refuseSharedDisk(
   );
 }
 
-async function record(line: DrillLine, { id, cluster }: Backup, stores: readonly Store[], context: JobContext): Promise<void> {
-  const { store, outcome, reason, id: _, code, level, needs: _needs, ...figures } = line;
-  const drill = level === undefined ? {} : { drill: { level, ...figures } };
+async function recordResult(result: DrillResult, { id, cluster }: Backup, stores: readonly Store[], context: JobContext): Promise<void> {
+  const { store, outcome, reason, id: _, code, level, needs: _needs, ...stats } = result;
+  const drill = level === undefined ? {} : { drill: { level, ...stats } };
   try {
     await writeCheck(
       stores,

@@ -1,9 +1,9 @@
 /** Explains why an etcd process started by etcd-warden exited unexpectedly. */
 import { WardenError } from '../../errors.ts';
-import type { Guarded } from './guard.ts';
+import type { GuardedProcess } from './guard.ts';
 
 /** Uses the etcd output to decide whether the backup is at fault. It is not if etcd reports a problem with the host. */
-export function endingOf(etcd: Guarded, code: number): WardenError {
+export function etcdExitError(etcd: GuardedProcess, code: number): WardenError {
   const output = etcd.output();
   const last = lastError(output);
   const why = last === undefined ? '' : `: ${last}`;

@@ -6,24 +6,24 @@
 import { lstat, mkdir, readdir, readFile, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { makeOwnedFolder } from '../../owner.ts';
-import { roomIn } from '../../store/local/room.ts';
-import { isLeftBehind, temporaryName } from '../../store/temporary.ts';
+import { makeOwnedDirectory } from '../../owner.ts';
+import { readFreeBytes } from '../../store/local/room.ts';
+import { isAbandoned, temporaryName } from '../../store/temporary.ts';
 import { removeTree } from '../directory/leftovers.ts';
 
 /** The subdirectory of the configured directory. Nothing outside it is ever removed. */
-const SUBFOLDER = 'drill';
+const SUBDIRECTORY = 'drill';
 /** The file in the drill directory that holds the PID of the scratch etcd. `startGuarded` writes it. */
 export const PID_FILE = 'etcd.pid';
 /** Space for two WAL files, which etcd preallocates (64 MB each), and for etcd's own writes. */
 const EXTRA_BYTES = 256 * 2 ** 20;
 
 /** How often a drill updates the mtime of its directory. */
-const ALIVE_EVERY_MS = 30_000;
+const HEARTBEAT_INTERVAL_MS = 30_000;
 /** A drill without a heartbeat for this long is considered dead. The margin allows for swapping and clock skew. */
-const DEAD_AFTER_MS = 10 * 60_000;
+const HEARTBEAT_TIMEOUT_MS = 10 * 60_000;
 
-export interface DrillFolder {
+export interface DrillDirectory {
   readonly path: string;
   /** Also kills any etcd that is still running in the directory. */
   remove(): Promise<void>;
@@ -33,19 +33,19 @@ export interface DrillFolder {
  * @param databaseBytes the total size of the databases that the directory will hold
  * @param options.aliveEveryMs the heartbeat interval, which tests shorten
  */
-export async function makeDrillFolder(
+export async function makeDrillDirectory(
   parent: string,
   databaseBytes: number,
-  { what = 'a drill', aliveEveryMs = ALIVE_EVERY_MS }: { readonly what?: string; readonly aliveEveryMs?: number } = {},
-): Promise<DrillFolder> {
-  const folder = join(parent, SUBFOLDER);
-  const path = join(folder, temporaryName());
+  { what = 'a drill', aliveEveryMs = HEARTBEAT_INTERVAL_MS }: { readonly what?: string; readonly aliveEveryMs?: number } = {},
+): Promise<DrillDirectory> {
+  const directory = join(parent, SUBDIRECTORY);
+  const path = join(directory, temporaryName());
   try {
-    await makeOwnedFolder(folder);
-    const free = await roomIn(folder);
+    await makeOwnedDirectory(directory);
+    const free = await readFreeBytes(directory);
     const needed = databaseBytes + EXTRA_BYTES;
     if (free !== undefined && free < needed)
-      throw new WardenError('disk-full', `${what} needs ${needed} bytes in ${folder}, but only ${free} are free`, {
+      throw new WardenError('disk-full', `${what} needs ${needed} bytes in ${directory}, but only ${free} are free`, {
         hint: 'free up space, or set drill.folder to a directory on a different disk',
       });
     await mkdir(path, { mode: 0o700 });
@@ -56,21 +56,21 @@ export async function makeDrillFolder(
       cause: error,
     });
   }
-  const alive = setInterval(() => {
+  const heartbeat = setInterval(() => {
     utimes(path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the directory is gone
   }, aliveEveryMs);
-  alive.unref();
+  heartbeat.unref();
   return {
     path,
     remove: async () => {
-      clearInterval(alive);
-      await removeFolder(path);
+      clearInterval(heartbeat);
+      await removeDirectory(path);
     },
   };
 }
 
-async function removeFolder(path: string): Promise<void> {
-  await endEtcdOf(path);
+async function removeDirectory(path: string): Promise<void> {
+  await killScratchEtcd(path);
   await removeTree(path);
 }
 
@@ -83,27 +83,27 @@ export async function sweepDrills(
   parent: string,
   { olderThanMs, now, signal }: { readonly olderThanMs: number; readonly now: Date; readonly signal: AbortSignal },
 ): Promise<readonly string[]> {
-  const folder = join(parent, SUBFOLDER);
-  const names = await readdir(folder).catch(() => []); // missing, or owned by another user
+  const directory = join(parent, SUBDIRECTORY);
+  const names = await readdir(directory).catch(() => []); // missing, or owned by another user
   const removed: string[] = [];
   for (const name of names) {
     signal.throwIfAborted();
-    const path = join(folder, name);
+    const path = join(directory, name);
     const stat = await lstat(path).catch(() => undefined);
     if (stat?.isDirectory() !== true || stat.uid !== process.getuid?.()) continue;
-    if (isLeftBehind(name, now.getTime() - stat.mtimeMs, Math.max(olderThanMs, DEAD_AFTER_MS)) !== true) continue;
-    await removeFolder(path);
+    if (isAbandoned(name, now.getTime() - stat.mtimeMs, Math.max(olderThanMs, HEARTBEAT_TIMEOUT_MS)) !== true) continue;
+    await removeDirectory(path);
     removed.push(path);
   }
   return removed;
 }
 
 /** Checks the command line of the process first, because its PID may have been reused. */
-async function endEtcdOf(path: string): Promise<void> {
+async function killScratchEtcd(path: string): Promise<void> {
   const pid = Number(await readFile(join(path, PID_FILE), 'utf8').catch(() => ''));
   if (!Number.isInteger(pid) || pid <= 1) return;
-  const words = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-  if (!words.split('\0').some((word) => word.includes(path))) return;
+  const cmdline = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+  if (!cmdline.split('\0').some((arg) => arg.includes(path))) return;
   try {
     process.kill(pid, 'SIGKILL');
   } catch {

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { WardenError } from '../../errors.ts';
-import { quietEnvironment } from '../programs.ts';
+import { minimalEnvironment } from '../programs.ts';
 
 /**
  * The shell waits for a line until its priority has been lowered, because the child inherits the priority. Niceness
@@ -32,49 +32,49 @@ wait "$guard" 2>/dev/null
 exit "$code"`;
 
 const SHELL = '/bin/sh';
-const KEPT_BYTES = 64 * 1024;
+const MAX_OUTPUT_BYTES = 64 * 1024;
 /** A killed process may first have to flush large files to a busy disk. */
 const KILL_TIMEOUT_MS = 10_000;
 
-export interface Guarded {
+export interface GuardedProcess {
   output(): string;
   /** Returns undefined while the process runs, and 128 + the signal number if it was killed. */
   code(): number | undefined;
-  readonly ended: Promise<number>;
-  end(): Promise<void>;
+  readonly exited: Promise<number>;
+  stop(): Promise<void>;
 }
 
-/** @param folder the working directory of the child, by default that of this process */
-export async function startGuarded(command: string, args: readonly string[], pidFile: string, folder?: string): Promise<Guarded> {
+/** @param directory the working directory of the child, by default that of this process */
+export async function startGuarded(command: string, args: readonly string[], pidFile: string, directory?: string): Promise<GuardedProcess> {
   const child = spawn(SHELL, ['-c', SCRIPT, 'sh', pidFile, command, ...args], {
-    cwd: folder,
+    cwd: directory,
     // In its own session the child does not receive Ctrl-C. This process stops it in an orderly way.
     detached: true,
-    env: quietEnvironment(),
+    env: minimalEnvironment(),
     stdio: ['pipe', 'ignore', 'pipe'],
   });
   child.stdin.on('error', () => {}); // the shell has already exited
   let output = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-KEPT_BYTES)));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-MAX_OUTPUT_BYTES)));
   let code: number | undefined;
-  const ended = new Promise<number>((resolve) => {
+  const exited = new Promise<number>((resolve) => {
     child.once('exit', (exit, signal) => resolve((code = exit ?? 128 + (constants.signals[signal ?? 'SIGKILL'] ?? 0))));
   });
   try {
     await once(child, 'spawn');
   } catch (error) {
-    throw noShell(error);
+    throw spawnError(error);
   }
-  await lower(child);
+  await lowerPriority(child);
   child.stdin.write('begin\n');
-  return { output: () => output, code: () => code, ended, end: () => end(child, ended, () => code) };
+  return { output: () => output, code: () => code, exited, stop: () => stop(child, exited, () => code) };
 }
 
-async function end(child: ChildProcess, ended: Promise<number>, code: () => number | undefined): Promise<void> {
+async function stop(child: ChildProcess, exited: Promise<number>, code: () => number | undefined): Promise<void> {
   child.stdin?.destroy();
   if (code() !== undefined) return;
   const stopWaiting = new AbortController();
-  await Promise.race([ended, delay(KILL_TIMEOUT_MS, undefined, { signal: stopWaiting.signal }).catch(() => undefined)]);
+  await Promise.race([exited, delay(KILL_TIMEOUT_MS, undefined, { signal: stopWaiting.signal }).catch(() => undefined)]);
   stopWaiting.abort();
   if (code() !== undefined || child.pid === undefined) return;
   try {
@@ -83,7 +83,7 @@ async function end(child: ChildProcess, ended: Promise<number>, code: () => numb
 }
 
 /** Lowers the CPU and I/O priority. */
-async function lower({ pid }: ChildProcess): Promise<void> {
+async function lowerPriority({ pid }: ChildProcess): Promise<void> {
   if (pid === undefined) return;
   try {
     setPriority(pid, constants.priority.PRIORITY_LOW);
@@ -92,11 +92,11 @@ async function lower({ pid }: ChildProcess): Promise<void> {
   }
   // Without ionice, the kernel derives the lowest best-effort priority from the niceness.
   await new Promise<void>((resolve) => {
-    execFile('ionice', ['-c', '3', '-p', String(pid)], { env: quietEnvironment(), timeout: 2_000 }, () => resolve());
+    execFile('ionice', ['-c', '3', '-p', String(pid)], { env: minimalEnvironment(), timeout: 2_000 }, () => resolve());
   });
 }
 
-function noShell(error: unknown): WardenError {
+function spawnError(error: unknown): WardenError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === 'ENOENT')
     return new WardenError('refused', `${SHELL} is missing, but it is needed to stop the scratch etcd if this process is killed`);

@@ -7,38 +7,38 @@ import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { RestoreRecord } from '../../format/restore-record.ts';
-import { membersOf } from '../../mvcc/members.ts';
-import { examineFile } from '../database/measure.ts';
+import { readStoredMembers } from '../../mvcc/members.ts';
+import { scanDatabaseFile } from '../database/measure.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../directory/wal.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
-import { differs } from './compare.ts';
+import { mismatchError } from './compare.ts';
 
 export interface OfflineOptions {
   readonly dataDir: string;
   readonly cluster: NewCluster;
   readonly minor: EtcdMinor;
   readonly record: RestoreRecord;
-  readonly scratchFolder: string;
+  readonly scratchDirectory: string;
   readonly encrypted: boolean;
   readonly signal: AbortSignal;
 }
 
-const STEP = 2 ** 20;
+const BLOCK_BYTES = 2 ** 20;
 
 export async function checkOffline(options: OfflineOptions): Promise<void> {
   await checkDatabase(options);
   await checkWal(options);
 }
 
-async function checkDatabase({ dataDir, record, cluster, scratchFolder, encrypted, signal }: OfflineOptions): Promise<void> {
+async function checkDatabase({ dataDir, record, cluster, scratchDirectory, encrypted, signal }: OfflineOptions): Promise<void> {
   const file = await openFile(join(dataDir, 'member/snap/db'));
   try {
-    const found = await examineFile(file, { scratchFolder, encrypted, signal });
+    const found = await scanDatabaseFile(file, { scratchDirectory, encrypted, signal });
     requireEqual('revision', found.revision, record.revision);
     requireEqual('compact revision', found.compactRevision, record.compactRevision);
     requireEqual('number of keys', found.keyCount, record.keyCount);
     requireEqual('HashKV', found.hash, record.hash);
-    const { members } = await membersOf(await openBolt(file, signal), signal);
+    const { members } = await readStoredMembers(await openBolt(file, signal), signal);
     const ids = (list: readonly { readonly id: bigint }[]): string => list.map(({ id }) => hex(id)).join(', ');
     requireEqual('members', ids(members), ids(cluster.members));
   } finally {
@@ -52,11 +52,11 @@ async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Pr
   try {
     requireEqual('size of the write-ahead log', file.size, WAL_FILE_BYTES);
     if (!(await file.read(0, expected.length, signal)).equals(expected))
-      throw differs('the write-ahead log does not match the new cluster');
-    const zeros = Buffer.alloc(STEP);
-    for (let at = expected.length; at < file.size; at += STEP) {
-      const block = await file.read(at, Math.min(STEP, file.size - at), signal);
-      if (!block.equals(zeros.subarray(0, block.length))) throw differs('the write-ahead log has data after its last record');
+      throw mismatchError('the write-ahead log does not match the new cluster');
+    const zeros = Buffer.alloc(BLOCK_BYTES);
+    for (let at = expected.length; at < file.size; at += BLOCK_BYTES) {
+      const block = await file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
+      if (!block.equals(zeros.subarray(0, block.length))) throw mismatchError('the write-ahead log has data after its last record');
     }
   } finally {
     await file.close();
@@ -64,5 +64,5 @@ async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Pr
 }
 
 function requireEqual(what: string, found: bigint | number | string, expected: number | string): void {
-  if (String(found) !== String(expected)) throw differs(`the ${what} is ${found} instead of ${expected}`);
+  if (String(found) !== String(expected)) throw mismatchError(`the ${what} is ${found} instead of ${expected}`);
 }

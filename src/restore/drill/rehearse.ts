@@ -11,17 +11,17 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { RestoreRecord } from '../../format/restore-record.ts';
 import { buildMembers } from '../build.ts';
 import { newCluster, parseInitialCluster } from '../identity.ts';
-import type { EtcdProgram } from '../programs.ts';
+import type { EtcdBinary } from '../programs.ts';
 import type { EtcdMinor, RestoreContext, RestoreSource } from '../types.ts';
 import { Comparison } from './compare.ts';
-import { makeDrillFolder } from './folder.ts';
+import { makeDrillDirectory } from './folder.ts';
 import { checkOffline } from './offline.ts';
 import { sampleRecords } from './sample.ts';
 import { startServer, type DrillServer } from './server.ts';
 
-export interface RehearsalRequest {
+export interface ScratchRestoreRequest {
   readonly source: RestoreSource;
-  readonly etcd: EtcdProgram | undefined;
+  readonly etcd: EtcdBinary | undefined;
   /** The etcd release to restore for if there is no etcd binary to start. */
   readonly minor: EtcdMinor;
   /** The drill creates its scratch directory inside this directory. */
@@ -31,7 +31,7 @@ export interface RehearsalRequest {
   readonly open: () => Promise<RandomAccess & { close(): Promise<void> }>;
 }
 
-export interface Rehearsed {
+export interface ScratchRestoreResult {
   readonly recoveryMs: number;
   readonly revision: string;
   readonly keyCount: number;
@@ -48,8 +48,8 @@ const PROGRESS_INTERVAL_MS = 30_000;
  * @throws WardenError `verification-failed` and others for a bad backup; `disk-full`, `key-missing`, `refused` and
  *   others if the drill could not run
  */
-export async function rehearse(request: RehearsalRequest, context: RestoreContext): Promise<Rehearsed> {
-  const folder = await makeDrillFolder(request.parent, 2 * request.source.databaseBytes);
+export async function restoreAndVerify(request: ScratchRestoreRequest, context: RestoreContext): Promise<ScratchRestoreResult> {
+  const directory = await makeDrillDirectory(request.parent, 2 * request.source.databaseBytes);
   let message = 'restoring into a scratch directory';
   const report = (next = message): void => {
     message = next;
@@ -57,23 +57,28 @@ export async function rehearse(request: RehearsalRequest, context: RestoreContex
   };
   const timer = setInterval(report, PROGRESS_INTERVAL_MS);
   try {
-    return await rehearseIn(folder.path, request, context, report);
+    return await restoreAndVerifyIn(directory.path, request, context, report);
   } finally {
     clearInterval(timer);
-    await folder.remove();
+    await directory.remove();
   }
 }
 
 type Report = (message: string) => void;
 
-async function rehearseIn(folder: string, request: RehearsalRequest, context: RestoreContext, report: Report): Promise<Rehearsed> {
+async function restoreAndVerifyIn(
+  directory: string,
+  request: ScratchRestoreRequest,
+  context: RestoreContext,
+  report: Report,
+): Promise<ScratchRestoreResult> {
   const { source, etcd } = request;
   const { databaseBytes, encrypted } = source;
   const { signal } = context;
   const cluster = newCluster(parseInitialCluster(INITIAL_CLUSTER), `drill-${randomUUID()}`);
-  const dataDir = join(folder, 'data');
+  const dataDir = join(directory, 'data');
   const startedMs = performance.now();
-  report(`restoring ${source.name} into ${folder}`);
+  report(`restoring ${source.name} into ${directory}`);
   const { record } = await buildMembers(
     {
       source,
@@ -87,33 +92,33 @@ async function rehearseIn(folder: string, request: RehearsalRequest, context: Re
       owner: undefined,
       acceptSuspect: false,
       attempt: 1,
-      scratchFolder: folder,
+      scratchDirectory: directory,
     },
     context,
   );
-  const figures = { revision: record.revision, keyCount: record.keyCount };
+  const stats = { revision: record.revision, keyCount: record.keyCount };
   if (etcd === undefined) {
     report('checking the restored data directory');
-    await checkOffline({ dataDir, cluster, minor: request.minor, record, scratchFolder: folder, encrypted, signal });
-    return { ...figures, recoveryMs: msSince(startedMs), sampled: 0 };
+    await checkOffline({ dataDir, cluster, minor: request.minor, record, scratchDirectory: directory, encrypted, signal });
+    return { ...stats, recoveryMs: msSince(startedMs), sampled: 0 };
   }
   report(`starting etcd ${etcd.version} on the restored data`);
-  const server = await startServer({ program: etcd, folder, dataDir, member: cluster.members[0]!, databaseBytes, signal });
+  const server = await startServer({ binary: etcd, directory, dataDir, member: cluster.members[0]!, databaseBytes, signal });
   try {
-    return { ...figures, ...(await compareAnswers(server, record, request, { context, report, startedMs })) };
+    return { ...stats, ...(await compareResponses(server, record, request, { context, report, startedMs })) };
   } finally {
     await server.stop();
   }
 }
 
-async function compareAnswers(
+async function compareResponses(
   server: DrillServer,
   record: RestoreRecord,
-  request: RehearsalRequest,
+  request: ScratchRestoreRequest,
   { context, report, startedMs }: { readonly context: RestoreContext; readonly report: Report; readonly startedMs: number },
-): Promise<Pick<Rehearsed, 'recoveryMs' | 'sampled' | 'etcd'>> {
+): Promise<Pick<ScratchRestoreResult, 'recoveryMs' | 'sampled' | 'etcd'>> {
   const comparison = new Comparison(server.access, record, context);
-  const compare = async (): Promise<Pick<Rehearsed, 'recoveryMs' | 'sampled' | 'etcd'>> => {
+  const compare = async (): Promise<Pick<ScratchRestoreResult, 'recoveryMs' | 'sampled' | 'etcd'>> => {
     report('comparing the scratch etcd with the restore record');
     const etcd = await comparison.record();
     await comparison.count();
@@ -133,7 +138,7 @@ async function compareAnswers(
   }
 }
 
-async function compareValues(comparison: Comparison, { open, sample }: RehearsalRequest, signal: AbortSignal): Promise<number> {
+async function compareValues(comparison: Comparison, { open, sample }: ScratchRestoreRequest, signal: AbortSignal): Promise<number> {
   if (sample === 0) return 0;
   const file = await open();
   let compared = 0;

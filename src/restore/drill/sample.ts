@@ -11,7 +11,7 @@ import { parseKeyValue, type KeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf } from '../../mvcc/revision.ts';
 
 /** Several revisions can resolve to the same record, especially if there are few records. */
-const TRIES_FOR_EACH = 4;
+const ATTEMPTS_PER_SAMPLE = 4;
 /** etcd's default limit on the operations in one transaction (--max-txn-ops). */
 const MAX_TXN_CHANGES = 128;
 const NO_REVISION = 'the key of a record is not a revision';
@@ -26,7 +26,7 @@ export async function* sampleRecords(file: RandomAccess, count: number, signal: 
   const end = mainOf(last.key); // the buffer is valid only until the next read
   const seen = new Set<string>();
   /** Returns the next unused record in the leaf page at this revision. */
-  async function takeAt(main: bigint, sub: bigint): Promise<{ readonly main: bigint; readonly record: KeyValue } | undefined> {
+  async function readUnusedAt(main: bigint, sub: bigint): Promise<{ readonly main: bigint; readonly record: KeyValue } | undefined> {
     for await (const batch of bucket!.batches({ from: encodeRevision({ main, sub, tombstone: false }), signal })) {
       for (const { key, value } of batch) {
         if (!isRevision(key)) throw notEtcd(NO_REVISION);
@@ -35,22 +35,22 @@ export async function* sampleRecords(file: RandomAccess, count: number, signal: 
         const name = key.toString('latin1');
         if (seen.has(name)) continue;
         seen.add(name);
-        return { main: mainOf(key), record: copied(parseKeyValue(value)) };
+        return { main: mainOf(key), record: copyRecord(parseKeyValue(value)) };
       }
       // Continue with the next leaf only if this leaf holds nothing but tombstones.
       if (batch.some(({ key }) => !isTombstone(key))) return undefined;
     }
     return undefined;
   }
-  const first = await takeAt(0n, 0n);
+  const first = await readUnusedAt(0n, 0n);
   if (first === undefined) return;
   yield first.record;
   const span = Number(end - first.main);
-  for (let step = 1; seen.size < count && step < count * TRIES_FOR_EACH; step += 1) {
+  for (let step = 1; seen.size < count && step < count * ATTEMPTS_PER_SAMPLE; step += 1) {
     const main = first.main + BigInt(Math.ceil(span * fraction(step, 2)));
     // If the transaction has fewer changes, or all of them are already sampled, start at its first change.
-    const taken = (await takeAt(main, BigInt(Math.floor(MAX_TXN_CHANGES * fraction(step, 3))))) ?? (await takeAt(main, 0n));
-    if (taken !== undefined) yield taken.record;
+    const found = (await readUnusedAt(main, BigInt(Math.floor(MAX_TXN_CHANGES * fraction(step, 3))))) ?? (await readUnusedAt(main, 0n));
+    if (found !== undefined) yield found.record;
   }
 }
 
@@ -61,6 +61,6 @@ function fraction(step: number, base: number): number {
   return sum;
 }
 
-function copied(record: KeyValue): KeyValue {
+function copyRecord(record: KeyValue): KeyValue {
   return { ...record, key: Buffer.from(record.key), value: Buffer.from(record.value), unknown: [] };
 }

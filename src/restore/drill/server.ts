@@ -6,11 +6,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { WardenError } from '../../errors.ts';
 import { MemberClient } from '../../etcd/member.ts';
 import type { ClusterAccess, NewMember } from '../../etcd/types.ts';
-import type { EtcdProgram } from '../programs.ts';
-import { drillCertificate } from './certificate.ts';
+import type { EtcdBinary } from '../programs.ts';
+import { createDrillCertificate } from './certificate.ts';
 import { PID_FILE } from './folder.ts';
-import { endingOf } from './ending.ts';
-import { startGuarded, type Guarded } from './guard.ts';
+import { etcdExitError } from './ending.ts';
+import { startGuarded, type GuardedProcess } from './guard.ts';
 
 export interface DrillServer {
   readonly access: ClusterAccess;
@@ -20,8 +20,8 @@ export interface DrillServer {
 }
 
 export interface ServerOptions {
-  readonly program: EtcdProgram;
-  readonly folder: string;
+  readonly binary: EtcdBinary;
+  readonly directory: string;
   readonly dataDir: string;
   readonly member: NewMember;
   readonly databaseBytes: number;
@@ -29,13 +29,13 @@ export interface ServerOptions {
 }
 
 /** Another process can take a free port before etcd listens on it. */
-const PORTS_TRIED = 5;
-const ASK_EVERY_MS = 100;
-const DIAL_MS = 2_000;
+const MAX_PORT_ATTEMPTS = 5;
+const POLL_INTERVAL_MS = 100;
+const DIAL_TIMEOUT_MS = 2_000;
 /** A request to an etcd that is still starting may get no response, so it is retried after this timeout. */
-const FIRST_ANSWER_MS = 10_000;
+const STARTUP_REQUEST_TIMEOUT_MS = 10_000;
 /** This timeout is generous, because the scratch etcd runs at the lowest priority. */
-const REQUEST_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 60_000;
 /** With etcd's default quota of 2 GiB, a larger database would reject writes. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
@@ -44,27 +44,27 @@ const QUOTA_BYTES = 8 * 2 ** 30;
  * @throws WardenError `verification-failed` if etcd rejects the data; `disk-full`, `failed` for problems with the host
  */
 export async function startServer(options: ServerOptions): Promise<DrillServer> {
-  const { certificate, key } = drillCertificate(new Date());
-  await writeFile(join(options.folder, 'tls.pem'), certificate, { mode: 0o600 });
-  await writeFile(join(options.folder, 'tls.key'), key, { mode: 0o600 });
+  const { certificate, key } = createDrillCertificate(new Date());
+  await writeFile(join(options.directory, 'tls.pem'), certificate, { mode: 0o600 });
+  await writeFile(join(options.directory, 'tls.key'), key, { mode: 0o600 });
   for (let attempt = 1; ; attempt += 1) {
-    const access = accessTo(options.folder, await freePort());
-    const etcd = await startGuarded(options.program.path, argumentsFor(options, access), join(options.folder, PID_FILE));
+    const access = accessTo(options.directory, await findFreePort());
+    const etcd = await startGuarded(options.binary.path, argumentsFor(options, access), join(options.directory, PID_FILE));
     try {
-      await untilItAnswers(etcd, access, options);
+      await waitUntilReady(etcd, access, options);
       return serverOf(etcd, access);
     } catch (error) {
-      await etcd.end();
-      if (attempt === PORTS_TRIED || !portTaken(etcd)) throw error;
+      await etcd.stop();
+      if (attempt === MAX_PORT_ATTEMPTS || !portTaken(etcd)) throw error;
     }
   }
 }
 
-function serverOf(etcd: Guarded, access: ClusterAccess): DrillServer {
+function serverOf(etcd: GuardedProcess, access: ClusterAccess): DrillServer {
   let stopping = false;
-  const died = etcd.ended.then((code) => {
+  const died = etcd.exited.then((code) => {
     if (stopping) return new Promise<never>(() => {});
-    throw endingOf(etcd, code);
+    throw etcdExitError(etcd, code);
   });
   died.catch(() => {}); // prevents an unhandled rejection
   return {
@@ -72,25 +72,25 @@ function serverOf(etcd: Guarded, access: ClusterAccess): DrillServer {
     died,
     async stop() {
       stopping = true;
-      await etcd.end();
+      await etcd.stop();
     },
   };
 }
 
-function accessTo(folder: string, port: number): ClusterAccess {
-  const certFile = join(folder, 'tls.pem');
+function accessTo(directory: string, port: number): ClusterAccess {
+  const certFile = join(directory, 'tls.pem');
   return {
     name: 'drill',
     endpoints: [`https://127.0.0.1:${port}`],
-    tls: { caFile: certFile, certFile, keyFile: join(folder, 'tls.key') },
-    requestTimeoutMs: REQUEST_MS,
-    dialTimeoutMs: DIAL_MS,
-    streamIdleTimeoutMs: REQUEST_MS,
+    tls: { caFile: certFile, certFile, keyFile: join(directory, 'tls.key') },
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    dialTimeoutMs: DIAL_TIMEOUT_MS,
+    streamIdleTimeoutMs: REQUEST_TIMEOUT_MS,
     discover: false,
   };
 }
 
-function argumentsFor({ program, dataDir, member, databaseBytes }: ServerOptions, { endpoints, tls }: ClusterAccess): string[] {
+function argumentsFor({ binary, dataDir, member, databaseBytes }: ServerOptions, { endpoints, tls }: ClusterAccess): string[] {
   const peer = member.peerUrls.join(',');
   return [
     `--name=${member.name}`,
@@ -112,17 +112,17 @@ function argumentsFor({ program, dataDir, member, databaseBytes }: ServerOptions
     '--log-level=warn',
     `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
     // The flag exists since 3.5. The data is deleted anyway, and fsync would slow down another etcd on the same disk.
-    ...(program.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
+    ...(binary.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
   ];
 }
 
-async function untilItAnswers(etcd: Guarded, access: ClusterAccess, { signal }: ServerOptions): Promise<void> {
-  const client = new MemberClient({ ...access, requestTimeoutMs: FIRST_ANSWER_MS }, access.endpoints[0]!);
+async function waitUntilReady(etcd: GuardedProcess, access: ClusterAccess, { signal }: ServerOptions): Promise<void> {
+  const client = new MemberClient({ ...access, requestTimeoutMs: STARTUP_REQUEST_TIMEOUT_MS }, access.endpoints[0]!);
   try {
     for (;;) {
       signal.throwIfAborted();
       const code = etcd.code();
-      if (code !== undefined) throw endingOf(etcd, code);
+      if (code !== undefined) throw etcdExitError(etcd, code);
       try {
         await client.linearizableRead(signal);
         return;
@@ -130,18 +130,18 @@ async function untilItAnswers(etcd: Guarded, access: ClusterAccess, { signal }: 
         signal.throwIfAborted();
         if (error instanceof WardenError && portTaken(etcd)) throw error;
       }
-      await delay(ASK_EVERY_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   } finally {
     client.close();
   }
 }
 
-function portTaken(etcd: Guarded): boolean {
+function portTaken(etcd: GuardedProcess): boolean {
   return etcd.output().includes('address already in use');
 }
 
-function freePort(): Promise<number> {
+function findFreePort(): Promise<number> {
   const server = createServer();
   return new Promise((resolve, reject) => {
     server.once('error', reject);

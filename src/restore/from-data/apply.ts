@@ -4,16 +4,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { WardenError } from '../../errors.ts';
-import { endingOf } from '../drill/ending.ts';
+import { etcdExitError } from '../drill/ending.ts';
 import { PID_FILE } from '../drill/folder.ts';
 import { startGuarded } from '../drill/guard.ts';
-import type { EtcdProgram } from '../programs.ts';
+import type { EtcdBinary } from '../programs.ts';
 import { CLIENT_SOCKET, PEER_SOCKET, SCRATCH_CLUSTER } from './scratch-member.ts';
 
 export interface ApplyRequest {
-  readonly program: EtcdProgram;
+  readonly binary: EtcdBinary;
   /** The directory that holds the data directory and the sockets. */
-  readonly folder: string;
+  readonly directory: string;
   readonly dataDir: string;
   readonly database: string;
   readonly databaseBytes: number;
@@ -23,9 +23,9 @@ export interface ApplyRequest {
   readonly signal: AbortSignal;
 }
 
-const LOOK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** etcd first reads the entire database, which may be on a slow disk. */
-const STALLED_MS = 10 * 60_000;
+const STALL_TIMEOUT_MS = 10 * 60_000;
 /** If the quota were exceeded, etcd would raise an alarm. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
@@ -34,29 +34,29 @@ const QUOTA_BYTES = 8 * 2 ** 30;
  *   problems with the host
  */
 export async function applyLog(request: ApplyRequest): Promise<void> {
-  const { program, folder, database, until, signal, onProgress } = request;
-  const etcd = await startGuarded(program.path, argumentsFor(request), join(folder, PID_FILE), folder);
+  const { binary, directory, database, until, signal, onProgress } = request;
+  const etcd = await startGuarded(binary.path, argumentsFor(request), join(directory, PID_FILE), directory);
   try {
     let applied = 0;
     for (let since = performance.now(); applied < until;) {
-      const now = await appliedIndex(database, signal);
+      const now = await readAppliedIndex(database, signal);
       if (now !== undefined && now > applied) {
         [applied, since] = [now, performance.now()];
         onProgress(applied);
       }
       if (applied >= until) break;
       const code = etcd.code();
-      if (code !== undefined) throw endingOf(etcd, code);
-      if (performance.now() - since > STALLED_MS)
-        throw new WardenError('timeout', `etcd ${program.version} has applied no Raft log entry for ${STALLED_MS / 60_000} minutes`);
-      await delay(LOOK_EVERY_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+      if (code !== undefined) throw etcdExitError(etcd, code);
+      if (performance.now() - since > STALL_TIMEOUT_MS)
+        throw new WardenError('timeout', `etcd ${binary.version} has applied no Raft log entry for ${STALL_TIMEOUT_MS / 60_000} minutes`);
+      await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   } finally {
-    await etcd.end();
+    await etcd.stop();
   }
 }
 
-function argumentsFor({ program, dataDir, databaseBytes }: ApplyRequest): string[] {
+function argumentsFor({ binary, dataDir, databaseBytes }: ApplyRequest): string[] {
   const { name } = SCRATCH_CLUSTER.members[0]!;
   return [
     `--name=${name}`,
@@ -72,12 +72,12 @@ function argumentsFor({ program, dataDir, databaseBytes }: ApplyRequest): string
     '--log-level=error',
     `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
     // The flag exists since 3.5. The directory is removed afterwards.
-    ...(program.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
+    ...(binary.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
   ];
 }
 
 /** @returns undefined if etcd wrote to the file during the read, so that the pages were inconsistent */
-async function appliedIndex(path: string, signal: AbortSignal): Promise<number | undefined> {
+async function readAppliedIndex(path: string, signal: AbortSignal): Promise<number | undefined> {
   const file = await openFile(path);
   try {
     const meta = await (await openBolt(file, signal)).bucket('meta', signal);

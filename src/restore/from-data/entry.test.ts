@@ -15,8 +15,8 @@ describe('a Raft log entry', () => {
     ['an alarm, which determines whether later writes are applied', bytesField(10, numberField(2, 1))],
     ['a new user', bytesField(1100, bytesField(1, Buffer.from('root')))],
   ])('is kept if it is %s', (_, request) => {
-    const whole = entry(0, Buffer.concat([HEADER, request]));
-    expect(dataEntry(whole)).toBe(whole);
+    const original = entry(0, Buffer.concat([HEADER, request]));
+    expect(dataEntry(original)).toBe(original);
   });
 
   test.each([
@@ -24,7 +24,7 @@ describe('a Raft log entry', () => {
     ['sets the name of a member', entry(0, Buffer.concat([HEADER, bytesField(1301, numberField(1, 7))]))],
     ['sets the cluster version', entry(0, Buffer.concat([HEADER, bytesField(1300, bytesField(1, Buffer.from('3.6.0')))]))],
     ['writes to the v2 store', entry(0, Buffer.concat([numberField(1, 9), bytesField(2, Buffer.from('PUT'))]))],
-  ])('becomes empty if it %s', (_, whole) => {
-    expect(dataEntry(whole)).toEqual(emptyEntry(4, 70));
+  ])('becomes empty if it %s', (_, original) => {
+    expect(dataEntry(original)).toEqual(emptyEntry(4, 70));
   });
 });

@@ -11,9 +11,9 @@ import { numberField } from '../directory/encoding.ts';
 /** EntryNormal. The other entry types change the membership. */
 const NORMAL = 0;
 /** The `v2` field of InternalRaftRequest. In a plain v2 request, the same field number holds the method. */
-const OLD_STORE = 2;
+const V2_REQUEST_FIELD = 2;
 /** The fields that set the cluster version, a member's name and client URLs, and downgrades. */
-const ABOUT_CLUSTER: ReadonlySet<number> = new Set([1300, 1301, 1302, 9900]);
+const CLUSTER_METADATA_FIELDS: ReadonlySet<number> = new Set([1300, 1301, 1302, 9900]);
 
 /** @returns the unchanged entry, or an empty entry with the same term and index */
 export function dataEntry(entry: Buffer): Buffer {
@@ -31,7 +31,7 @@ export function dataEntry(entry: Buffer): Buffer {
     } else if (wire === BYTES && field === 4) request = readBytes(cursor);
     else skipValue(cursor, tag);
   });
-  if (type === NORMAL && !isAboutCluster(request)) return entry;
+  if (type === NORMAL && !changesClusterMetadata(request)) return entry;
   return emptyEntry(term, index);
 }
 
@@ -40,10 +40,10 @@ export function emptyEntry(term: number, index: number): Buffer {
   return Buffer.concat([numberField(1, NORMAL), numberField(2, term), numberField(3, index)]);
 }
 
-function isAboutCluster(request: Buffer): boolean {
+function changesClusterMetadata(request: Buffer): boolean {
   let found = false;
   readFields({ bytes: request, at: 0, what: 'a request in the Raft log' }, (field, tag, cursor) => {
-    if (ABOUT_CLUSTER.has(field) || (field === OLD_STORE && (tag & 7) === BYTES)) found = true;
+    if (CLUSTER_METADATA_FIELDS.has(field) || (field === V2_REQUEST_FIELD && (tag & 7) === BYTES)) found = true;
     skipValue(cursor, tag);
   });
   return found;

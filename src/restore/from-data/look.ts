@@ -24,55 +24,55 @@ export interface DataDirectory {
   /** Undefined if the log is unreadable or does not continue the database. The last element of `doubts` then gives the reason. */
   readonly log: RaftLog | undefined;
   /** Sentences that describe what is missing or damaged. */
-  readonly doubts: readonly string[];
+  readonly warnings: readonly string[];
   /** When etcd last wrote to the directory. */
   readonly writtenMs: number;
 }
 
 /** A running etcd can write to the pages that are being read. */
-const TRIES = 5;
-const RETRY_MS = 100;
+const MAX_READ_ATTEMPTS = 5;
+const RETRY_DELAY_MS = 100;
 
 /** Entries 1 and 2 of every log add the first member and make it the leader. */
-const FIRST_WITH_DATA = 3;
+const FIRST_DATA_INDEX = 3;
 
 /**
  * @param walDir the `--wal-dir` directory, if etcd used one
  * @throws WardenError `usage` if the path is not a data directory; `bolt-damaged` and others if its database cannot be
  *   read
  */
-export async function lookAtDataDir(path: string, walDir: string | undefined, signal: AbortSignal): Promise<DataDirectory> {
+export async function inspectDataDir(path: string, walDir: string | undefined, signal: AbortSignal): Promise<DataDirectory> {
   const snap = join(path, 'member', 'snap');
   const wal = walDir ?? join(path, 'member', 'wal');
   const own = join(snap, 'db');
-  if (!(await isFile(own))) throw await notDataDir(path);
+  if (!(await isFile(own))) throw await diagnoseMissingDatabase(path);
   const first = await readDatabase(own, signal);
   let found = { database: own, ...first, log: await readRaftLog(wal, first.applied, signal) };
-  const doubts: string[] = [];
+  const warnings: string[] = [];
   if (typeof found.log !== 'string' && found.log.snapshot.index > found.applied) {
     // The leader sent a snapshot, and etcd was killed before it moved the snapshot into place.
     const received = join(snap, `${found.log.snapshot.index.toString(16).padStart(16, '0')}.snap.db`);
     if (await isFile(received)) {
       const newer = await readDatabase(received, signal);
       found = { database: received, ...newer, log: await readRaftLog(wal, newer.applied, signal) };
-    } else doubts.push(`the snapshot that the leader sent is missing: ${received}`);
+    } else warnings.push(`the snapshot that the leader sent is missing: ${received}`);
   }
   const { database, summary, applied, databaseBytes } = found;
-  const judged = judgeLog(found.log, applied);
+  const evaluated = evaluateLog(found.log, applied);
   return {
     path,
     database,
     databaseBytes,
     summary,
-    applied: { index: applied, term: termOf(summary.head, judged.log) },
-    log: judged.log,
-    doubts: [...doubts, ...judged.doubts],
-    writtenMs: await newestMs([database, ...(await walFiles(wal))]),
+    applied: { index: applied, term: termOf(summary.head, evaluated.log) },
+    log: evaluated.log,
+    warnings: [...warnings, ...evaluated.warnings],
+    writtenMs: await readNewestMtimeMs([database, ...(await listWalFiles(wal))]),
   };
 }
 
 /** Inspects only the Raft log. If a member's database is damaged, its log can still be applied to a backup of the same cluster. */
-export async function lookAtLog(
+export async function inspectRaftLog(
   path: string,
   walDir: string | undefined,
   { summary, databaseBytes }: Pick<DataDirectory, 'summary' | 'databaseBytes'>,
@@ -80,7 +80,7 @@ export async function lookAtLog(
 ): Promise<DataDirectory> {
   const wal = walDir ?? join(path, 'member', 'wal');
   const applied = appliedIn(summary.head);
-  const { log, doubts } = judgeLog(await readRaftLog(wal, applied, signal), applied);
+  const { log, warnings } = evaluateLog(await readRaftLog(wal, applied, signal), applied);
   return {
     path,
     database: undefined,
@@ -88,19 +88,19 @@ export async function lookAtLog(
     summary,
     applied: { index: applied, term: termOf(summary.head, log) },
     log,
-    doubts,
-    writtenMs: await newestMs(await walFiles(wal)),
+    warnings,
+    writtenMs: await readNewestMtimeMs(await listWalFiles(wal)),
   };
 }
 
-function judgeLog(log: RaftLog | string, applied: number): Pick<DataDirectory, 'log' | 'doubts'> {
-  if (typeof log === 'string') return { log: undefined, doubts: [`${log}, so the member's latest writes are missing`] };
+function evaluateLog(log: RaftLog | string, applied: number): Pick<DataDirectory, 'log' | 'warnings'> {
+  if (typeof log === 'string') return { log: undefined, warnings: [`${log}, so the member's latest writes are missing`] };
   if (log.entries.length > 0 && log.first !== applied + 1) {
-    const doubt = `the database ends at Raft log entry ${applied}, but the log starts at entry ${log.first}: the changes in between are lost`;
-    return { log: undefined, doubts: [doubt] };
+    const warning = `the database ends at Raft log entry ${applied}, but the log starts at entry ${log.first}: the changes in between are lost`;
+    return { log: undefined, warnings: [warning] };
   }
   const damaged = `the Raft log is damaged and only usable up to entry ${log.last.index}: ${log.flaw?.message}`;
-  return { log, doubts: log.flaw?.kind === 'damaged' ? [damaged] : [] };
+  return { log, warnings: log.flaw?.kind === 'damaged' ? [damaged] : [] };
 }
 
 /** Returns the position at which the member's data ends: the last entry in its log, or else the last entry applied to its database. */
@@ -108,30 +108,30 @@ export function lastPoint({ log, applied }: Pick<DataDirectory, 'log' | 'applied
   return log === undefined || log.last.index < applied.index ? applied : log.last;
 }
 
-interface ReadDatabase {
+interface DatabaseInfo {
   readonly summary: SnapshotSummary;
   readonly applied: number;
   readonly databaseBytes: number;
 }
 
-async function readDatabase(path: string, signal: AbortSignal): Promise<ReadDatabase> {
-  for (let tried = 1; ; tried += 1) {
+async function readDatabase(path: string, signal: AbortSignal): Promise<DatabaseInfo> {
+  for (let attempt = 1; ; attempt += 1) {
     const file = await openFile(path);
     try {
       const summary = await summarizeSnapshot(file, signal);
       return { summary, applied: appliedIn(summary.head), databaseBytes: (await openBolt(file, signal)).length };
     } catch (error) {
       signal.throwIfAborted();
-      if (tried === TRIES) throw asError(error);
+      if (attempt === MAX_READ_ATTEMPTS) throw asError(error);
     } finally {
       await file.close();
     }
-    await delay(RETRY_MS, undefined, { signal });
+    await delay(RETRY_DELAY_MS, undefined, { signal });
   }
 }
 
 function appliedIn({ consistentIndex }: Head): number {
-  return Math.max(Number(consistentIndex ?? 0n), FIRST_WITH_DATA - 1);
+  return Math.max(Number(consistentIndex ?? 0n), FIRST_DATA_INDEX - 1);
 }
 
 /** etcd 3.4 does not store the term in the database. */
@@ -139,7 +139,7 @@ function termOf({ term }: Head, log: RaftLog | undefined): number {
   return log?.termBefore ?? (term === undefined ? (log?.entries[0]?.term ?? 1) : Number(term));
 }
 
-async function notDataDir(path: string): Promise<WardenError> {
+async function diagnoseMissingDatabase(path: string): Promise<WardenError> {
   const names = await readdir(path).catch((error: NodeJS.ErrnoException) => error);
   if (names instanceof Error)
     return names.code === 'ENOENT'
@@ -153,11 +153,11 @@ async function notDataDir(path: string): Promise<WardenError> {
   });
 }
 
-async function walFiles(folder: string): Promise<string[]> {
-  return (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.wal')).map((name) => join(folder, name));
+async function listWalFiles(directory: string): Promise<string[]> {
+  return (await readdir(directory).catch(() => [])).filter((name) => name.endsWith('.wal')).map((name) => join(directory, name));
 }
 
-async function newestMs(paths: readonly string[]): Promise<number> {
+async function readNewestMtimeMs(paths: readonly string[]): Promise<number> {
   const stats = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
   return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
 }

@@ -3,15 +3,15 @@
  * after the member has been stopped, and only then copied to the other hosts. This module is pure.
  */
 import type { UsingProcess } from '../../local-data/in-use.ts';
-import { CARRIED, MAKE_CARRIED } from '../plan/commands.ts';
+import { STAGING_DIR, MAKE_STAGING_DIR } from '../plan/commands.ts';
 import { command } from '../plan/shell.ts';
 import type { PlanStep, RestorePlan } from '../plan/types.ts';
 
 /** The file in the plan's working directory to which the member's data is saved. */
-export const SAVED_DATA = `${CARRIED}/survivor.db`;
+export const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
 
 /** A copy of the member's etcd binary, for hosts that have no other. */
-const KEPT_PROGRAM = `${CARRIED}/etcd`;
+const SAVED_BINARY = `${STAGING_DIR}/etcd`;
 
 export interface Survivor {
   readonly name: string;
@@ -53,7 +53,7 @@ export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): Rest
   return {
     ...plan,
     steps: [
-      ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor), ...keepProgram(survivor)]),
+      ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor), ...copyBinarySteps(survivor)]),
       ...others.slice(0, stopAt),
       ...(stop === undefined ? [] : stopSteps(stop, survivor)),
       save(survivor),
@@ -77,7 +77,7 @@ function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
 }
 
 /** If etcd runs in a container, the host has no etcd binary. */
-function keepProgram(survivor: PlannedSurvivor): PlanStep[] {
+function copyBinarySteps(survivor: PlannedSurvivor): PlanStep[] {
   const { noEtcd, usedBy } = survivor;
   if (noEtcd === undefined) return [];
   const process = usedBy?.pid ?? '$(pgrep -xo etcd)';
@@ -87,7 +87,7 @@ function keepProgram(survivor: PlannedSurvivor): PlanStep[] {
       title: 'copy the running etcd binary',
       why: `a later step needs the binary to apply the Raft log, and ${noEtcd}`,
       where: 'this host',
-      commands: [`(${MAKE_CARRIED} && cp /proc/${process}/exe ${KEPT_PROGRAM} && chmod 0700 ${KEPT_PROGRAM})`],
+      commands: [`(${MAKE_STAGING_DIR} && cp /proc/${process}/exe ${SAVED_BINARY} && chmod 0700 ${SAVED_BINARY})`],
     }),
   ];
 }
@@ -119,8 +119,8 @@ function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[
     : [others];
 }
 
-function save({ name, dataDir, walDir, onto, usedBy, noEtcd, etcd = noEtcd && usedBy && KEPT_PROGRAM }: PlannedSurvivor): PlanStep {
-  const words = [
+function save({ name, dataDir, walDir, onto, usedBy, noEtcd, etcd = noEtcd && usedBy && SAVED_BINARY }: PlannedSurvivor): PlanStep {
+  const args = [
     'etcd-warden',
     'export',
     dataDir,
@@ -135,7 +135,7 @@ function save({ name, dataDir, walDir, onto, usedBy, noEtcd, etcd = noEtcd && us
     title: `save all data from ${name} to a file`,
     why: "the member's Raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
     where: 'this host',
-    commands: [`(${MAKE_CARRIED} && ${command(...words)})`],
+    commands: [`(${MAKE_STAGING_DIR} && ${command(...args)})`],
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
@@ -162,6 +162,6 @@ function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
 }
 
 function cleanUp(last: PlanStep): PlanStep {
-  const remove = `rm -r ${CARRIED}`;
+  const remove = `rm -r ${STAGING_DIR}`;
   return last.commands.includes(remove) ? last : { ...last, commands: [...last.commands, remove] };
 }

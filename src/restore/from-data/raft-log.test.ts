@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { bytesField, numberField } from '../directory/encoding.ts';
 import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../local-data/wal.ts';
 import { recordEncoder } from '../directory/wal.ts';
@@ -9,10 +9,10 @@ import { type RaftLog, readRaftLog } from './raft-log.ts';
 
 const { signal } = new AbortController();
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  const own = (folder = temporaryFolder('raft-log'));
-  return () => removeFolder(own);
+  const own = (directory = temporaryDirectory('raft-log'));
+  return () => removeDirectory(own);
 });
 
 type Record = readonly [type: number, data?: Buffer];
@@ -34,9 +34,9 @@ const OWNER: Record = [METADATA, Buffer.concat([numberField(1, 7), numberField(2
 /** Writes one WAL file for each list of records, padded with zeros as etcd does. */
 function write(...files: readonly { first: number; records: readonly Record[] }[]): string[] {
   const encode = recordEncoder();
-  mkdirSync(folder, { recursive: true });
+  mkdirSync(directory, { recursive: true });
   return files.map(({ first, records }, sequence) => {
-    const path = join(folder, `${hex(sequence)}-${hex(first)}.wal`);
+    const path = join(directory, `${hex(sequence)}-${hex(first)}.wal`);
     const frames = [[CRC] as const, OWNER, ...records].map(([type, data]) => encode(type, data));
     writeFileSync(path, Buffer.concat([...frames, Buffer.alloc(4096)]));
     return path;
@@ -48,7 +48,7 @@ function hex(value: number): string {
 }
 
 async function read(applied: number): Promise<RaftLog> {
-  const log = await readRaftLog(folder, applied, signal);
+  const log = await readRaftLog(directory, applied, signal);
   if (typeof log === 'string') throw new Error(log);
   return log;
 }
@@ -109,6 +109,6 @@ describe('the Raft log of a member', () => {
   });
 
   test('is reported as missing if there are no WAL files', async () => {
-    expect(await readRaftLog(join(folder, 'other'), 0, signal)).toMatch(/has no write-ahead log/);
+    expect(await readRaftLog(join(directory, 'other'), 0, signal)).toMatch(/has no write-ahead log/);
   });
 });

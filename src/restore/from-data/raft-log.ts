@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { openFile } from '../../archive/file-access.ts';
 import { ENTRY, type Flaw, HARD_STATE, METADATA, numbersIn, readLogFile, SNAPSHOT } from '../../local-data/wal.ts';
 
-export interface EntryPlace {
+export interface EntryLocation {
   readonly term: number;
   readonly path: string;
   readonly at: number;
@@ -30,7 +30,7 @@ export interface RaftLog {
   readonly snapshot: LogPoint;
   /** The index of the first element of `entries`. */
   readonly first: number;
-  readonly entries: readonly EntryPlace[];
+  readonly entries: readonly EntryLocation[];
   /** The term of the entry before the first one, if the log still has that entry. */
   readonly termBefore: number | undefined;
   /** Why the log ends early. */
@@ -43,14 +43,14 @@ const FILE_NAME = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
  * @param applied only the entries after this index are returned
  * @returns an error message if there is no readable log
  */
-export async function readRaftLog(folder: string, applied: number, signal: AbortSignal): Promise<RaftLog | string> {
-  const files = logFiles(await readdir(folder).catch(() => []));
-  if (files.length === 0) return `${folder} has no write-ahead log`;
+export async function readRaftLog(directory: string, applied: number, signal: AbortSignal): Promise<RaftLog | string> {
+  const files = logFiles(await readdir(directory).catch(() => []));
+  if (files.length === 0) return `${directory} has no write-ahead log`;
   const start = Math.max(
     0,
     files.findLastIndex(({ index }) => index <= applied),
   );
-  const log = new Log(applied);
+  const log = new RaftLogBuilder(applied);
   let before: number | undefined;
   for (const [position, { name, sequence }] of files.entries()) {
     if (position < start) continue;
@@ -58,7 +58,7 @@ export async function readRaftLog(folder: string, applied: number, signal: Abort
       log.flaw = { kind: 'damaged', message: `the file before ${name} is missing` };
       break;
     }
-    const path = join(folder, name);
+    const path = join(directory, name);
     const file = await openFile(path);
     try {
       const isLast = position === files.length - 1;
@@ -74,7 +74,7 @@ export async function readRaftLog(folder: string, applied: number, signal: Abort
   }
   const result = log.result();
   return result === undefined
-    ? `the write-ahead log in ${folder} cannot be read: ${log.flaw?.message ?? 'it is empty'}`
+    ? `the write-ahead log in ${directory} cannot be read: ${log.flaw?.message ?? 'it is empty'}`
     : { ...result, flaw: log.flaw };
 }
 
@@ -94,10 +94,10 @@ export function logFiles(names: readonly string[]): LogFile[] {
   });
 }
 
-class Log {
+class RaftLogBuilder {
   flaw: Flaw | undefined;
   readonly #applied: number;
-  readonly #entries: EntryPlace[] = [];
+  readonly #entries: EntryLocation[] = [];
   #first: number;
   #ids: Pick<RaftLog, 'clusterId' | 'memberId'> | undefined;
   #commit = 0;
@@ -110,7 +110,7 @@ class Log {
     this.#first = applied + 1;
   }
 
-  take(type: number, data: Buffer, place: Pick<EntryPlace, 'path' | 'at'>): void {
+  take(type: number, data: Buffer, location: Pick<EntryLocation, 'path' | 'at'>): void {
     if (this.flaw !== undefined) return;
     const fields = numbersIn(data);
     const number = (field: number): number => Number(fields?.get(field) ?? 0n);
@@ -118,7 +118,7 @@ class Log {
     else if (type === METADATA) this.#ids = { memberId: fields.get(1) ?? 0n, clusterId: fields.get(2) ?? 0n };
     else if (type === HARD_STATE) this.#commit = number(3);
     else if (type === SNAPSHOT) this.#takeSnapshot({ index: number(1), term: number(2) });
-    else if (type === ENTRY) this.#append({ index: number(3), term: number(2) }, { ...place, term: number(2), bytes: data.length });
+    else if (type === ENTRY) this.#append({ index: number(3), term: number(2) }, { ...location, term: number(2), bytes: data.length });
   }
 
   result(): Omit<RaftLog, 'flaw'> | undefined {
@@ -145,7 +145,7 @@ class Log {
     }
   }
 
-  #append(point: LogPoint, entry: EntryPlace): void {
+  #append(point: LogPoint, entry: EntryLocation): void {
     const { index } = point;
     if (index === this.#applied) this.#termBefore = entry.term;
     if (index <= this.#applied || index < this.#first) this.#entries.length = 0;

@@ -1,39 +1,43 @@
 /** Reads a member's data for a restore. */
 import { join } from 'node:path';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import { openSnapshotFile } from '../../inspect/file.ts';
 import { readSnapshot } from '../../verify/read-snapshot.ts';
 import { createDatabaseFile } from '../database/file.ts';
-import { examineFile } from '../database/measure.ts';
-import { makeDrillFolder } from '../drill/folder.ts';
-import type { EtcdProgram } from '../programs.ts';
+import { scanDatabaseFile } from '../database/measure.ts';
+import { makeDrillDirectory } from '../drill/folder.ts';
+import type { EtcdBinary } from '../programs.ts';
 import type { SourceContext } from '../source.ts';
 import type { DatabaseRead, DatabaseSink, RestoreSource } from '../types.ts';
 import { applyLog } from './apply.ts';
 import type { DataDirectory } from './look.ts';
 import type { RaftLog } from './raft-log.ts';
-import { makeScratchMember, membersIn, putMembersBack } from './scratch-member.ts';
+import { makeScratchMember, readMemberBuckets, restoreMemberBuckets } from './scratch-member.ts';
 
-export interface Reading {
+export interface DataDirReadOptions {
   /** The data directory. */
   readonly path: string;
   /** The directory in which the database copy is created. */
-  readonly folder: string;
+  readonly directory: string;
   /** Scan the entire database first. A restore does that anyway, but other commands do not. */
-  readonly examined?: true | undefined;
+  readonly scanFirst?: true | undefined;
 }
 
 /** Reads the member's database after etcd has applied the rest of the Raft log to a copy. */
 export async function readApplied(
   directory: DataDirectory & { readonly log: RaftLog },
-  { etcd, order, base }: { readonly etcd: EtcdProgram; readonly order: Reading; readonly base: RestoreSource | undefined },
+  {
+    etcd,
+    order: options,
+    base,
+  }: { readonly etcd: EtcdBinary; readonly order: DataDirReadOptions; readonly base: RestoreSource | undefined },
   sink: DatabaseSink,
   context: SourceContext,
 ): Promise<DatabaseRead> {
   const { databaseBytes, applied, log, path } = directory;
   const { signal, progress } = context;
-  const scratch = await makeDrillFolder(order.folder, (base === undefined ? 1 : 2) * databaseBytes, {
+  const scratch = await makeDrillDirectory(options.directory, (base === undefined ? 1 : 2) * databaseBytes, {
     what: 'the copy of the data directory',
   });
   try {
@@ -45,9 +49,9 @@ export async function readApplied(
     const copy = await makeScratchMember({ dataDir, database, applied: point, log, minor: etcd.minor, signal });
     const until = log.last.index;
     const onProgress = (index: number): void => progress({ step: 'build', message: `${message}: ${index - applied.index} done` });
-    await applyLog({ program: etcd, folder: scratch.path, dataDir, database: copy, databaseBytes, until, onProgress, signal });
-    await putMembersBack(copy, await membersIn(database, signal), signal);
-    return await readFile(copy, order, sink, context);
+    await applyLog({ binary: etcd, directory: scratch.path, dataDir, database: copy, databaseBytes, until, onProgress, signal });
+    await restoreMemberBuckets(copy, await readMemberBuckets(database, signal), signal);
+    return await readFile(copy, options, sink, context);
   } finally {
     await scratch.remove();
   }
@@ -76,18 +80,18 @@ async function writeBase(base: RestoreSource, path: string, signal: AbortSignal)
 
 export async function readFile(
   file: string,
-  { path: name, examined }: Pick<Reading, 'path' | 'examined'>,
+  { path: name, scanFirst }: Pick<DataDirReadOptions, 'path' | 'scanFirst'>,
   sink: DatabaseSink,
   context: SourceContext,
 ): Promise<DatabaseRead> {
   const { signal, progress, config } = context;
-  const snapshot = await openSnapshotFile(file, { identities: undefined, signal, progress, scratchFolder: scratchFolder(config) });
+  const snapshot = await openSnapshotFile(file, { identities: undefined, signal, progress, scratchDirectory: scratchDirectory(config) });
   try {
-    if (examined === true) {
+    if (scanFirst === true) {
       progress({ step: 'check', message: `checking the database in ${name}` });
       const { length: size } = await openBolt(snapshot.file, signal);
       const access = { size, read: (offset: number, length: number) => snapshot.file.read(offset, length, signal) };
-      await examineFile(access, { scratchFolder: scratchFolder(config), encrypted: false, signal });
+      await scanDatabaseFile(access, { scratchDirectory: scratchDirectory(config), encrypted: false, signal });
     }
     const { databaseBytes, databaseSha256 } = await readSnapshot(snapshot.file, name, (block) => sink.write(block), context);
     return { databaseBytes, databaseSha256: databaseSha256.toString('hex'), compared: false, store: undefined };

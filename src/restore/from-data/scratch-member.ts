@@ -19,7 +19,7 @@ import { openFile, type OpenFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { editBuckets } from '../../boltdb/write/edit.ts';
-import { bigEndian, entriesOf, membershipEdits, type SmallBucket } from '../database/cluster.ts';
+import { bigEndian, readBucketEntries, membershipEdits, type SmallBucket } from '../database/cluster.ts';
 import { openDatabaseFile } from '../database/file.ts';
 import { readAhead } from '../database/rewrite.ts';
 import { bytesField, numberField } from '../directory/encoding.ts';
@@ -28,7 +28,7 @@ import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../local-data/wal
 import { encodeConfState, recordEncoder, WAL_FILE_NAME } from '../directory/wal.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { dataEntry, emptyEntry } from './entry.ts';
-import type { EntryPlace, RaftLog } from './raft-log.ts';
+import type { EntryLocation, RaftLog } from './raft-log.ts';
 
 /** The socket names are relative to the working directory of etcd. */
 export const PEER_SOCKET = 'unix://peer:1';
@@ -65,7 +65,7 @@ export interface ScratchRequest {
 export async function makeScratchMember({ dataDir, database, applied, log, minor, signal }: ScratchRequest): Promise<string> {
   const [snap, wal] = [join(dataDir, 'member', 'snap'), join(dataDir, 'member', 'wal')];
   const path = join(snap, 'db');
-  for (const folder of [snap, wal]) await mkdir(folder, { recursive: true, mode: 0o700 });
+  for (const directory of [snap, wal]) await mkdir(directory, { recursive: true, mode: 0o700 });
   await copyFile(database, path, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE).catch(async (error: unknown) => {
     throw await diskError(error, 'copy the database to', path, 0);
   });
@@ -81,9 +81,9 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
     const access = file.access(file.size);
     const db = await openBolt(access, signal);
     const members = (await membershipEdits(db, SCRATCH_CLUSTER, signal)).filter(({ name }) =>
-      (MEMBERS as readonly string[]).includes(name),
+      (MEMBER_BUCKETS as readonly string[]).includes(name),
     );
-    const meta = (await entriesOf(db, 'meta', signal)).filter(({ key }) => key.toString() !== 'consistent_index');
+    const meta = (await readBucketEntries(db, 'meta', signal)).filter(({ key }) => key.toString() !== 'consistent_index');
     meta.push({ key: Buffer.from('consistent_index'), value: bigEndian(index) });
     const edits = [...members, { name: 'meta', entries: meta.toSorted((a, b) => Buffer.compare(a.key, b.key)) }];
     const { bytes } = await editBuckets(access, edits, file, signal);
@@ -96,7 +96,7 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
 }
 
 /** A restore replaces the membership anyway, but operators and plans refer to the original members. */
-export async function putMembersBack(path: string, members: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
+export async function restoreMemberBuckets(path: string, members: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
   const file = await openDatabaseFile(path);
   try {
     const { bytes } = await editBuckets(file.access(file.size), members, file, signal);
@@ -109,18 +109,18 @@ export async function putMembersBack(path: string, members: readonly SmallBucket
   }
 }
 
-export async function membersIn(path: string, signal: AbortSignal): Promise<SmallBucket[]> {
+export async function readMemberBuckets(path: string, signal: AbortSignal): Promise<SmallBucket[]> {
   const file = await openFile(path);
   try {
     const db = await openBolt(file, signal);
-    const entries = await Promise.all(MEMBERS.map((name) => entriesOf(db, name, signal)));
-    return MEMBERS.map((name, index) => ({ name, entries: entries[index]! }));
+    const entries = await Promise.all(MEMBER_BUCKETS.map((name) => readBucketEntries(db, name, signal)));
+    return MEMBER_BUCKETS.map((name, index) => ({ name, entries: entries[index]! }));
   } finally {
     await file.close();
   }
 }
 
-const MEMBERS = ['members', 'members_removed'] as const;
+const MEMBER_BUCKETS = ['members', 'members_removed'] as const;
 
 async function writeLog(path: string, { applied, log, minor, signal }: Omit<ScratchRequest, 'dataDir' | 'database'>): Promise<void> {
   const encode = recordEncoder();
@@ -145,8 +145,8 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
     append(METADATA, Buffer.concat([numberField(1, SCRATCH_CLUSTER.members[0]!.id), numberField(2, SCRATCH_CLUSTER.clusterId)]));
     append(SNAPSHOT, Buffer.concat([numberField(1, 0), numberField(2, 0)]));
     append(SNAPSHOT, Buffer.concat([numberField(1, index), numberField(2, term), ...confState]));
-    for (const place of log.entries) {
-      append(ENTRY, dataEntry(await entries.read(place, signal)));
+    for (const location of log.entries) {
+      append(ENTRY, dataEntry(await entries.read(location, signal)));
       if (bytes >= WRITE_BYTES) await flush();
     }
     for (let more = 1; more <= EMPTY_ENTRIES; more += 1) append(ENTRY, emptyEntry(last.term, last.index + more));
@@ -166,7 +166,7 @@ class EntryReader {
   #file: OpenFile | undefined;
   #ahead: RandomAccess | undefined;
 
-  async read({ path, at, bytes }: EntryPlace, signal: AbortSignal): Promise<Buffer> {
+  async read({ path, at, bytes }: EntryLocation, signal: AbortSignal): Promise<Buffer> {
     if (path !== this.#path) {
       await this.close();
       this.#file = await openFile(path);

@@ -10,16 +10,16 @@ import { releaseOf } from '../../mvcc/head.ts';
 import { command } from '../../quote.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { refused } from '../errors.ts';
-import { type EtcdProgram, findEtcd } from '../programs.ts';
+import { type EtcdBinary, findEtcd } from '../programs.ts';
 import type { SnapshotSummary } from '../snapshot-summary.ts';
 import type { SourceContext } from '../source.ts';
 import type { RestoreSource } from '../types.ts';
-import { type DataDirectory, lastPoint, lookAtDataDir, lookAtLog, ownerText } from './look.ts';
+import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText } from './look.ts';
 import { SAVED_DATA } from './plan.ts';
 import type { RaftLog } from './raft-log.ts';
-import { readApplied, readFile, type Reading } from './read.ts';
+import { readApplied, readFile, type DataDirReadOptions } from './read.ts';
 
-export interface DataDirOrder extends Reading {
+export interface DataDirOptions extends DataDirReadOptions {
   /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
   /** The etcd binary that applies the log. Defaults to the one on the PATH. */
@@ -48,34 +48,34 @@ export interface BaseBackup {
   readonly summary: SnapshotSummary;
 }
 
-/** @throws WardenError `refused` if a process is using the directory, and the errors of {@link lookAtDataDir} */
-export async function sourceOfDataDir(order: DataDirOrder, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
-  const { path, walDir } = order;
+/** @throws WardenError `refused` if a process is using the directory, and the errors of {@link inspectDataDir} */
+export async function openDataDirSource(options: DataDirOptions, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
+  const { path, walDir } = options;
   const { signal } = context;
-  const usedBy = await userOf([path, ...(walDir === undefined ? [] : [walDir])], signal);
-  if (usedBy !== undefined && !order.planned)
+  const usedBy = await findProcessUsing([path, ...(walDir === undefined ? [] : [walDir])], signal);
+  if (usedBy !== undefined && !options.planned)
     throw refused(
       `${path} is in use: ${usedBy.description}`,
       'first back up that member as a safety copy: `etcd-warden backup`. Then stop etcd on that member and rerun this command',
     );
   const directory =
     base === undefined
-      ? await lookAtDataDir(path, walDir, signal).catch((error: unknown) => {
-          throw withOnto(error);
+      ? await inspectDataDir(path, walDir, signal).catch((error: unknown) => {
+          throw withOntoHint(error);
         })
-      : await lookAtLog(path, walDir, { ...base, databaseBytes: base.source.databaseBytes }, signal);
+      : await inspectRaftLog(path, walDir, { ...base, databaseBytes: base.source.databaseBytes }, signal);
   const { log, applied, summary, databaseBytes } = directory;
-  if (log === undefined) throw withoutLog(directory);
+  if (log === undefined) throw missingLogError(directory);
   if (base !== undefined) requireContinued(base.source, directory, log);
-  const waiting = log.entries.length;
+  const unapplied = log.entries.length;
   // By the time the plan is run, the log may have more entries.
-  const program = waiting === 0 && !order.planned ? undefined : await programFor(order.etcd, releaseOf(summary.head), signal);
-  const noEtcd = typeof program === 'string' ? program : undefined;
-  const etcd = typeof program === 'string' || waiting === 0 ? undefined : program;
+  const binary = unapplied === 0 && !options.planned ? undefined : await findCompatibleEtcd(options.etcd, releaseOf(summary.head), signal);
+  const noEtcd = typeof binary === 'string' ? binary : undefined;
+  const etcd = typeof binary === 'string' || unapplied === 0 ? undefined : binary;
   const last = etcd === undefined ? applied : lastPoint(directory);
   const parts = [log.clusterId, log.memberId, last.term, last.index, summary.head.revision].map(String);
   return {
-    name: order.planned ? SAVED_DATA : path,
+    name: options.planned ? SAVED_DATA : path,
     backup: undefined,
     // Copies of the same directory restore to the same cluster, unless a copy is only partly usable.
     identity: createHash('sha256').update(JSON.stringify(parts)).digest('hex'),
@@ -89,29 +89,29 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
     noEtcd,
     notes: [
       `${path} belongs to ${ownerText(log)}, whose Raft log ends at entry ${log.last.index} of term ${log.last.term}`,
-      ...directory.doubts,
-      ...(noEtcd === undefined || waiting === 0 || order.planned
+      ...directory.warnings,
+      ...(noEtcd === undefined || unapplied === 0 || options.planned
         ? []
         : [
-            `THE LAST ${waiting} RAFT LOG ENTRIES ARE MISSING, because ${noEtcd}. They may be writes that clients rely on. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
+            `THE LAST ${unapplied} RAFT LOG ENTRIES ARE MISSING, because ${noEtcd}. They may be writes that clients rely on. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
           ]),
     ],
-    readInto(sink, own) {
-      const inTime = { ...context, signal: own };
-      if (base !== undefined && etcd === undefined) return base.source.readInto(sink, own);
+    readInto(sink, readSignal) {
+      const readContext = { ...context, signal: readSignal };
+      if (base !== undefined && etcd === undefined) return base.source.readInto(sink, readSignal);
       const reading =
         etcd === undefined
-          ? readFile(directory.database!, order, sink, inTime)
-          : readApplied({ ...directory, log }, { etcd, order, base: base?.source }, sink, inTime);
+          ? readFile(directory.database!, options, sink, readContext)
+          : readApplied({ ...directory, log }, { etcd, order: options, base: base?.source }, sink, readContext);
       return reading.catch((error: unknown) => {
-        throw base === undefined ? withOnto(error) : error;
+        throw base === undefined ? withOntoHint(error) : error;
       });
     },
     close: async () => base?.source.close(),
   };
 }
 
-function withOnto(error: unknown): unknown {
+function withOntoHint(error: unknown): unknown {
   if (!(error instanceof WardenError) || !provesDamage(error.code)) return error;
   return new WardenError(error.code, `the member's database is damaged: ${error.message}`, {
     hint: "the member's Raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
@@ -131,19 +131,19 @@ function requireContinued({ name, backup }: RestoreSource, { path, applied }: Da
 }
 
 /** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */
-function withoutLog({ path, database, doubts }: DataDirectory): WardenError {
+function missingLogError({ path, database, warnings }: DataDirectory): WardenError {
   return refused(
-    doubts.at(-1)!,
+    warnings.at(-1)!,
     `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
   );
 }
 
-function userOf(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+function findProcessUsing(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
 }
 
 /** @returns an error message if there is no etcd binary of the release that wrote the data */
-async function programFor(configured: string | undefined, release: string, signal: AbortSignal): Promise<EtcdProgram | string> {
+async function findCompatibleEtcd(configured: string | undefined, release: string, signal: AbortSignal): Promise<EtcdBinary | string> {
   const found = await findEtcd(configured, signal);
   if (typeof found === 'string') return found;
   const written = /^3\.\d+/.exec(release)?.[0] ?? release;

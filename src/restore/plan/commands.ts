@@ -4,65 +4,65 @@ import type { NewMember } from '../../etcd/types.ts';
 import { initialClusterOf } from '../identity.ts';
 import { quote } from '../../quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
-import type { EtcdutlWay, PlanInput, PlanTarget } from './types.ts';
+import type { EtcdutlProcedure, PlanInput, PlanTarget } from './types.ts';
 
 /** The staging directory for copies on other hosts. Unlike /tmp, it is disk-backed on every system. */
-export const CARRIED = '/var/tmp/etcd-warden-restore';
+export const STAGING_DIR = '/var/tmp/etcd-warden-restore';
 
 /** Creates the staging directory so that only its owner can read the files. */
-export const MAKE_CARRIED = `umask 077 && mkdir -p ${CARRIED}`;
+export const MAKE_STAGING_DIR = `umask 077 && mkdir -p ${STAGING_DIR}`;
 
-export function mustBeCarried({ source }: PlanInput): boolean {
+export function needsCopyToHosts({ source }: PlanInput): boolean {
   return source.kind === 'file' || (source.stores.length > 0 && source.stores.every(({ local }) => local));
 }
 
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
 export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): string[] {
-  if (target.here === true || !mustBeCarried(input)) return [];
+  if (target.here === true || !needsCopyToHosts(input)) return [];
   const { source } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
   if (source.kind === 'file')
-    return [`${ssh(host, `${MAKE_CARRIED} && cat > ${quote(carriedFile(source.name))}`)} < ${quote(source.name)}`];
+    return [`${ssh(host, `${MAKE_STAGING_DIR} && cat > ${quote(stagedFile(source.name))}`)} < ${quote(source.name)}`];
   const { address, objects } = source.stores[0]!;
-  return [`${command('tar', '-C', address, '-cf', '-', ...objects)} | ${ssh(host, `${MAKE_CARRIED} && tar -C ${CARRIED} -xf -`)}`];
+  return [`${command('tar', '-C', address, '-cf', '-', ...objects)} | ${ssh(host, `${MAKE_STAGING_DIR} && tar -C ${STAGING_DIR} -xf -`)}`];
 }
 
 /** Builds the argv of `etcd-warden restore`. Only the member, its directories and the source may differ between hosts. */
-export function restoreWords(
+export function restoreArgv(
   input: PlanInput,
-  places: Pick<PlanTarget, 'dataDir' | 'walDir'> & {
+  target: Pick<PlanTarget, 'dataDir' | 'walDir'> & {
     readonly members: readonly string[];
     readonly here: boolean;
     readonly replace: boolean;
   },
 ): string[] {
   const { source, cluster, content, attempt } = input;
-  const carried = !places.here && mustBeCarried(input);
+  const isStaged = !target.here && needsCopyToHosts(input);
   return [
     'etcd-warden',
     'restore',
-    carried && source.kind === 'file' ? carriedFile(source.name) : source.name,
-    ...(carried ? carriedFlags(input) : input.sourceFlags),
-    ...places.members.flatMap((name) => ['--member', name]),
+    isStaged && source.kind === 'file' ? stagedFile(source.name) : source.name,
+    ...(isStaged ? stagedSourceFlags(input) : input.sourceFlags),
+    ...target.members.flatMap((name) => ['--member', name]),
     '--initial-cluster',
     initialClusterOf(cluster),
     '--data-dir',
-    places.dataDir,
-    ...(places.walDir === undefined ? [] : ['--wal-dir', places.walDir]),
+    target.dataDir,
+    ...(target.walDir === undefined ? [] : ['--wal-dir', target.walDir]),
     ...(input.tokenGiven ? ['--initial-cluster-token', cluster.token] : []),
     ...(attempt === 1 ? [] : ['--attempt', String(attempt)]),
-    ...contentWords(content),
+    ...contentArgs(content),
     '--etcd-version',
     input.minor,
-    ...(input.builderAsked === 'auto' ? [] : ['--builder', input.builderAsked]),
+    ...(input.requestedBuilder === 'auto' ? [] : ['--builder', input.requestedBuilder]),
     ...(input.owner === undefined ? [] : ['--owner', input.owner]),
     ...(input.acceptSuspect ? ['--accept-suspect'] : []),
     ...(input.skipHashCheck === true ? ['--skip-hash-check'] : []),
-    ...(places.replace ? ['--replace'] : []),
+    ...(target.replace ? ['--replace'] : []),
   ];
 }
 
-export function etcdutlWay(input: PlanInput, member: NewMember, target: PlanTarget): EtcdutlWay {
+export function etcdutlProcedure(input: PlanInput, member: NewMember, target: PlanTarget): EtcdutlProcedure {
   const reason = whyNotEtcdutl(input);
   if (reason !== undefined) return { possible: false, reason };
   const { source, cluster, minor, time } = input;
@@ -80,15 +80,15 @@ export function etcdutlWay(input: PlanInput, member: NewMember, target: PlanTarg
     `--initial-cluster-token=${cluster.token}`,
     `--initial-advertise-peer-urls=${member.peerUrls.join(',')}`,
   );
-  const moveAway = (path: string): string => `[ ! -e ${quote(path)} ] || mv ${quote(path)} ${quote(awayName(path, time))}`;
+  const moveAside = (path: string): string => `[ ! -e ${quote(path)} ] || mv ${quote(path)} ${quote(beforeRestorePath(path, time))}`;
   return {
     possible: true,
     commands: [
       target.here === true
-        ? `(${MAKE_CARRIED} && ${exported})`
-        : `${exported} | ${ssh(hostOf(member.peerUrls[0] ?? ''), `${MAKE_CARRIED} && cat > ${quote(file)}`)}`,
-      moveAway(target.dataDir),
-      ...(target.walDir === undefined ? [] : [moveAway(target.walDir)]),
+        ? `(${MAKE_STAGING_DIR} && ${exported})`
+        : `${exported} | ${ssh(hostOf(member.peerUrls[0] ?? ''), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
+      moveAside(target.dataDir),
+      ...(target.walDir === undefined ? [] : [moveAside(target.walDir)]),
       minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
       ...ownerCommands(input, target),
     ],
@@ -111,42 +111,42 @@ export function etcdutlWay(input: PlanInput, member: NewMember, target: PlanTarg
  * in restore/directory/owner.ts.
  */
 function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): string[] {
-  const made = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
-  if (owner !== undefined) return [`chown -R ${quote(owner)} ${made}`];
-  const away = quote(awayName(dataDir, time));
-  const like = `[ ! -e ${away} ] || chown -R --reference=${away} ${made}`;
+  const restoredPaths = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
+  if (owner !== undefined) return [`chown -R ${quote(owner)} ${restoredPaths}`];
+  const oldDir = quote(beforeRestorePath(dataDir, time));
+  const chownLikeOldDir = `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} ${restoredPaths}`;
   // If the unit runs as root, the user name is empty and chown changes nothing.
   if (platform === 'systemd')
-    return [like, `[ -e ${away} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${made}`];
+    return [chownLikeOldDir, `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${restoredPaths}`];
   // A static pod runs as root.
-  if (platform !== 'plain') return [like];
-  return [like, `[ -e ${away} ] || [ "$(id -u)" != 0 ] || chown -R --reference=${quote(dirname(dataDir))} ${made}`];
+  if (platform !== 'plain') return [chownLikeOldDir];
+  return [chownLikeOldDir, `[ -e ${oldDir} ] || [ "$(id -u)" != 0 ] || chown -R --reference=${quote(dirname(dataDir))} ${restoredPaths}`];
 }
 
 /** Returns the name to which `--replace` renames an existing directory. */
-export function awayName(path: string, time: string): string {
+export function beforeRestorePath(path: string, time: string): string {
   return `${path}.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
 }
 
 export function exportedFile({ source }: PlanInput): string {
-  return `${CARRIED}/${source.kind === 'backup' ? source.name : 'snapshot'}.db`;
+  return `${STAGING_DIR}/${source.kind === 'backup' ? source.name : 'snapshot'}.db`;
 }
 
-function carriedFile(path: string): string {
-  return `${CARRIED}/${path.slice(path.lastIndexOf('/') + 1)}`;
+function stagedFile(path: string): string {
+  return `${STAGING_DIR}/${path.slice(path.lastIndexOf('/') + 1)}`;
 }
 
 /** Other hosts have neither this host's configuration nor its stores, but they need the identity. */
-function carriedFlags({ source, sourceFlags }: PlanInput): string[] {
+function stagedSourceFlags({ source, sourceFlags }: PlanInput): string[] {
   const at = sourceFlags.indexOf('--identity-file');
   return [
-    ...(source.kind === 'backup' ? ['--from', CARRIED] : []),
+    ...(source.kind === 'backup' ? ['--from', STAGING_DIR] : []),
     ...(source.cluster === undefined ? [] : ['--cluster', source.cluster]),
     ...(at < 0 ? [] : sourceFlags.slice(at, at + 2)),
   ];
 }
 
-function contentWords({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
+function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
   return [
     ...(revision === undefined ? [] : ['--revision', revision.toString()]),
     ...only.flatMap((prefix) => ['--only', prefix.toString()]),

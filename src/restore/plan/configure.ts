@@ -2,7 +2,7 @@
 import { PARKED } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
 import { assignment, quote } from '../../quote.ts';
-import { MEMBERS, step, whereOf } from './step.ts';
+import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
 
 type Pair = readonly [name: string, value: string];
@@ -25,7 +25,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
     return [
       step({
         ...COMMON,
-        where: MEMBERS,
+        where: EACH_MEMBER_HOST,
         notes: ['the commands in the next step include these settings. If a systemd unit or a script starts etcd, set them there'],
       }),
     ];
@@ -40,7 +40,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
       ? 'with a configuration file, etcd ignores environment variables and most flags'
       : 'etcd rejects a setting that is given as both a flag and an environment variable, such as --name and ETCD_NAME';
   const commands = manifest ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-[a-z-]+)=|path: ' ${PARKED}/etcd.yaml`] : [];
-  const lines = (sentence: string, pairs: readonly Pair[]): string => [sentence, ...pairs.map(write)].join('\n');
+  const lines = (heading: string, pairs: readonly Pair[]): string => [heading, ...pairs.map(write)].join('\n');
   const where = settings === undefined ? 'set' : `set in ${settings}, which the systemd unit on this host reads`;
   const first = manifest
     ? 'the manifest must contain these lines'
@@ -49,7 +49,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
   if (all.length === 1 && only !== undefined)
     return [step({ ...COMMON, where: whereOf(only.member), member: only.member.name, commands, notes: [intro, lines(first, only.pairs)] })];
   return [
-    step({ ...COMMON, where: MEMBERS, commands, notes: [intro, lines(first, (only?.pairs ?? []).filter(isShared))] }),
+    step({ ...COMMON, where: EACH_MEMBER_HOST, commands, notes: [intro, lines(first, (only?.pairs ?? []).filter(isShared))] }),
     ...all.map(({ member, pairs }) =>
       step({
         ...COMMON,

@@ -2,7 +2,7 @@
 import type { NewMember } from '../../etcd/types.ts';
 import { writtenSettings } from '../../platform/settings.ts';
 import { initialClusterOf } from '../identity.ts';
-import { etcdutlWay, fetchCommands, restoreWords } from './commands.ts';
+import { etcdutlProcedure, fetchCommands, restoreArgv } from './commands.ts';
 import { command, hostOf } from './shell.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 
@@ -18,7 +18,7 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
   const { dataDir, walDir, here } = target;
   const clientUrls = clientUrlsOf(input, target);
   const settings = etcdSettings(input, member, target, clientUrls);
-  const places = { members: [member.name], dataDir, walDir, here: here === true, replace: target.occupied !== false };
+  const locations = { members: [member.name], dataDir, walDir, here: here === true, replace: target.occupied !== false };
   return {
     name: member.name,
     id: member.id.toString(16),
@@ -29,8 +29,8 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
     dataDir,
     walDir,
     fetch: fetchCommands(input, member, target),
-    restore: command(...restoreWords(input, places)),
-    etcdutl: etcdutlWay(input, member, target),
+    restore: command(...restoreArgv(input, locations)),
+    etcdutl: etcdutlProcedure(input, member, target),
     ...writtenSettings(settings),
   };
 }
@@ -51,8 +51,8 @@ function etcdSettings(
     ['name', name],
     ['data-dir', dataDir],
     ...(walDir === undefined ? [] : [['wal-dir', walDir] satisfies [string, string]]),
-    ['listen-peer-urls', listen(peerUrls)],
-    ['listen-client-urls', listen(clientUrls)],
+    ['listen-peer-urls', listenUrls(peerUrls)],
+    ['listen-client-urls', listenUrls(clientUrls)],
     ['advertise-client-urls', clientUrls.join(',')],
     ['initial-advertise-peer-urls', peerUrls.join(',')],
     ['initial-cluster', initialClusterOf(cluster)],
@@ -71,15 +71,15 @@ function clientUrlsOf(input: PlanInput, { member, clientUrls }: PlanTarget): rea
  * port, or another member's peer port.
  */
 function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly string[] {
-  const places = cluster.members.flatMap(({ name, peerUrls }) => {
+  const peers = cluster.members.flatMap(({ name, peerUrls }) => {
     const [, before, port] = /^(.*):(\d+)$/u.exec(peerUrls[0] ?? '') ?? [];
     return before === undefined ? [] : [{ name, before, host: hostOf(before), port: Number(port) }];
   });
-  const own = places.find(({ name }) => name === wanted);
+  const own = peers.find(({ name }) => name === wanted);
   if (own === undefined) return [];
-  const beside = places.filter(({ host }) => host === own.host);
-  const taken = new Set(beside.map(({ port }) => port));
-  for (const { name, before, port: peerPort } of beside) {
+  const sameHost = peers.filter(({ host }) => host === own.host);
+  const taken = new Set(sameHost.map(({ port }) => port));
+  for (const { name, before, port: peerPort } of sameHost) {
     let port = Math.max(1, peerPort - 1);
     while (taken.has(port)) port += 1;
     taken.add(port);
@@ -101,7 +101,7 @@ function urlsOf({ cluster }: PlanInput, member: string): readonly string[] {
 }
 
 /** etcd can listen only on IP addresses, not on host names. */
-function listen(urls: readonly string[]): string {
+function listenUrls(urls: readonly string[]): string {
   const addresses = urls.map((url) => {
     const host = hostOf(url);
     return /^[\d.]+$|:/u.test(host) || host === 'localhost' ? url : url.replace(`://${host}`, '://0.0.0.0');

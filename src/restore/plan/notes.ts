@@ -1,19 +1,19 @@
 /** Builds the warnings shown before the first step, and the list of what a snapshot does not contain. */
 import { formatBytes } from '../../config/units.ts';
 import { areLocal } from '../../etcd/peer-urls.ts';
-import { faultsInWords, needsInWords } from '../../kubernetes/encryption/words.ts';
-import { TABLE } from '../../platform/table.ts';
+import { describeFaults, describeNeeds } from '../../kubernetes/encryption/words.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import { knownClientUrls } from './members.ts';
 import { command } from './shell.ts';
 import type { PlanInput, RestorePlan } from './types.ts';
 
 /** This warning is also shown after a restore, which prints the etcd settings without the other warnings. */
-export const GUESSED_CLIENTS = 'the client URLs are guessed from the peer ports: change them if needed';
+export const GUESSED_CLIENT_URLS_WARNING = 'the client URLs are guessed from the peer ports: change them if needed';
 
 export function warnings(input: PlanInput): string[] {
   const { source, cluster, targets, platform, minor } = input;
   const { members } = cluster;
-  const native = TABLE[platform].rancher === undefined;
+  const native = PLATFORM_TABLE[platform].rancher === undefined;
   // The pods keep their addresses and certificates.
   const isMoved = native && platform !== 'statefulset';
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
@@ -28,7 +28,7 @@ export function warnings(input: PlanInput): string[] {
       source.alarms.includes('NOSPACE') && native,
       `the NOSPACE alarm was active when the backup was taken. The restore clears the alarm. The database size is ${formatBytes(source.databaseBytes)}: if that is close to the quota, compact and defragment soon, or increase the quota`,
     ],
-    ...faultsInWords(source.apiServer ?? {}).map(
+    ...describeFaults(source.apiServer ?? {}).map(
       (fault) => [true, `when the backup was taken, an encryption key was missing: ${fault}`] as const,
     ),
     [(gapMs(input) ?? 0) > 0, 'the backup is older than the requested time, and is missing all later changes'],
@@ -49,13 +49,13 @@ export function warnings(input: PlanInput): string[] {
       `a cluster of ${members.length} members survives the loss of ${Math.ceil(members.length / 2) - 1}, the same as a cluster of ${members.length - 1}: use an odd number of members`,
     ],
     [isMoved && https, 'the peer certificates must be valid for the hosts of these peer URLs, and signed by the same CA'],
-    [isMoved && guessed, GUESSED_CLIENTS],
+    [isMoved && guessed, GUESSED_CLIENT_URLS_WARNING],
     [
       platform !== 'statefulset' && targets.length > 1 && targets.some(({ here }) => here !== true),
       `the plan assumes that the other hosts are set up like this one (${platform}${native ? `, etcd ${minor}` : ''})`,
     ],
   ];
-  return all.flatMap(([applies, sentence]) => (applies ? [sentence] : []));
+  return all.flatMap(([applies, warning]) => (applies ? [warning] : []));
 }
 
 export function gapMs({ source }: PlanInput): number | undefined {
@@ -71,7 +71,7 @@ export function notInSnapshot(input: PlanInput): RestorePlan['notInSnapshot'] {
 function neededKeys({ apiServer: needs }: PlanInput['source']): RestorePlan['notInSnapshot'] {
   if (needs?.keys === undefined) return [];
   const { configuration, untried } = needs;
-  const what = `the API server encryption keys: ${needsInWords(needs).join('; ')}`;
+  const what = `the API server encryption keys: ${describeNeeds(needs).join('; ')}`;
   if (configuration === undefined) return [{ what, where: untried ?? "in the API server's KMS" }];
   const { host, path, stored } = configuration;
   return [
@@ -88,7 +88,7 @@ function storedFiles({ source: { files, name }, sourceFlags }: PlanInput): Resto
 
 function neededFiles({ platform, source }: PlanInput): RestorePlan['notInSnapshot'] {
   const workloads = { what: 'volumes, and other data that workloads keep outside etcd', where: 'in their own backups' };
-  const { files, rancher } = TABLE[platform];
+  const { files, rancher } = PLATFORM_TABLE[platform];
   if (rancher !== undefined) return [...files, workloads];
   return [
     ...files,

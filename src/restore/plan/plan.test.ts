@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { PLANNED_ID, WHOLE, plannedInput, plannedSource } from '../../../test/support/restore-plans.ts';
+import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore-plans.ts';
 import { PLATFORMS } from '../../platform/table.ts';
 import { planRestore } from './plan.ts';
 import type { PlanInput, PlanStep, RestorePlan } from './types.ts';
@@ -56,8 +56,8 @@ describe('the order of the steps', () => {
     // The notes list every setting that can make the reset fail, and the unit settings that the reset does not read.
     const { notes } = stepOf(plan, 'reset');
     const reset = notes.join('\n');
-    for (const place of [`/etc/rancher/${platform}/config.yaml.d`, '--server in the unit', `${platform.toUpperCase()}_URL`])
-      expect(reset).toContain(place);
+    for (const location of [`/etc/rancher/${platform}/config.yaml.d`, '--server in the unit', `${platform.toUpperCase()}_URL`])
+      expect(reset).toContain(location);
     expect(reset).toMatch(/neither the unit's flags nor its environment.*--data-dir/u);
     expect(stepOf(plan, 'restart-caches').notes.join('\n')).toContain(`delete secret NODE.node-password.${platform}, `);
   });
@@ -108,14 +108,14 @@ describe('the restore command for each host', () => {
       plannedInput({
         attempt: 2,
         content: {
-          ...WHOLE,
+          ...FULL_CONTENT,
           revision: 11000n,
           only: [Buffer.from('/registry/')],
           without: [Buffer.from("/it's/")],
           defragmented: true,
           bump: 'none',
         },
-        builderAsked: 'native',
+        requestedBuilder: 'native',
         owner: 'etcd:etcd',
         acceptSuspect: true,
       }),
@@ -214,7 +214,7 @@ describe('copying the backup to the other hosts', () => {
   test('does not copy the identity, and notes that the other hosts need it', () => {
     const notes = (sourceFlags: readonly string[]): string[] =>
       planRestore(plannedInput({ source: plannedSource({ encrypted: true }), sourceFlags })).steps.flatMap(
-        ({ name, member, notes: said }) => (name === 'restore' && member === 'm2' ? said : []),
+        ({ name, member, notes: stepNotes }) => (name === 'restore' && member === 'm2' ? stepNotes : []),
       );
     expect(notes(['--config', '/etc/w.yaml'])).toEqual([expect.stringContaining('add --identity-file FILE')]);
     expect(notes(['--identity-file', '/id'])).toEqual([]);
@@ -237,10 +237,10 @@ describe('copying the backup to the other hosts', () => {
 });
 
 describe('a host without etcd-warden', () => {
-  const way = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
+  const procedure = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
     memberOf(planRestore(plannedInput(changes)), 'm2').etcdutl;
   const commands = (changes: Partial<PlanInput>): readonly string[] => {
-    const found = way(changes);
+    const found = procedure(changes);
     return found.possible ? found.commands : [];
   };
 
@@ -270,33 +270,33 @@ describe('a host without etcd-warden', () => {
       commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })), ...changes })
         .filter((line) => line.includes('chown'))
         .join('\n');
-    const away = '/var/lib/etcd.before-restore-20261123T010000000Z';
+    const oldDir = '/var/lib/etcd.before-restore-20261123T010000000Z';
     expect(owners({ owner: 'etcd:etcd' })).toBe('chown -R etcd:etcd /var/lib/etcd /wal');
     expect(owners({ platform: 'systemd', unit: 'etcd-a' })).toBe(
       [
-        `[ ! -e ${away} ] || chown -R --reference=${away} /var/lib/etcd /wal`,
-        `[ -e ${away} ] || chown -R "$(systemctl show --property=User --value etcd-a):" /var/lib/etcd /wal`,
+        `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} /var/lib/etcd /wal`,
+        `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value etcd-a):" /var/lib/etcd /wal`,
       ].join('\n'),
     );
     expect(owners({ platform: 'plain' })).toContain('--reference=/var/lib /var/lib/etcd /wal');
   });
 
   test('uses etcdctl for etcd 3.4, with a note about what etcdctl leaves behind', () => {
-    const found = way({ minor: '3.4' });
+    const found = procedure({ minor: '3.4' });
     expect(found.possible && found.commands[2]).toMatch(/^ETCDCTL_API=3 etcdctl snapshot restore /u);
     expect(found.possible && found.notes.join('\n')).toContain('leaves the members of the old cluster');
   });
 
   test('must disarm the alarm that etcdutl keeps', () => {
-    const found = way({ source: plannedSource({ alarms: ['NOSPACE'] }) });
+    const found = procedure({ source: plannedSource({ alarms: ['NOSPACE'] }) });
     expect(found.possible && found.notes.join('\n')).toContain('etcdctl alarm disarm');
   });
 
   test.each([
-    ['an older revision', { content: { ...WHOLE, revision: 11000n } }, 'newest revision'],
-    ['only some keys', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, 'all keys'],
-    ['all keys but some', { content: { ...WHOLE, without: [Buffer.from('/a')] } }, 'all keys'],
-    ['with a revision bump', { content: { ...WHOLE, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
+    ['an older revision', { content: { ...FULL_CONTENT, revision: 11000n } }, 'newest revision'],
+    ['only some keys', { content: { ...FULL_CONTENT, only: [Buffer.from('/a')] } }, 'all keys'],
+    ['all keys but some', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, 'all keys'],
+    ['with a revision bump', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
     ['Kubernetes keys', { source: plannedSource({ kubernetes: true }) }, 'the restore bumps revisions, and'],
     [
       'a backup that may contain Kubernetes keys',
@@ -304,11 +304,11 @@ describe('a host without etcd-warden', () => {
       'if the backup contains Kubernetes keys',
     ],
   ] satisfies [string, Partial<PlanInput>, string][])('cannot restore %s', (_, changes, reason) => {
-    expect(way(changes)).toEqual({ possible: false, reason: expect.stringContaining(reason) });
+    expect(procedure(changes)).toEqual({ possible: false, reason: expect.stringContaining(reason) });
   });
 
   test('can restore Kubernetes data if revisions are not bumped', () => {
-    expect(way({ content: { ...WHOLE, bump: 'none' }, source: plannedSource({ kubernetes: true }) }).possible).toBe(true);
+    expect(procedure({ content: { ...FULL_CONTENT, bump: 'none' }, source: plannedSource({ kubernetes: true }) }).possible).toBe(true);
   });
 });
 
@@ -478,7 +478,7 @@ describe('the revision bump', () => {
   });
 
   test('uses the requested amount, starting from the restored revision', () => {
-    expect(revisions({ content: { ...WHOLE, revision: 11000n, bump: { by: 10n } } })).toMatchObject({
+    expect(revisions({ content: { ...FULL_CONTENT, revision: 11000n, bump: { by: 10n } } })).toMatchObject({
       raised: 'yes',
       from: '11000',
       to: '11010',
@@ -486,7 +486,7 @@ describe('the revision bump', () => {
   });
 
   test('is skipped with --no-bump, with a warning for Kubernetes', () => {
-    const content = { ...WHOLE, bump: 'none' } as const;
+    const content = { ...FULL_CONTENT, bump: 'none' } as const;
     expect(revisions({ content, ...of(true) }).why).toContain('restart all of them');
     expect(revisions({ content, ...of(false) })).toEqual({ raised: 'no', why: '--no-bump was given.' });
   });
@@ -498,11 +498,11 @@ describe('the revision bump', () => {
   });
 
   test('does not replace the restart of caches that do not use watches', () => {
-    const [raised, kept] = [true, false].map((bumped) =>
-      stepOf(planRestore(plannedInput({ content: { ...WHOLE, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
+    const [withBump, withoutBump] = [true, false].map((bumped) =>
+      stepOf(planRestore(plannedInput({ content: { ...FULL_CONTENT, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
     );
-    expect(raised?.why).toContain('most clients detect');
-    expect(kept?.why).toContain('miss the restored data');
+    expect(withBump?.why).toContain('most clients detect');
+    expect(withoutBump?.why).toContain('miss the restored data');
   });
 });
 

@@ -1,23 +1,23 @@
 /** Creates a restore plan with all commands for every host. This module is pure: it reads nothing but its input. */
-import { TABLE } from '../../platform/table.ts';
-import { DEFAULT_RAISE } from '../database/raise.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { DEFAULT_REVISION_BUMP } from '../database/raise.ts';
 import { initialClusterOf } from '../identity.ts';
 import { memberPlans } from './members.ts';
 import { gapMs, notInSnapshot, warnings } from './notes.ts';
 import { rancherSteps } from './rancher.ts';
 import { memberSteps } from './steps.ts';
-import type { PlanInput, PlanParts, RaisedRevisions, RestorePlan } from './types.ts';
+import type { PlanInput, PlanParts, PlannedRevisionBump, RestorePlan } from './types.ts';
 
 export function planRestore(input: PlanInput): RestorePlan {
   const { source, cluster, platform } = input;
-  const { rancher } = TABLE[platform];
-  const revisions = raisedRevisions(input);
+  const { rancher } = PLATFORM_TABLE[platform];
+  const revisions = planRevisionBump(input);
   const { members, steps, jobs } =
     input.planPods !== undefined
       ? input.planPods(input, revisions)
       : rancher !== undefined
         ? { members: [], steps: rancherSteps(input, rancher, revisions) }
-        : planMachines(input, revisions);
+        : planHosts(input, revisions);
   const { stores, ...facts } = source;
   return {
     source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
@@ -38,34 +38,38 @@ export function planRestore(input: PlanInput): RestorePlan {
   };
 }
 
-function planMachines(input: PlanInput, revisions: RaisedRevisions): PlanParts {
+function planHosts(input: PlanInput, revisions: PlannedRevisionBump): PlanParts {
   const members = memberPlans(input);
   return { members, steps: memberSteps(input, members, revisions) };
 }
 
-const CACHES = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
-const RAISED =
+const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
+const BUMP_EFFECT =
   'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes) and relists. The bump cannot be undone.';
 
-function raisedRevisions({ source, content, platform }: PlanInput): RaisedRevisions {
-  if (TABLE[platform].rancher !== undefined)
-    return { raised: 'no', why: `the ${platform} restore procedure does not bump revisions. ${CACHES}, so this plan restarts them.` };
+function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevisionBump {
+  if (PLATFORM_TABLE[platform].rancher !== undefined)
+    return {
+      raised: 'no',
+      why: `the ${platform} restore procedure does not bump revisions. ${REVISION_CACHE_REASON}, so this plan restarts them.`,
+    };
   const { bump } = content;
   const { kubernetes } = source;
   if (bump === 'none') {
-    const danger = kubernetes === false ? '' : ` ${CACHES}: restart all of them before you rely on the cluster.`;
+    const danger = kubernetes === false ? '' : ` ${REVISION_CACHE_REASON}: restart all of them before you rely on the cluster.`;
     return { raised: 'no', why: `--no-bump was given.${danger}` };
   }
   if (bump === 'auto' && kubernetes === false)
     return { raised: 'no', why: 'the backup contains no Kubernetes keys. If other clients cache revisions, use --bump-revision.' };
-  const by = bump === 'auto' ? DEFAULT_RAISE : bump.by;
+  const by = bump === 'auto' ? DEFAULT_REVISION_BUMP : bump.by;
   const from = content.revision ?? (source.revision === undefined ? undefined : BigInt(source.revision));
-  const figures = { by: String(by), ...(from === undefined ? {} : { from: String(from), to: String(from + by) }) };
-  if (bump !== 'auto') return { raised: 'yes', ...figures, why: `as requested. ${RAISED}` };
-  if (kubernetes === true) return { raised: 'yes', ...figures, why: `the backup contains Kubernetes keys: ${CACHES}. ${RAISED}` };
+  const numbers = { by: String(by), ...(from === undefined ? {} : { from: String(from), to: String(from + by) }) };
+  if (bump !== 'auto') return { raised: 'yes', ...numbers, why: `as requested. ${BUMP_EFFECT}` };
+  if (kubernetes === true)
+    return { raised: 'yes', ...numbers, why: `the backup contains Kubernetes keys: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}` };
   return {
     raised: 'if-kubernetes',
-    ...figures,
-    why: `if the backup contains Kubernetes keys, which is known only once it has been read: ${CACHES}. ${RAISED}`,
+    ...numbers,
+    why: `if the backup contains Kubernetes keys, which is known only once it has been read: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}`,
   };
 }

@@ -6,22 +6,22 @@
  * Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
-import { awayName, CARRIED, exportedFile, MAKE_CARRIED, mustBeCarried } from './commands.ts';
+import { beforeRestorePath, STAGING_DIR, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts } from './commands.ts';
 import type { Rancher } from '../../platform/rancher.ts';
-import { TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import { quote } from '../../quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import { step } from './step.ts';
 import { restartCaches } from './steps.ts';
-import type { PlanInput, PlanStep, RaisedRevisions } from './types.ts';
+import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
 
-const FIRST = 'the first server';
-const OTHERS = 'each of the other servers';
+const FIRST_SERVER = 'the first server';
+const OTHER_SERVERS = 'each of the other servers';
 
-export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: RaisedRevisions): PlanStep[] {
+export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: PlannedRevisionBump): PlanStep[] {
   const { source, sourceFlags, time } = input;
   const { name: platform, unit, kubectl, port, config, server } = rancher;
-  const { stop, start } = TABLE[platform];
+  const { stop, start } = PLATFORM_TABLE[platform];
   const db = `${server}/db`;
   const file = exportedFile(input);
   const exported = (to: string): string => command('etcd-warden', 'export', source.name, to, ...sourceFlags);
@@ -30,13 +30,13 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Rais
       name: 'export',
       title: 'export the backup to a snapshot file',
       why: `${platform} restores from a plain snapshot file. The export also verifies the backup`,
-      where: FIRST,
-      commands: [`(${MAKE_CARRIED} && ${exported(file)})`],
+      where: FIRST_SERVER,
+      commands: [`(${MAKE_STAGING_DIR} && ${exported(file)})`],
       notes: [
         `the first server is the one that ran etcd and has no \`server:\` in ${config}`,
-        ...(mustBeCarried(input)
+        ...(needsCopyToHosts(input)
           ? [
-              `if the first server is a different host, run this command on this host instead:\n${exported('-')} | ${ssh(firstHost(input), `${MAKE_CARRIED} && cat > ${quote(file)}`)}`,
+              `if the first server is a different host, run this command on this host instead:\n${exported('-')} | ${ssh(firstHost(input), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
             ]
           : []),
         'the file is not encrypted and contains every secret in the cluster',
@@ -59,7 +59,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Rais
       name: 'reset',
       title: `restore the snapshot file with ${platform}`,
       why: `${platform} moves ${db}/etcd aside (etcd-old-...), restores the file, and makes this server the only member. Then it exits`,
-      where: FIRST,
+      where: FIRST_SERVER,
       commands: [command(platform, 'server', '--cluster-reset', `--cluster-reset-restore-path=${file}`)],
       // The exit code is 0 even after a failure.
       answer: '"Managed etcd cluster membership has been reset" near the end; if this line is missing, nothing was restored',
@@ -76,22 +76,22 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Rais
       title: 'start the first server',
       why: 'it runs as the only member until the other servers join it',
       answer: '"ok"',
-      where: FIRST,
+      where: FIRST_SERVER,
       commands: [...start(unit), `until ${kubectl} get --raw /readyz; do sleep 2; done`],
     }),
     step({
       name: 'move-db',
       title: 'move the old database aside',
       why: 'the other servers join as new members and copy the data from the first server. With their old data, they would be rejected',
-      where: OTHERS,
-      commands: [command('mv', db, awayName(db, time))],
+      where: OTHER_SERVERS,
+      commands: [command('mv', db, beforeRestorePath(db, time))],
       notes: [`this also moves the server's own snapshots in ${db}/snapshots`],
     }),
     step({
       name: 'start-others',
       title: 'start the other servers one at a time',
       why: 'etcd accepts the next new member only after the previous one has copied the data',
-      where: OTHERS,
+      where: OTHER_SERVERS,
       commands: start(unit),
       notes: [
         `in ${config} on each server, \`server:\` must point to the first server, port ${port}: without that setting, a server with no database would create a new cluster`,
@@ -102,8 +102,8 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Rais
       name: 'clean-up',
       title: 'remove the snapshot file',
       why: 'the file contains every secret in the cluster',
-      where: FIRST,
-      commands: [`rm -r ${CARRIED}`],
+      where: FIRST_SERVER,
+      commands: [`rm -r ${STAGING_DIR}`],
       notes: [
         `after a few days, if the cluster is healthy, remove ${db}/etcd-old-* on the first server and ${db}.before-restore-* on the other servers`,
       ],

@@ -6,7 +6,7 @@ import { command, hostOf, ssh } from './shell.ts';
 const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });
 
 describe('shell quoting', () => {
-  const words = [
+  const args = [
     'plain',
     'with blank',
     "it's",
@@ -27,7 +27,7 @@ describe('shell quoting', () => {
   ];
 
   test('passes any argument to the command unchanged', () => {
-    expect(sh(command('printf', '%s|', ...words))).toBe(words.map((word) => `${word}|`).join(''));
+    expect(sh(command('printf', '%s|', ...args))).toBe(args.map((arg) => `${arg}|`).join(''));
   });
 
   test('keeps a command on one line, whatever its arguments contain', () => {
@@ -38,7 +38,7 @@ describe('shell quoting', () => {
 
   test('quotes a script for another host for both the local and the remote shell', () => {
     const fakeSsh = 'ssh() { shift; sh -c "$*"; }; ';
-    expect(sh(fakeSsh + ssh('host', command('printf', '%s|', ...words)))).toBe(words.map((word) => `${word}|`).join(''));
+    expect(sh(fakeSsh + ssh('host', command('printf', '%s|', ...args)))).toBe(args.map((arg) => `${arg}|`).join(''));
   });
 
   test('keeps paths, URLs and lists of them readable', () => {

@@ -1,7 +1,7 @@
 /** Helpers shared by all steps of a plan. */
 import type { MemberPlan, PlanStep } from './types.ts';
 
-export const MEMBERS = "each member's host";
+export const EACH_MEMBER_HOST = "each member's host";
 
 type Optional = 'member' | 'notes' | 'commands' | 'answer';
 

@@ -1,17 +1,17 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
 import { PARKED, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
-import { TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
-import { CARRIED, restoreWords } from './commands.ts';
+import { STAGING_DIR, restoreArgv } from './commands.ts';
 import { configureSteps } from './configure.ts';
 import { command } from './shell.ts';
-import { MEMBERS, step, whereOf } from './step.ts';
-import type { MemberPlan, PlanInput, PlanStep, RaisedRevisions } from './types.ts';
+import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import type { MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
 
 const API_SERVERS = 'every host with an API server';
 
-export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: RaisedRevisions): PlanStep[] {
+export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: PlannedRevisionBump): PlanStep[] {
   return [
     ...fetchSteps(input, members),
     stopClients(input),
@@ -78,15 +78,15 @@ function stopMembers({ platform, unit = 'etcd' }: PlanInput): PlanStep {
     name: 'stop-etcd',
     title: 'stop etcd on every member of the old cluster',
     why: 'stop all members before the first restore: a running member holds its data directory and ports, and serves old data',
-    where: MEMBERS,
-    ...TABLE[platform].stop(unit),
+    where: EACH_MEMBER_HOST,
+    ...PLATFORM_TABLE[platform].stop(unit),
   });
 }
 
 function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const why =
     'the restore builds the new data directory next to the old one and verifies the backup. Only then does it swap in the new directory. The old directory is kept';
-  const common = commonPlaces(members);
+  const common = commonDirectories(members);
   if (common !== undefined) {
     const names = members.map(({ name }) => name);
     const replace = input.targets.some(({ member, occupied }) => names.includes(member) && occupied !== false);
@@ -96,7 +96,7 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
         title: `restore ${names.join(', ')}`,
         why: `${why}. The backup is read only once`,
         where: 'this host',
-        commands: [command(...restoreWords(input, { ...common, members: names, here: true, replace }))],
+        commands: [command(...restoreArgv(input, { ...common, members: names, here: true, replace }))],
         answer: `${readyText(members[0]!)}, and the same for the other members`,
       }),
     ];
@@ -111,7 +111,7 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       commands: [member.restore],
       // If the expected output is the same for all members, it is printed only once.
       answer: members.length === 1 ? readyText(member) : `"is ready in ${member.dataDir}"`,
-      notes: elsewhereNotes(input, member),
+      notes: remoteHostNotes(input, member),
     }),
   );
 }
@@ -120,7 +120,7 @@ function readyText({ name, dataDir }: MemberPlan): string {
   return `"${name} is ready in ${dataDir}"`;
 }
 
-function elsewhereNotes({ source, sourceFlags }: PlanInput, { here, fetch }: MemberPlan): string[] {
+function remoteHostNotes({ source, sourceFlags }: PlanInput, { here, fetch }: MemberPlan): string[] {
   if (here === true) return [];
   if (fetch.length > 0)
     return source.encrypted && !sourceFlags.includes('--identity-file')
@@ -136,7 +136,7 @@ function configIn(flags: readonly string[]): string | undefined {
 }
 
 /** @returns the directories with a `{member}` placeholder, if one command can restore all members on this host */
-function commonPlaces(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir' | 'walDir'> | undefined {
+function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir' | 'walDir'> | undefined {
   const [first] = members;
   if (first === undefined || members.length < 2 || !members.every(({ here }) => here === true)) return undefined;
   const pattern = ({ name }: MemberPlan, path: string | undefined): string | undefined => {
@@ -158,7 +158,7 @@ function startMembers({ platform, unit = 'etcd' }: PlanInput, members: readonly 
         ? 'a single member serves clients as soon as it has started'
         : `start all members within a few minutes: no member serves clients until ${Math.floor(members.length / 2) + 1} of ${members.length} are running`,
   };
-  if (platform !== 'plain') return [step({ ...common, where: MEMBERS, commands: TABLE[platform].start(unit) })];
+  if (platform !== 'plain') return [step({ ...common, where: EACH_MEMBER_HOST, commands: PLATFORM_TABLE[platform].start(unit) })];
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
   return members.map((member) =>
     step({
@@ -174,7 +174,7 @@ function startMembers({ platform, unit = 'etcd' }: PlanInput, members: readonly 
 
 function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const byFile = input.configured === true || input.accessFlags.includes('--config');
-  const { certificates } = TABLE[input.platform];
+  const { certificates } = PLATFORM_TABLE[input.platform];
   const known = byFile || input.accessFlags.length > 0 ? undefined : certificates;
   const access = known === undefined ? input.accessFlags : ['--cacert', known.ca, '--cert', known.cert, '--key', known.key];
   const first = members.find(({ here }) => here === true) ?? members[0];
@@ -183,7 +183,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
     name: 'check',
     title: 'check the restored cluster',
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
-    where: first === undefined ? MEMBERS : whereOf(first),
+    where: first === undefined ? EACH_MEMBER_HOST : whereOf(first),
     commands: [
       command(
         'etcd-warden',
@@ -214,7 +214,7 @@ function startClients({ platform, source }: PlanInput): PlanStep {
 }
 
 /** @param restarted the processes that an earlier step has already restarted */
-export function restartCaches({ raised }: RaisedRevisions, restarted: 'API servers' | 'servers'): PlanStep {
+export function restartCaches({ raised }: PlannedRevisionBump, restarted: 'API servers' | 'servers'): PlanStep {
   return step({
     name: 'restart-caches',
     title: 'restart the clients that cache revisions',
@@ -236,15 +236,15 @@ export function restartCaches({ raised }: RaisedRevisions, restarted: 'API serve
 }
 
 function cleanUp({ platform }: PlanInput, members: readonly MemberPlan[]): PlanStep {
-  const carried = members.some(({ fetch }) => fetch.length > 0);
+  const isStaged = members.some(({ fetch }) => fetch.length > 0);
   return step({
     name: 'clean-up',
     title: 'after a few days, if the cluster is healthy: remove the old data directories',
     why: 'until then, you need them to roll back. They contain all data of the old cluster',
-    where: MEMBERS,
+    where: EACH_MEMBER_HOST,
     commands: [
       ...new Set(members.map(({ dataDir }) => command('find', dirname(dataDir), '-maxdepth', '2', '-name', '*.before-restore-*'))),
-      ...(carried ? [`rm -r ${CARRIED}`] : []),
+      ...(isStaged ? [`rm -r ${STAGING_DIR}`] : []),
       ...(platform === 'kubeadm' ? [`rmdir ${PARKED}`] : []),
     ],
   });

@@ -58,7 +58,7 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;
-  readonly builderAsked: BuildRequest['builder'];
+  readonly requestedBuilder: BuildRequest['builder'];
   readonly platform: Platform;
   readonly platformReason: string;
   /** On systemd, the file other than the unit that holds the etcd settings. */
@@ -79,7 +79,7 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** Whether a configuration file defines how to reach etcd. A file in the default location needs no flag. */
   readonly configured?: boolean;
   /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
-  readonly planPods?: ((input: PlanInput, revisions: RaisedRevisions) => PlanParts) | undefined;
+  readonly planPods?: ((input: PlanInput, revisions: PlannedRevisionBump) => PlanParts) | undefined;
 }
 
 export interface PlanStep extends Step {
@@ -94,7 +94,7 @@ export interface PlanStep extends Step {
   readonly notes: readonly string[];
 }
 
-export type EtcdutlWay =
+export type EtcdutlProcedure =
   | { readonly possible: true; readonly commands: readonly string[]; readonly notes: readonly string[] }
   | { readonly possible: false; readonly reason: string };
 
@@ -112,7 +112,7 @@ export interface MemberPlan {
   /** The commands that copy the backup to the member's host. Empty if that host can read a store. */
   readonly fetch: readonly string[];
   readonly restore: string;
-  readonly etcdutl: EtcdutlWay;
+  readonly etcdutl: EtcdutlProcedure;
   readonly flags: readonly string[];
   /** The same settings as `flags`, as environment variables. etcd rejects a setting that is given in both forms. */
   readonly environment: Readonly<Record<string, string>>;
@@ -132,7 +132,7 @@ export interface RestorePlan {
   readonly etcd: { readonly minor: EtcdMinor; readonly reason: string };
   readonly builder: BuilderChoice;
   readonly platform: { readonly name: Platform; readonly reason: string };
-  readonly revisions: RaisedRevisions;
+  readonly revisions: PlannedRevisionBump;
   readonly warnings: readonly string[];
   /** Empty on RKE2 and k3s. */
   readonly members: readonly MemberPlan[];
@@ -145,7 +145,7 @@ export interface RestorePlan {
 /** The parts of a plan that differ between hosts, Rancher and pods. */
 export type PlanParts = Pick<RestorePlan, 'members' | 'steps' | 'jobs'>;
 
-export interface RaisedRevisions {
+export interface PlannedRevisionBump {
   readonly raised: 'yes' | 'no' | 'if-kubernetes';
   readonly by?: string;
   readonly from?: string;

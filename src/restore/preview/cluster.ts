@@ -1,12 +1,12 @@
 /** Reads the running cluster as one side of a comparison, with as little load on the cluster as possible. */
 import { WardenError } from '../../errors.ts';
-import { liveDifference } from '../../changes/live-records.ts';
+import { findLiveDifference } from '../../changes/live-records.ts';
 import type { Manifest } from '../../format/types.ts';
 import { keyText, type LiveKey } from '../../etcd/keys.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import { MemberClient } from '../../etcd/member.ts';
 import type { RangePage } from '../../etcd/range-page.ts';
-import { within } from '../../etcd/time-limit.ts';
+import { withTimeout } from '../../etcd/time-limit.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
 import type { SameEtcdRequest } from '../../inspect/same-etcd.ts';
@@ -21,26 +21,26 @@ export interface RunningCluster {
   readonly quorum: boolean;
   readonly live: SameEtcdRequest['live'];
   /** Checks whether the cluster has different changes at the backup's revisions, which means that it was rolled back. */
-  readonly hasLeft: (manifest: Manifest) => Promise<boolean>;
+  readonly hasDiverged: (manifest: Manifest) => Promise<boolean>;
   /** @param values whether to read the values too, which puts much more load on the cluster */
   side(values: boolean): DiffSide<PreviewKey>;
   close(): void;
 }
 
-interface Answer extends Pick<RangePage, 'clusterId' | 'revision'> {
+interface PinnedMember extends Pick<RangePage, 'clusterId' | 'revision'> {
   readonly member: MemberClient;
 }
 
 /** A plan should not wait for a cluster that has lost quorum. */
-const PATIENCE_MS = 2_500;
+const PROBE_TIMEOUT_MS = 2_500;
 
 /** For etcd this is the lowest key, and as a range end it means "to the last key". */
 const NUL = Buffer.alloc(1);
 
 /** @throws WardenError if no member responds, or if the endpoints belong to different clusters */
-export async function askCluster(access: ClusterAccess, signal: AbortSignal): Promise<RunningCluster> {
-  const hasty: ClusterAccess = { ...access, requestTimeoutMs: PATIENCE_MS, dialTimeoutMs: PATIENCE_MS, discover: false };
-  const { members, quorum } = await lookAtCluster(hasty, { signal, reads: true });
+export async function openRunningCluster(access: ClusterAccess, signal: AbortSignal): Promise<RunningCluster> {
+  const probeAccess: ClusterAccess = { ...access, requestTimeoutMs: PROBE_TIMEOUT_MS, dialTimeoutMs: PROBE_TIMEOUT_MS, discover: false };
+  const { members, quorum } = await probeCluster(probeAccess, { signal, reads: true });
   const [best] = members
     .filter(({ status }) => status !== undefined)
     .toSorted((a, b) => Number(a.readMs === undefined) - Number(b.readMs === undefined) || Number(b.status!.revision - a.status!.revision));
@@ -48,15 +48,15 @@ export async function askCluster(access: ClusterAccess, signal: AbortSignal): Pr
   const { endpoint } = member;
   try {
     const request = { key: NUL, rangeEnd: NUL, limit: 1n, keysOnly: true, serializable: !quorum };
-    const { clusterId, revision } = await within(PATIENCE_MS, signal, (inTime) => member.page(request, inTime));
-    const hasLeft = async (manifest: Manifest): Promise<boolean> => {
-      const differing = await within(PATIENCE_MS, signal, (inTime) => liveDifference(access, endpoint, manifest, inTime)).catch(
-        () => undefined,
-      );
+    const { clusterId, revision } = await withTimeout(PROBE_TIMEOUT_MS, signal, (deadline) => member.page(request, deadline));
+    const hasDiverged = async (manifest: Manifest): Promise<boolean> => {
+      const differing = await withTimeout(PROBE_TIMEOUT_MS, signal, (deadline) =>
+        findLiveDifference(access, endpoint, manifest, deadline),
+      ).catch(() => undefined);
       signal.throwIfAborted();
       return differing !== undefined;
     };
-    return { ...reading({ member, clusterId, revision }, signal), hasLeft, quorum, close: () => member.close() };
+    return { ...clusterReader({ member, clusterId, revision }, signal), hasDiverged, quorum, close: () => member.close() };
   } catch (error) {
     member.close();
     throw error;
@@ -64,7 +64,10 @@ export async function askCluster(access: ClusterAccess, signal: AbortSignal): Pr
 }
 
 /** One member serves all reads from its local data, without contacting the other members. */
-function reading({ member, clusterId, revision }: Answer, signal: AbortSignal): Omit<RunningCluster, 'hasLeft' | 'quorum' | 'close'> {
+function clusterReader(
+  { member, clusterId, revision }: PinnedMember,
+  signal: AbortSignal,
+): Omit<RunningCluster, 'hasDiverged' | 'quorum' | 'close'> {
   return {
     clusterId,
     revision,
@@ -77,7 +80,7 @@ function reading({ member, clusterId, revision }: Answer, signal: AbortSignal): 
     },
     side: (values) => ({
       async *keys(range, own) {
-        for await (const records of pagesOf({ member, clusterId, revision }, range, !values, own)) {
+        for await (const records of readPages({ member, clusterId, revision }, range, !values, own)) {
           for (const record of records) {
             const { key, createRevision, modRevision, version, lease, value } = parseKeyValue(record);
             const common = { createRevision, modRevision, version, lease, value: notRead };
@@ -97,29 +100,30 @@ function notRead(): never {
 
 /** The target size of the values in one page. A member reads the values even if it sends only the keys. */
 const PAGE_BYTES = 4 * 2 ** 20;
-const FIRST_KEYS = 16;
+const FIRST_PAGE_KEYS = 16;
 /** The page size that API servers use. */
-const MOST_KEYS = 500;
+const MAX_PAGE_KEYS = 500;
 
 /** Prefetches the next page while the caller processes the current one. */
-async function* pagesOf(
-  { member, clusterId, revision }: Answer,
+async function* readPages(
+  { member, clusterId, revision }: PinnedMember,
   { from, to }: KeyRange,
   keysOnly: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<readonly Buffer[], void, undefined> {
-  const ask = (key: Buffer, limit: number): Promise<RangePage> => {
-    const asked = member.page({ key, rangeEnd: to ?? NUL, revision, limit: BigInt(limit), keysOnly, serializable: true }, signal);
-    asked.catch(() => undefined); // awaited below, unless the caller has stopped
-    return asked;
+  const fetchPage = (key: Buffer, limit: number): Promise<RangePage> => {
+    const pending = member.page({ key, rangeEnd: to ?? NUL, revision, limit: BigInt(limit), keysOnly, serializable: true }, signal);
+    pending.catch(() => undefined); // awaited below, unless the caller has stopped
+    return pending;
   };
-  for (let next: Promise<RangePage> | undefined = ask(from ?? NUL, keysOnly ? MOST_KEYS : FIRST_KEYS); next !== undefined;) {
+  for (let next: Promise<RangePage> | undefined = fetchPage(from ?? NUL, keysOnly ? MAX_PAGE_KEYS : FIRST_PAGE_KEYS); next !== undefined;) {
     const { records, more, clusterId: other }: RangePage = await next;
     if (other !== clusterId) throw new WardenError('cluster-ids-disagree', `${member.endpoint} now belongs to a different cluster`);
     const last = records.at(-1);
     const bytes = records.reduce((sum, record) => sum + record.length, 0);
-    const fitting = Math.max(1, Math.min(MOST_KEYS, Math.floor((PAGE_BYTES * records.length) / Math.max(1, bytes))));
-    next = more && last !== undefined ? ask(Buffer.concat([parseKeyValue(last).key, NUL]), keysOnly ? MOST_KEYS : fitting) : undefined;
+    const fitting = Math.max(1, Math.min(MAX_PAGE_KEYS, Math.floor((PAGE_BYTES * records.length) / Math.max(1, bytes))));
+    next =
+      more && last !== undefined ? fetchPage(Buffer.concat([parseKeyValue(last).key, NUL]), keysOnly ? MAX_PAGE_KEYS : fitting) : undefined;
     yield records;
   }
 }

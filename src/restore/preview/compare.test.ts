@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { DiffSide } from '../../inspect/diff.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
-import { compareData, type Comparison, nothingReached, prefixesFirst, type PreviewKey, restrictedTo } from './compare.ts';
-import { FATES, Tally } from './tally.ts';
+import { compareData, type Comparison, initialProgress, prefixesFirst, type PreviewKey, restrictedTo } from './compare.ts';
+import { RESTORE_EFFECTS, Tally } from './tally.ts';
 
 type Keys = Readonly<Record<string, readonly [modRevision: bigint, value: string]>>;
 
@@ -38,8 +38,10 @@ function side(keys: Keys, onKey: (key: string) => void = () => undefined) {
 async function compared(now: DiffSide<PreviewKey>, restored: DiffSide<PreviewKey>, changes: Partial<Comparison> = {}): Promise<string[]> {
   const tally = new Tally(RESOURCES, 10);
   const rest = { sameHistory: true, ranges: [{}], first: 0, own: () => false, signal: new AbortController().signal };
-  await compareData({ now, restored, tally, reached: nothingReached(), ...rest, ...changes });
-  return tally.result().groups.flatMap(({ names }) => FATES.flatMap((fate) => names[fate].map((name) => `${fate} ${String(name)}`)));
+  await compareData({ now, restored, tally, reached: initialProgress(), ...rest, ...changes });
+  return tally
+    .result()
+    .groups.flatMap(({ names }) => RESTORE_EFFECTS.flatMap((fate) => names[fate].map((name) => `${fate} ${String(name)}`)));
 }
 
 describe('a comparison', () => {
@@ -61,7 +63,7 @@ describe('a comparison', () => {
     const keys: Keys = Object.fromEntries(['/a/1', '/a/2', '/m/1', '/z/1', '/z/2'].map((key) => [key, [1n, 'x']]));
     const stop = new AbortController();
     const restored = side(keys, (key) => key === '/z/2' && stop.abort(new Error('enough')));
-    const reached = nothingReached();
+    const reached = initialProgress();
     const ranges = prefixesFirst([Buffer.from('/m/')]);
     await expect(compared(side(keys).side, restored.side, { ranges, first: 1, signal: stop.signal, reached })).rejects.toThrow('enough');
     expect({ ranges: reached.ranges, key: String(reached.key) }).toEqual({ ranges: 2, key: '/z/1' });

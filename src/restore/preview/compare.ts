@@ -27,10 +27,10 @@ export interface Comparison {
   readonly tally: Tally;
   readonly signal: AbortSignal;
   /** Updated during the comparison, so that it still shows the progress after an error. */
-  readonly reached: Reached;
+  readonly reached: ComparisonProgress;
 }
 
-export interface Reached {
+export interface ComparisonProgress {
   counts: DiffCounts;
   /** The number of completed ranges. */
   ranges: number;
@@ -38,7 +38,7 @@ export interface Reached {
   key: Buffer | undefined;
 }
 
-export function nothingReached(): Reached {
+export function initialProgress(): ComparisonProgress {
   return { counts: noDifferences(), ranges: 0, key: undefined };
 }
 
@@ -46,7 +46,7 @@ export function nothingReached(): Reached {
  * The batch size for keys whose values must be compared. A batch is read from the backup in file order, because
  * otherwise each value would cost a whole frame.
  */
-const UNDECIDED = 10_000;
+const VALUE_BATCH_SIZE = 10_000;
 
 /** V8 would let 100 MiB of unreferenced keys accumulate before it collects them. */
 const KEYS_PER_COLLECTION = 50_000;
@@ -78,19 +78,20 @@ export async function compareData(comparison: Comparison): Promise<void> {
       else if (kind === 'added') tally.add(key, 'back', after.lease !== 0n);
       else if (sameHistory || before.valueBytes !== after.valueBytes || before.lease !== after.lease)
         tally.add(key, 'changed', before.lease !== 0n);
-      else if (undecided.push({ key, now: before, restored: after }) >= UNDECIDED) await decide(undecided.splice(0), comparison);
+      else if (undecided.push({ key, now: before, restored: after }) >= VALUE_BATCH_SIZE)
+        await compareValues(undecided.splice(0), comparison);
     }
-    await decide(undecided.splice(0), comparison);
+    await compareValues(undecided.splice(0), comparison);
     reached.ranges += 1;
   }
 }
 
-async function decide(undecided: readonly Undecided[], { tally, signal, reached }: Comparison): Promise<void> {
-  const now = await digestsOf(
+async function compareValues(undecided: readonly Undecided[], { tally, signal, reached }: Comparison): Promise<void> {
+  const now = await readDigests(
     undecided.map((each) => each.now),
     signal,
   );
-  const restored = await digestsOf(
+  const restored = await readDigests(
     undecided.map((each) => each.restored),
     signal,
   );
@@ -102,7 +103,7 @@ async function decide(undecided: readonly Undecided[], { tally, signal, reached 
   }
 }
 
-async function digestsOf(keys: readonly PreviewKey[], signal: AbortSignal): Promise<string[]> {
+async function readDigests(keys: readonly PreviewKey[], signal: AbortSignal): Promise<string[]> {
   const digests: string[] = [];
   const inOrder = keys.map((key, index) => ({ key, index })).toSorted((a, b) => (a.key.at ?? 0) - (b.key.at ?? 0));
   for (const { key, index } of inOrder) digests[index] = key.digest ?? digestOf(await key.value(signal));

@@ -3,16 +3,16 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { compareFingerprints, takeFingerprints } from '../../catalog/fingerprints.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import { openCopies } from '../../inspect/copies.ts';
-import { directoryOf } from '../../inspect/directory.ts';
+import { openKeyDirectory } from '../../inspect/directory.ts';
 import { openSnapshotFile } from '../../inspect/file.ts';
-import { heldRevisions } from '../../inspect/state.ts';
+import { readRevisionRange } from '../../inspect/state.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { readHead } from '../../mvcc/head.ts';
-import type { MomentInputs } from '../changes/database.ts';
-import type { Moment } from '../changes/types.ts';
-import { openMoment } from '../changes/open.ts';
+import type { RecoveryPointInputs } from '../changes/database.ts';
+import type { RecoveryPoint } from '../changes/types.ts';
+import { openRecoveryPoint } from '../changes/open.ts';
 import { readAhead } from '../database/rewrite.ts';
 import type { SourceContext } from '../source.ts';
 
@@ -27,22 +27,22 @@ export interface OpenedData {
 
 /** @throws WardenError if the data cannot be read */
 export async function openData(
-  source: Moment | Backup | { readonly path: string },
-  inputs: MomentInputs,
+  source: RecoveryPoint | Backup | { readonly path: string },
+  inputs: RecoveryPointInputs,
   context: SourceContext,
 ): Promise<OpenedData> {
   if ('segments' in source) {
-    const opened = await openMoment(source, inputs, context);
-    await readWhole(opened.directory, context.signal);
+    const opened = await openRecoveryPoint(source, inputs, context);
+    await scanAllKeys(opened.directory, context.signal);
     return { ...opened, indexed: false, revision: source.revision };
   }
   const { signal, progress, config } = context;
-  const common = { ...inputs, signal, progress, scratchFolder: scratchFolder(config) };
-  const snapshot = 'path' in source ? valuesAhead(await openSnapshotFile(source.path, common)) : await openCopies(source, common);
+  const common = { ...inputs, signal, progress, scratchDirectory: scratchDirectory(config) };
+  const snapshot = 'path' in source ? withReadAhead(await openSnapshotFile(source.path, common)) : await openCopies(source, common);
   try {
-    const { last: revision } = await heldRevisions(snapshot, signal);
-    const { directory, indexed } = await directoryOf(snapshot, common);
-    if (!indexed) await readWhole(directory, signal);
+    const { last: revision } = await readRevisionRange(snapshot, signal);
+    const { directory, indexed } = await openKeyDirectory(snapshot, common);
+    if (!indexed) await scanAllKeys(directory, signal);
     return {
       snapshot,
       directory,
@@ -60,18 +60,18 @@ export async function openData(
 }
 
 /** The full scan reads blocks larger than this. It frees them itself, including the remainder at the end of the file. */
-const SMALL_BYTES = 2 ** 19;
+const READ_AHEAD_THRESHOLD_BYTES = 2 ** 19;
 
 /**
  * Adds read-ahead. Values are read in file order, and one system call per value would dominate the run time. Compressed
  * files already have a cache.
  */
-function valuesAhead(snapshot: OpenedSnapshot): OpenedSnapshot {
+function withReadAhead(snapshot: OpenedSnapshot): OpenedSnapshot {
   const { file } = snapshot;
   if (file.compressed) return snapshot;
   const ahead = readAhead(file);
   const read: typeof file.read = (offset, length, signal) =>
-    (length < SMALL_BYTES && offset + length < file.size ? ahead : file).read(offset, length, signal);
+    (length < READ_AHEAD_THRESHOLD_BYTES && offset + length < file.size ? ahead : file).read(offset, length, signal);
   return { ...snapshot, file: { ...file, read } };
 }
 
@@ -79,7 +79,7 @@ function valuesAhead(snapshot: OpenedSnapshot): OpenedSnapshot {
  * One full scan finds all keys for all later lookups. Its garbage is collected immediately, because it would add to the
  * memory use of the comparison.
  */
-async function readWhole(directory: KeyDirectory, signal: AbortSignal): Promise<void> {
+async function scanAllKeys(directory: KeyDirectory, signal: AbortSignal): Promise<void> {
   for await (const _first of directory.entries({}, signal)) break;
   collectGarbage();
 }

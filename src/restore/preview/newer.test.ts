@@ -5,7 +5,7 @@ import { memoryStore, type MemoryStore } from '../../../test/support/memory-stor
 import { readCatalog } from '../../catalog/read.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
-import { dataTimeMs, newerMoments } from './newer.ts';
+import { dataTimeMs, newerRestorePoints } from './newer.ts';
 
 const day = (time: string): string => `2026-11-22T${time}:00.000Z`;
 
@@ -30,8 +30,8 @@ function segment(first: bigint, last: bigint, time: string): StoredSegment {
 function newerThan(index: number, segments: readonly StoredSegment[] = [], revision?: bigint): string[] {
   const { manifest, asOfMs: timeMs } = catalog.backups[index]!;
   const chosen = { timeMs, revision: revision ?? BigInt(manifest.revision), lineage: manifest.lineage };
-  return newerMoments(chosen, catalog, segments).map(({ kind, time, words }) =>
-    `${kind} ${time.slice(11, 16)} ${words.slice(1).join(' ')}`.trim(),
+  return newerRestorePoints(chosen, catalog, segments).map(({ kind, time, args }) =>
+    `${kind} ${time.slice(11, 16)} ${args.slice(1).join(' ')}`.trim(),
   );
 }
 

@@ -1,16 +1,16 @@
 /** Determines how old the restored data is, and which newer data could be restored instead. This module is pure. */
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
-import { findWay, restorableRanges } from '../../changes/moment.ts';
+import { findRestorePath, restorableRanges } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 import { firstRevision, revisionClock } from '../../changes/window.ts';
-import { isFit } from '../choose-backup.ts';
+import { isEligible } from '../choose-backup.ts';
 
-export interface Newer {
+export interface NewerRestorePoint {
   readonly kind: 'backup' | 'changes';
   readonly time: string;
   readonly revision: string;
   /** The arguments that follow `etcd-warden restore`. */
-  readonly words: readonly string[];
+  readonly args: readonly string[];
 }
 
 /**
@@ -27,20 +27,20 @@ export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalo
 }
 
 /** `etcd-warden list` shows the rest. */
-const SHOWN = 3;
+const MAX_SHOWN = 3;
 
 /** Returns the latest point in time in the change log and the newest backups, if they are newer than the chosen data. */
-export function newerMoments(
+export function newerRestorePoints(
   { timeMs, revision, lineage }: { readonly timeMs: number; readonly revision: bigint; readonly lineage: string },
   { backups }: Pick<Catalog, 'backups'>,
   segments: readonly StoredSegment[],
-): Newer[] {
-  const fit = backups.filter((backup) => isFit(backup) && !isImported(backup));
-  const newest = fit.at(-1)?.manifest.lineage ?? lineage;
-  const moment = lastRecorded(newest, fit, segments);
+): NewerRestorePoint[] {
+  const usable = backups.filter((backup) => isEligible(backup) && !isImported(backup));
+  const newest = usable.at(-1)?.manifest.lineage ?? lineage;
+  const pointInTime = lastRecorded(newest, usable, segments);
   const all = [
-    ...(moment === undefined ? [] : [{ ...moment, kind: 'changes' as const, lineage: newest }]),
-    ...fit.toReversed().map((backup) => ({
+    ...(pointInTime === undefined ? [] : [{ ...pointInTime, kind: 'changes' as const, lineage: newest }]),
+    ...usable.toReversed().map((backup) => ({
       kind: 'backup' as const,
       backup,
       lineage: backup.manifest.lineage,
@@ -50,12 +50,12 @@ export function newerMoments(
   ];
   return all
     .filter((each) => (each.lineage === lineage ? each.revision > revision : each.timeMs > timeMs))
-    .slice(0, SHOWN)
+    .slice(0, MAX_SHOWN)
     .map((each) => ({
       kind: each.kind,
       time: new Date(each.timeMs).toISOString(),
       revision: String(each.revision),
-      words: each.kind === 'backup' ? [each.backup.id] : [each.backup.id, '--revision', String(each.revision)],
+      args: each.kind === 'backup' ? [each.backup.id] : [each.backup.id, '--revision', String(each.revision)],
     }));
 }
 
@@ -73,7 +73,7 @@ function lastRecorded(
     first: firstRevision(backup.manifest),
   }));
   const revision = restorableRanges(bases, segments).at(-1)?.last;
-  const way = revision === undefined ? undefined : findWay(revision, bases, segments);
-  if (revision === undefined || way === undefined || way.segments.length === 0) return undefined;
-  return { backup: way.base.backup, revision, timeMs: revisionClock(own, segments).lastMs(revision) };
+  const path = revision === undefined ? undefined : findRestorePath(revision, bases, segments);
+  if (revision === undefined || path === undefined || path.segments.length === 0) return undefined;
+  return { backup: path.base.backup, revision, timeMs: revisionClock(own, segments).lastMs(revision) };
 }

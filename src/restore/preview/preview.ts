@@ -7,31 +7,31 @@ import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { identityKey, ownKeys } from '../../etcd/own-keys.ts';
-import { within } from '../../etcd/time-limit.ts';
+import { withTimeout } from '../../etcd/time-limit.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { type DiffCounts, type DiffSide, snapshotSide } from '../../inspect/diff.ts';
-import { sameEtcd } from '../../inspect/same-etcd.ts';
+import { checkSameEtcd } from '../../inspect/same-etcd.ts';
 import { OPENSHIFT_KUBERNETES, prefixOf, RESOURCES } from '../../kubernetes/resources.ts';
-import { TABLE } from '../../platform/table.ts';
-import type { MomentInputs } from '../changes/database.ts';
+import { PLATFORM_TABLE } from '../../platform/table.ts';
+import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { PreparedRestore } from '../prepare.ts';
-import { askCluster, type RunningCluster } from './cluster.ts';
-import { compareData, nothingReached, prefixesFirst, type PreviewKey, type Reached, restrictedTo } from './compare.ts';
+import { openRunningCluster, type RunningCluster } from './cluster.ts';
+import { compareData, initialProgress, prefixesFirst, type PreviewKey, type ComparisonProgress, restrictedTo } from './compare.ts';
 import { continuesHistory, openData, type OpenedData } from './data.ts';
-import { dataTimeMs, type Newer, newerMoments } from './newer.ts';
-import { OUTSIDE, resourceName, Tally, type Undone } from './tally.ts';
+import { dataTimeMs, type NewerRestorePoint, newerRestorePoints } from './newer.ts';
+import { EXTERNAL_RESOURCES, resourceName, Tally, type UndoneChanges } from './tally.ts';
 
-export interface PreviewInputs extends MomentInputs {
+export interface PreviewInputs extends RecoveryPointInputs {
   readonly catalog: Catalog | undefined;
   readonly access: ClusterAccess | undefined;
   readonly keyPrefix: string | undefined;
   /** How many names to keep for each kind and namespace. */
   readonly names: number;
-  readonly limitMs: number;
+  readonly timeoutMs: number;
 }
 
 /** The data that the restore would replace. */
-export interface Present {
+export interface CurrentData {
   readonly kind: 'cluster' | 'database';
   /** The cluster name, or the path of the database. */
   readonly name: string;
@@ -49,110 +49,112 @@ export interface Preview {
   readonly time: string | undefined;
   readonly ageMs: number;
   readonly revision: bigint | undefined;
-  readonly newer: readonly Newer[];
+  readonly newer: readonly NewerRestorePoint[];
   /** Undefined if there is nothing to compare with. */
-  readonly compared: (Undone & { readonly with: Present; readonly counts: DiffCounts; readonly part: Part | undefined }) | undefined;
+  readonly compared:
+    | (UndoneChanges & { readonly with: CurrentData; readonly counts: DiffCounts; readonly part: ComparedPart | undefined })
+    | undefined;
   /** Why the comparison failed or is incomplete. */
   readonly error: ErrorDetails | undefined;
 }
 
 /** The part that was compared before the timeout or an error. */
-export interface Part {
+export interface ComparedPart {
   readonly volumesAndNodes: boolean;
   /** All keys before this key were compared. Undefined if none were. */
   readonly before: Buffer | undefined;
 }
 
-const FIRST = RESOURCES.filter((resource) => OUTSIDE.includes(resourceName(resource)))
-  .toSorted((a, b) => OUTSIDE.indexOf(resourceName(a)) - OUTSIDE.indexOf(resourceName(b)))
+const PRIORITY_PREFIXES = RESOURCES.filter((resource) => EXTERNAL_RESOURCES.includes(resourceName(resource)))
+  .toSorted((a, b) => EXTERNAL_RESOURCES.indexOf(resourceName(a)) - EXTERNAL_RESOURCES.indexOf(resourceName(b)))
   .flatMap((resource) => [prefixOf(resource), prefixOf(resource, '', OPENSHIFT_KUBERNETES)]);
 
 /** @throws only if the signal is aborted */
 export async function previewRestore(prepared: PreparedRestore, inputs: PreviewInputs, context: JobContext): Promise<Preview> {
-  const { limitMs } = inputs;
-  const age = await ageOf(prepared, inputs, context);
+  const { timeoutMs } = inputs;
+  const age = await readDataAge(prepared, inputs, context);
   const tally = new Tally(RESOURCES, inputs.names);
-  const reached = nothingReached();
-  let begun: Begun | undefined;
+  const reached = initialProgress();
+  let started: ComparisonStart | undefined;
   let error: ErrorDetails | undefined;
-  let limit = context.signal;
-  const opened: Comparing['opened'] = [];
+  let deadline = context.signal;
+  const opened: ComparisonState['opened'] = [];
   try {
-    await within(limitMs, context.signal, async (signal) => {
-      limit = signal;
-      const comparing = { tally, reached, opened, onBegin: (found: Begun) => void (begun = found) };
-      await compareWithPresent(prepared, inputs, { ...context, signal }, comparing);
+    await withTimeout(timeoutMs, context.signal, async (signal) => {
+      deadline = signal;
+      const state = { tally, reached, opened, onStart: (found: ComparisonStart) => void (started = found) };
+      await compareWithCurrent(prepared, inputs, { ...context, signal }, state);
     });
   } catch (thrown) {
     context.signal.throwIfAborted();
-    error = limit.aborted
-      ? { code: 'timeout', message: `the comparison did not finish within ${formatDurationShort(limitMs)}` }
+    error = deadline.aborted
+      ? { code: 'timeout', message: `the comparison did not finish within ${formatDurationShort(timeoutMs)}` }
       : errorDetails(thrown);
   } finally {
     for (const each of opened.toReversed()) await each.close();
   }
-  if (begun === undefined || (error !== undefined && reached.ranges === 0 && reached.key === undefined))
+  if (started === undefined || (error !== undefined && reached.ranges === 0 && reached.key === undefined))
     return { ...age, compared: undefined, error };
-  const part = error === undefined ? undefined : partOf(reached, begun);
-  return { ...age, compared: { ...tally.result(), with: begun.present, counts: reached.counts, part }, error };
+  const part = error === undefined ? undefined : partOf(reached, started);
+  return { ...age, compared: { ...tally.result(), with: started.present, counts: reached.counts, part }, error };
 }
 
-function partOf({ ranges, key }: Reached, { first }: Begun): Part {
+function partOf({ ranges, key }: ComparisonProgress, { first }: ComparisonStart): ComparedPart {
   return { volumesAndNodes: first > 0 && ranges >= first, before: ranges >= first ? key : undefined };
 }
 
-interface Begun {
-  readonly present: Present;
+interface ComparisonStart {
+  readonly present: CurrentData;
   /** The number of priority ranges, which are compared first. */
   readonly first: number;
 }
 
-interface Comparing {
+interface ComparisonState {
   readonly tally: Tally;
-  readonly reached: Reached;
+  readonly reached: ComparisonProgress;
   /** The caller closes these in reverse order. */
   readonly opened: { close(): Promise<void> | void }[];
-  readonly onBegin: (begun: Begun) => void;
+  readonly onStart: (started: ComparisonStart) => void;
 }
 
-async function compareWithPresent(
+async function compareWithCurrent(
   prepared: PreparedRestore,
   inputs: PreviewInputs,
   context: JobContext,
-  { tally, reached, opened, onBegin }: Comparing,
+  { tally, reached, opened, onStart }: ComparisonState,
 ): Promise<void> {
   const { request, chosen } = prepared;
   const { source, content } = request;
   const { signal, progress } = context;
-  const cluster = await runningCluster(prepared, inputs, signal);
+  const cluster = await tryOpenCluster(prepared, inputs, signal);
   if (!(cluster instanceof Error)) opened.push(cluster);
-  const path = cluster instanceof Error ? await presentDatabase(prepared) : undefined;
+  const path = cluster instanceof Error ? await findCurrentDatabase(prepared) : undefined;
   if (cluster instanceof Error && path === undefined) throw cluster;
   progress({ step: 'compare', message: `opening ${source.name}` });
   const data = await openData(chosen?.moment ?? source.backup ?? { path: source.name }, inputs, context);
   opened.push(data);
   const revision = content.revision ?? data.revision;
   let now: DiffSide<PreviewKey>;
-  let present: Present;
+  let present: CurrentData;
   if (cluster instanceof Error) {
     const database = await openData({ path: path! }, inputs, context);
     opened.push(database);
     const sameHistory = await continuesHistory(database.snapshot, data, signal);
     now = snapshotSide(database.directory, database.revision);
-    present = { kind: 'database', name: path!, revision: database.revision, quorum: false, sameHistory, ...whyNot(cluster) };
+    present = { kind: 'database', name: path!, revision: database.revision, quorum: false, sameHistory, ...refusalOf(cluster) };
   } else {
     const sameHistory = await isSameCluster(cluster, data, revision, inputs.keyPrefix, signal);
     now = cluster.side(!sameHistory);
     present = { kind: 'cluster', name: inputs.access!.name, revision: cluster.revision, quorum: cluster.quorum, sameHistory };
   }
   // Without an index, the entire file is read in a single sequential pass.
-  const first = data.indexed && present.kind === 'cluster' ? FIRST.length : 0;
-  onBegin({ present, first });
+  const first = data.indexed && present.kind === 'cluster' ? PRIORITY_PREFIXES.length : 0;
+  onStart({ present, first });
   progress({ step: 'compare', message: `comparing ${source.name} with ${present.name}` });
   await compareData({
     now,
     restored: restrictedTo(content, snapshotSide(data.directory, revision)),
-    ranges: first > 0 ? prefixesFirst(FIRST) : [{}],
+    ranges: first > 0 ? prefixesFirst(PRIORITY_PREFIXES) : [{}],
     first,
     sameHistory: present.sameHistory,
     own: inputs.keyPrefix === undefined ? () => false : ownKeys(inputs.keyPrefix),
@@ -162,25 +164,25 @@ async function compareWithPresent(
   });
 }
 
-async function runningCluster(
-  { answering }: PreparedRestore,
+async function tryOpenCluster(
+  { responding }: PreparedRestore,
   { access }: PreviewInputs,
   signal: AbortSignal,
 ): Promise<RunningCluster | Error> {
-  if (access === undefined || !answering) return new WardenError('unreachable', 'no member of the cluster responds');
-  return askCluster(access, signal).catch((error: unknown) => {
+  if (access === undefined || !responding) return new WardenError('unreachable', 'no member of the cluster responds');
+  return openRunningCluster(access, signal).catch((error: unknown) => {
     signal.throwIfAborted();
     return asError(error);
   });
 }
 
-function whyNot(error: Error): Pick<Present, 'refusal'> {
+function refusalOf(error: Error): Pick<CurrentData, 'refusal'> {
   return error instanceof WardenError && error.code === 'unreachable' ? {} : { refusal: error.message };
 }
 
 /** Finds the database that the restore would replace in a data directory on this host. */
-async function presentDatabase({ everyTarget, platform: { platform } }: PreparedRestore): Promise<string | undefined> {
-  const { rancher } = TABLE[platform];
+async function findCurrentDatabase({ everyTarget, platform: { platform } }: PreparedRestore): Promise<string | undefined> {
+  const { rancher } = PLATFORM_TABLE[platform];
   for (const dataDir of [
     ...everyTarget.filter(({ here }) => here).map((target) => target.dataDir),
     ...(rancher === undefined ? [] : [`${rancher.server}/db/etcd`]),
@@ -192,7 +194,7 @@ async function presentDatabase({ everyTarget, platform: { platform } }: Prepared
 }
 
 async function isSameCluster(
-  { clusterId, revision: newest, live, hasLeft }: RunningCluster,
+  { clusterId, revision: newest, live, hasDiverged }: RunningCluster,
   { directory, snapshot }: OpenedData,
   revision: bigint,
   keyPrefix: string | undefined,
@@ -200,12 +202,12 @@ async function isSameCluster(
 ): Promise<boolean> {
   // A snapshot file does not record its cluster ID.
   if (snapshot.backup?.manifest.clusterId !== hex(clusterId) || newest < revision || keyPrefix === undefined) return false;
-  const found = await sameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
+  const found = await checkSameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
   // Old keys also match after a rollback, so check for divergence too.
-  return found.kind === 'same' && !(await hasLeft(snapshot.backup.manifest));
+  return found.kind === 'same' && !(await hasDiverged(snapshot.backup.manifest));
 }
 
-async function ageOf(
+async function readDataAge(
   { request, chosen }: PreparedRestore,
   { catalog, changeStores }: PreviewInputs,
   { now, signal }: JobContext,
@@ -223,6 +225,6 @@ async function ageOf(
     time: new Date(timeMs).toISOString(),
     ageMs: Math.max(0, now().getTime() - timeMs),
     revision,
-    newer: newerMoments({ timeMs, revision, lineage: backup.manifest.lineage }, catalog, segments),
+    newer: newerRestorePoints({ timeMs, revision, lineage: backup.manifest.lineage }, catalog, segments),
   };
 }

@@ -1,18 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import { RESOURCES } from '../../kubernetes/resources.ts';
-import { type Fate, FATES, Tally } from './tally.ts';
+import { type RestoreEffect, RESTORE_EFFECTS, Tally } from './tally.ts';
 
-function tally(keys: readonly (readonly [key: string, fate: Fate, expires?: 'expires'])[], names = 10) {
+function tally(keys: readonly (readonly [key: string, fate: RestoreEffect, expires?: 'expires'])[], names = 10) {
   const all = new Tally(RESOURCES, names);
-  for (const [key, fate, expires] of keys) all.add(Buffer.from(key), fate, expires !== undefined);
+  for (const [key, effect, expires] of keys) all.add(Buffer.from(key), effect, expires !== undefined);
   const { groups, restless } = all.result();
   return {
     restless: Object.fromEntries(restless.map(({ what, count }) => [what, count])),
     groups: groups.map(({ kind, resource, namespace, prefix, names: kept, ...counts }) => [
       kind ?? resource ?? String(prefix),
       namespace,
-      FATES.map((fate) => counts[fate]).join(' '),
-      FATES.flatMap((fate) => kept[fate].map(String)).join(' '),
+      RESTORE_EFFECTS.map((effect) => counts[effect]).join(' '),
+      RESTORE_EFFECTS.flatMap((effect) => kept[effect].map(String)).join(' '),
     ]),
   };
 }

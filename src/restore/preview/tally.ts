@@ -4,10 +4,10 @@ import { OPENSHIFT_KUBERNETES, resourceOfKey, resourceOfUsualKey, REGISTRY } fro
 import type { Resource } from '../../kubernetes/types.ts';
 
 /** `gone`: exists now, but not after the restore. `back`: was deleted and will reappear. `changed`: reverts to its older state. */
-export const FATES = ['gone', 'back', 'changed'] as const;
-export type Fate = (typeof FATES)[number];
+export const RESTORE_EFFECTS = ['gone', 'back', 'changed'] as const;
+export type RestoreEffect = (typeof RESTORE_EFFECTS)[number];
 
-export interface Place {
+export interface KeyLocation {
   /** The resource in kubectl notation, such as `deployments.apps`. Undefined for a non-Kubernetes key. */
   readonly resource: string | undefined;
   /** Undefined for custom resources, whose keys do not contain the kind. */
@@ -19,26 +19,31 @@ export interface Place {
   readonly name: Buffer;
 }
 
-export interface Group extends Omit<Place, 'name'>, Readonly<Record<Fate, number>> {
+export interface Group extends Omit<KeyLocation, 'name'>, Readonly<Record<RestoreEffect, number>> {
   /** Whether the objects represent disks or hosts, which continue to exist when their objects are lost. */
   readonly outside: boolean;
   /** At most as many names as the caller requested. */
-  readonly names: Readonly<Record<Fate, readonly Buffer[]>>;
+  readonly names: Readonly<Record<RestoreEffect, readonly Buffer[]>>;
 }
 
 /** Objects that change constantly, so that losing them does not matter. */
-export interface Restless {
+export interface VolatileObjects {
   readonly what: 'events' | 'leases' | 'node-status' | 'expiring-keys' | 'compactions';
   readonly count: number;
 }
 
-export interface Undone {
+export interface UndoneChanges {
   readonly groups: readonly Group[];
-  readonly restless: readonly Restless[];
+  readonly restless: readonly VolatileObjects[];
 }
 
 /** Losing these resources has effects outside etcd, so they are listed first. */
-export const OUTSIDE: readonly string[] = ['persistentvolumes', 'persistentvolumeclaims', 'volumeattachments.storage.k8s.io', 'nodes'];
+export const EXTERNAL_RESOURCES: readonly string[] = [
+  'persistentvolumes',
+  'persistentvolumeclaims',
+  'volumeattachments.storage.k8s.io',
+  'nodes',
+];
 
 const LEVELS = 2;
 const SEPARATOR = Buffer.from('/');
@@ -52,7 +57,7 @@ export function resourceName({ plural, group }: Pick<Resource, 'plural' | 'group
   return group === '' ? plural : `${plural}.${group}`;
 }
 
-export function placeOf(key: Buffer, resources: readonly Resource[]): Place {
+export function keyLocationOf(key: Buffer, resources: readonly Resource[]): KeyLocation {
   const known = resourceOfKey(key, resources) ?? resourceOfUsualKey(key);
   if (known !== undefined) {
     const { resource, namespace, name } = known;
@@ -64,11 +69,11 @@ export function placeOf(key: Buffer, resources: readonly Resource[]): Place {
       name: Buffer.from(name),
     };
   }
-  return customPlace(key) ?? prefixPlace(key);
+  return customResourceLocation(key) ?? prefixLocation(key);
 }
 
 /** Custom resources are stored as GROUP/PLURAL/[NAMESPACE/]NAME, and only their groups contain a dot. */
-function customPlace(key: Buffer): Place | undefined {
+function customResourceLocation(key: Buffer): KeyLocation | undefined {
   const text = key.toString();
   const registry = [REGISTRY, OPENSHIFT_KUBERNETES].find((each) => text.startsWith(`${each}/`));
   if (registry === undefined) return undefined;
@@ -85,56 +90,57 @@ function customPlace(key: Buffer): Place | undefined {
 }
 
 /** Copies the key, because it can be a view of an entire page. */
-function prefixPlace(key: Buffer): Place {
+function prefixLocation(key: Buffer): KeyLocation {
   const prefix = prefixOf(key, LEVELS, SEPARATOR);
   return { resource: undefined, kind: undefined, namespace: undefined, prefix: Buffer.from(prefix), name: Buffer.from(key) };
 }
 
-interface Counted extends Omit<Place, 'name'>, Record<Fate, number> {
-  readonly names: Record<Fate, Buffer[]>;
+interface Counted extends Omit<KeyLocation, 'name'>, Record<RestoreEffect, number> {
+  readonly names: Record<RestoreEffect, Buffer[]>;
 }
 
 export class Tally {
   readonly #resources: readonly Resource[];
-  readonly #wanted: number;
+  readonly #namesPerGroup: number;
   readonly #groups = new Map<string, Counted>();
-  readonly #restless = new Map<Restless['what'], number>();
-  #named = 0;
+  readonly #volatile = new Map<VolatileObjects['what'], number>();
+  #nameCount = 0;
 
   /** @param names how many names to keep for each group and effect */
   constructor(resources: readonly Resource[], names: number) {
     this.#resources = resources;
-    this.#wanted = names;
+    this.#namesPerGroup = names;
   }
 
   /** @param expires whether the key is attached to an etcd lease */
-  add(key: Buffer, fate: Fate, expires: boolean): void {
-    const place = placeOf(key, this.#resources);
-    const restless = restlessOf(key, place, fate, expires);
-    if (restless !== undefined) {
-      this.#restless.set(restless, (this.#restless.get(restless) ?? 0) + 1);
+  add(key: Buffer, effect: RestoreEffect, expires: boolean): void {
+    const location = keyLocationOf(key, this.#resources);
+    const volatile = volatileKindOf(key, location, effect, expires);
+    if (volatile !== undefined) {
+      this.#volatile.set(volatile, (this.#volatile.get(volatile) ?? 0) + 1);
       return;
     }
-    const group = this.#groupOf(place);
-    group[fate] += 1;
-    if (group.names[fate].length >= this.#wanted || this.#named >= MAX_NAMES) return;
-    group.names[fate].push(place.name);
-    this.#named += 1;
+    const group = this.#groupOf(location);
+    group[effect] += 1;
+    if (group.names[effect].length >= this.#namesPerGroup || this.#nameCount >= MAX_NAMES) return;
+    group.names[effect].push(location.name);
+    this.#nameCount += 1;
   }
 
-  result(): Undone {
-    const groups = [...this.#groups.values()].map((group) => ({ ...group, outside: OUTSIDE.includes(group.resource ?? '') }));
-    const restless = [...this.#restless].map(([what, count]) => ({ what, count }));
-    return { groups: groups.toSorted(byImportance), restless: restless.toSorted((a, b) => b.count - a.count) };
+  result(): UndoneChanges {
+    const groups = [...this.#groups.values()].map((group) => ({ ...group, outside: EXTERNAL_RESOURCES.includes(group.resource ?? '') }));
+    const volatile = [...this.#volatile].map(([what, count]) => ({ what, count }));
+    return { groups: groups.toSorted(byImportance), restless: volatile.toSorted((a, b) => b.count - a.count) };
   }
 
-  #groupOf({ name: _name, ...place }: Place): Counted {
-    const id = (each: Omit<Place, 'name'>): string => JSON.stringify([each.resource, each.namespace, each.prefix?.toString('latin1')]);
-    const own = id(place);
+  #groupOf({ name: _name, ...location }: KeyLocation): Counted {
+    const id = (each: Omit<KeyLocation, 'name'>): string =>
+      JSON.stringify([each.resource, each.namespace, each.prefix?.toString('latin1')]);
+    const own = id(location);
     const found = this.#groups.get(own);
     if (found !== undefined) return found;
     const full = this.#groups.size >= MAX_GROUPS;
-    const where = full ? { ...place, namespace: undefined, prefix: place.prefix && Buffer.alloc(0) } : place;
+    const where = full ? { ...location, namespace: undefined, prefix: location.prefix && Buffer.alloc(0) } : location;
     const rest = full ? this.#groups.get(id(where)) : undefined;
     if (rest !== undefined) return rest;
     const group: Counted = { ...where, gone: 0, back: 0, changed: 0, names: { gone: [], back: [], changed: [] } };
@@ -143,20 +149,25 @@ export class Tally {
   }
 }
 
-function restlessOf(key: Buffer, { resource }: Place, fate: Fate, expires: boolean): Restless['what'] | undefined {
+function volatileKindOf(
+  key: Buffer,
+  { resource }: KeyLocation,
+  effect: RestoreEffect,
+  expires: boolean,
+): VolatileObjects['what'] | undefined {
   if (resource === 'events' || resource === 'events.events.k8s.io') return 'events';
   if (resource === 'leases.coordination.k8s.io') return 'leases';
   // A kubelet updates its node's status every few minutes.
-  if (resource === 'nodes' && fate === 'changed') return 'node-status';
+  if (resource === 'nodes' && effect === 'changed') return 'node-status';
   if (key.equals(COMPACTIONS)) return 'compactions';
   return expires ? 'expiring-keys' : undefined;
 }
 
 function byImportance(a: Group, b: Group): number {
-  const rank = ({ resource, outside }: Group): number => (outside ? OUTSIDE.indexOf(resource!) : OUTSIDE.length);
+  const rank = ({ resource, outside }: Group): number => (outside ? EXTERNAL_RESOURCES.indexOf(resource!) : EXTERNAL_RESOURCES.length);
   return rank(a) - rank(b) || total(b) - total(a);
 }
 
-export function total(group: Readonly<Record<Fate, number>>): number {
+export function total(group: Readonly<Record<RestoreEffect, number>>): number {
   return group.gone + group.back + group.changed;
 }

@@ -1,35 +1,35 @@
 /** Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`. */
 import { hostname } from 'node:os';
 import { WardenError } from '../../errors.ts';
-import { refuseControls } from '../errors.ts';
+import { refuseControlCharacters } from '../errors.ts';
 import type { DataSource } from './types.ts';
 
 const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'time'] as const;
 
-export function answerOf(source: Omit<DataSource, 'kind' | 'place'>, dataDir: string): string {
+export function formatSurvivorArg(source: Omit<DataSource, 'kind' | 'place'>, dataDir: string): string {
   const facts = { ...source, place: dataDir, host: hostname() };
   return FIELDS.flatMap((field) => (facts[field] === undefined ? [] : [`${field}=${encoded(String(facts[field]))}`])).join(',');
 }
 
 /** @throws WardenError `usage` */
-export function parseAnswer(text: string): DataSource {
+export function parseSurvivorArg(text: string): DataSource {
   const values = new Map(
     text.split(',').map((part): [string, string] => {
       const at = part.indexOf('=');
       return [part.slice(0, Math.max(at, 0)).trim(), decoded(part.slice(at + 1).trim())];
     }),
   );
-  const [name, place, host] = [values.get('name'), values.get('place'), values.get('host')];
+  const [name, location, host] = [values.get('name'), values.get('place'), values.get('host')];
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
-  if (name === undefined || place === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
+  if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
     throw new WardenError('usage', `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`, {
       hint: 'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
     });
-  for (const value of [name, place, host]) refuseControls(value, 'in --survivor,');
+  for (const value of [name, location, host]) refuseControlCharacters(value, 'in --survivor,');
   return {
     kind: 'disk',
     name,
-    place,
+    place: location,
     host,
     memberId: values.get('memberId'),
     clusterId: values.get('clusterId'),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { judgeForPods, judgeSources } from './judge.ts';
+import { rankSourcesForPods, rankSources } from './judge.ts';
 import type { DataSource } from './types.ts';
 
 const NONE: DataSource = {
@@ -21,7 +21,7 @@ function backup(revision: number, changes: Partial<DataSource> = {}): DataSource
 }
 
 function best(...sources: readonly DataSource[]): string | undefined {
-  return judgeSources(sources).best?.name;
+  return rankSources(sources).best?.name;
 }
 
 describe('the newest data', () => {
@@ -38,11 +38,11 @@ describe('the newest data', () => {
   });
 
   test('is a backup plus the change log, if the disks are behind the change log', () => {
-    expect(judgeSources([backup(90), backup(130, { kind: 'changes' }), disk('m1', 5, 99)]).best?.kind).toBe('changes');
+    expect(rankSources([backup(90), backup(130, { kind: 'changes' }), disk('m1', 5, 99)]).best?.kind).toBe('changes');
   });
 
   test('is never on the disk of a different cluster, and that cluster is reported', () => {
-    const { best: found, sources } = judgeSources([disk('m1', 9, 900, { clusterId: 'c2' }), backup(50)]);
+    const { best: found, sources } = rankSources([disk('m1', 9, 900, { clusterId: 'c2' }), backup(50)]);
     expect(found?.name).toBe('B');
     expect(sources.at(-1)).toMatchObject({
       unfit: true,
@@ -53,31 +53,31 @@ describe('the newest data', () => {
   test('is on the disk of a cluster restored from the backup, if that cluster has run since', () => {
     const [old, later] = ['2026-11-22T10:00:00.000Z', '2026-11-22T13:00:00.000Z'];
     const restored = disk('m1', 3, 40, { clusterId: 'c2', revision: '60', time: later });
-    expect(judgeSources([restored, backup(100, { time: old })], new Set(['c2'])).best?.name).toBe('m1');
-    expect(judgeSources([{ ...restored, time: old }, backup(100, { time: later })], new Set(['c2'])).best?.name).toBe('B');
+    expect(rankSources([restored, backup(100, { time: old })], new Set(['c2'])).best?.name).toBe('m1');
+    expect(rankSources([{ ...restored, time: old }, backup(100, { time: later })], new Set(['c2'])).best?.name).toBe('B');
     // Another tool may have rebuilt the cluster, which only an operator can determine.
-    expect(judgeSources([restored, backup(100, { time: old })])).toMatchObject({ best: { name: 'B' }, open: [{ name: 'm1' }] });
+    expect(rankSources([restored, backup(100, { time: old })])).toMatchObject({ best: { name: 'B' }, open: [{ name: 'm1' }] });
   });
 
   test("is that of the restored cluster, although the old cluster's logs end with a higher term", () => {
     const time = (hour: number): string => `2026-11-22T${hour}:00:00.000Z`;
     const old = ['m1.before-restore', 'm3'].map((name) => disk(name, 50, 90_000, { time: time(11) }));
     const restored = disk('m1', 3, 40, { clusterId: 'c2', revision: '60', time: time(13) });
-    const { sources } = judgeSources([...old, restored, backup(100, { time: time(10) })], new Set(['c2']));
+    const { sources } = rankSources([...old, restored, backup(100, { time: time(10) })], new Set(['c2']));
     expect(sources.map(({ name }) => name)).toEqual(['m1', 'm1.before-restore', 'm3', 'B']);
   });
 
   test('is on the only readable disk', () => {
     const broken = disk('m2', 9, 900, { unfit: true, doubts: ['its database cannot be read'] });
-    expect(judgeSources([broken, disk('m1', 5, 99)])).toMatchObject({
+    expect(rankSources([broken, disk('m1', 5, 99)])).toMatchObject({
       best: { name: 'm1' },
       why: 'the disk of m1 (/var/lib/etcd) is the only source',
     });
-    expect(judgeSources([broken]).best).toBeUndefined();
+    expect(rankSources([broken]).best).toBeUndefined();
   });
 
   test('is compared with the best source of the other kind', () => {
-    const { why } = judgeSources([
+    const { why } = rankSources([
       backup(50, { time: '2026-11-22T10:00:00.000Z' }),
       disk('m1', 5, 98, { time: '2026-11-22T13:00:00.000Z' }),
       disk('m2', 5, 99, { time: '2026-11-22T13:00:00.000Z' }),
@@ -88,7 +88,7 @@ describe('the newest data', () => {
 
 test('for pods, disks are ignored, and a member counts only until a backup has all of its data', () => {
   const member = (revision: number): DataSource => disk('m1', 5, 500, { kind: 'member', revision: String(revision) });
-  const best = (...sources: readonly DataSource[]): unknown => judgeForPods(sources).best?.kind;
+  const best = (...sources: readonly DataSource[]): unknown => rankSourcesForPods(sources).best?.kind;
   expect(best(disk('m2', 5, 200), member(99), backup(90))).toBe('member');
   expect(best(disk('m2', 5, 200), member(99), backup(99))).toBe('backup');
   expect(best(member(99), backup(90), backup(130, { kind: 'changes' }))).toBe('changes');

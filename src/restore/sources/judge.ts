@@ -6,10 +6,10 @@
  * entry that no majority accepted may have the highest revision.
  */
 import { formatDuration } from '../../config/units.ts';
-import type { DataSource, JudgedSources } from './types.ts';
+import type { DataSource, RankedSources } from './types.ts';
 
 /** @param restored the IDs of the clusters that were restored from these backups */
-export function judgeSources(found: readonly DataSource[], restored: ReadonlySet<string> = new Set()): JudgedSources {
+export function rankSources(found: readonly DataSource[], restored: ReadonlySet<string> = new Set()): RankedSources {
   const marked = markForeign(found, restored);
   const [fit, unfit] = [marked.filter((source) => source.unfit !== true), marked.filter((source) => source.unfit === true)];
   const survivors = newestFirst(fit.filter(isSurvivor));
@@ -24,12 +24,12 @@ export function judgeSources(found: readonly DataSource[], restored: ReadonlySet
  * Ranks the sources for a restore that reads only backups. Without quorum a member accepts no more writes, so a backup
  * at the same revision has everything that the member has applied.
  */
-export function judgeForPods(found: readonly DataSource[]): JudgedSources {
+export function rankSourcesForPods(found: readonly DataSource[]): RankedSources {
   const sources = found.filter(({ kind }) => kind !== 'disk');
   const stored = sources.find((source) => !isSurvivor(source) && source.unfit !== true);
   const isSaved = (source: DataSource): boolean =>
     isSurvivor(source) && stored !== undefined && compare(source.revision, stored.revision) <= 0;
-  return judgeSources(sources.filter((source) => !isSaved(source)));
+  return rankSources(sources.filter((source) => !isSaved(source)));
 }
 
 /** Logs of different clusters cannot be compared: a restored cluster starts at term 1 again, and the old disks may still exist. */
@@ -64,14 +64,14 @@ function timeOf(source: DataSource | undefined): number {
 /** The expected cluster is that of a running member, or else that of the newest backup, or a cluster restored from that backup. */
 function markForeign(found: readonly DataSource[], restored: ReadonlySet<string>): DataSource[] {
   const known = found.filter(({ clusterId }) => clusterId !== undefined);
-  const leading = known.find(({ kind }) => kind === 'member') ?? known.find(({ kind }) => kind === 'backup');
+  const reference = known.find(({ kind }) => kind === 'member') ?? known.find(({ kind }) => kind === 'backup');
   return found.map((source) => {
-    const { kind, clusterId, unfit, doubts } = source;
-    if (leading === undefined || kind !== 'disk' || unfit === true || clusterId === undefined) return source;
-    if (clusterId === leading.clusterId || restored.has(clusterId)) return source;
-    const of = leading.kind === 'member' ? 'the running members belong' : 'the newest backup belongs';
-    const doubt = `it belongs to cluster ${clusterId}, but ${of} to cluster ${leading.clusterId}`;
-    return { ...source, doubts: [...doubts, doubt], unfit: true, foreign: true };
+    const { kind, clusterId, unfit, doubts: warnings } = source;
+    if (reference === undefined || kind !== 'disk' || unfit === true || clusterId === undefined) return source;
+    if (clusterId === reference.clusterId || restored.has(clusterId)) return source;
+    const referenceText = reference.kind === 'member' ? 'the running members belong' : 'the newest backup belongs';
+    const warning = `it belongs to cluster ${clusterId}, but ${referenceText} to cluster ${reference.clusterId}`;
+    return { ...source, doubts: [...warnings, warning], unfit: true, foreign: true };
   });
 }
 
@@ -81,17 +81,17 @@ function compare(a: string | undefined, b: string | undefined): number {
 }
 
 function whyBest(best: DataSource, others: readonly DataSource[]): string {
-  const rival = others.find((other) => isSurvivor(other) !== isSurvivor(best)) ?? others[0];
-  if (rival === undefined) return `${textOf(best)} is the only source`;
-  const [own, other] = [best, rival].map(({ time }) => (time === undefined ? undefined : Date.parse(time)));
+  const runnerUp = others.find((other) => isSurvivor(other) !== isSurvivor(best)) ?? others[0];
+  if (runnerUp === undefined) return `${describeSource(best)} is the only source`;
+  const [own, other] = [best, runnerUp].map(({ time }) => (time === undefined ? undefined : Date.parse(time)));
   const aheadMs = own === undefined || other === undefined ? 0 : own - other;
   const newer = aheadMs >= 1000 ? `${formatDuration(Math.round(aheadMs / 1000) * 1000)} newer than` : 'at least as new as';
-  return `${textOf(best)} is ${newer} ${textOf(rival)}`;
+  return `${describeSource(best)} is ${newer} ${describeSource(runnerUp)}`;
 }
 
 /** Describes a source as the subject of a sentence. */
-export function textOf({ kind, name, place, host }: DataSource): string {
+export function describeSource({ kind, name, place: location, host }: DataSource): string {
   if (kind === 'member') return `the data of ${name}, which is still running,`;
-  if (kind === 'disk') return `the disk of ${name} (${host === undefined ? '' : `${host}: `}${place})`;
+  if (kind === 'disk') return `the disk of ${name} (${host === undefined ? '' : `${host}: `}${location})`;
   return kind === 'backup' ? `the backup ${name}` : `the backup ${name} plus the change log`;
 }

@@ -1,10 +1,10 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { seen, sightOf } from '../../../test/support/membership.ts';
-import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
-import { answerOf, parseAnswer } from './answer.ts';
-import { diskSource, disksAt, mergeSources, survivorsIn } from './look.ts';
+import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { formatSurvivorArg, parseSurvivorArg } from './answer.ts';
+import { inspectDisk, findDiskLocations, mergeSources, survivorsIn } from './look.ts';
 import type { DataSource } from './types.ts';
 
 const { signal } = new AbortController();
@@ -25,20 +25,20 @@ const DISK: DataSource = {
 };
 
 test('the --survivor argument is a single shell word that round-trips the facts about a disk', () => {
-  const word = answerOf(DISK, DISK.place);
-  expect(word).toMatch(/^[\w=,%.-]+$/);
-  const { host, disk, ...facts } = parseAnswer(` ${word}\n`);
+  const arg = formatSurvivorArg(DISK, DISK.place);
+  expect(arg).toMatch(/^[\w=,%.-]+$/);
+  const { host, disk, ...facts } = parseSurvivorArg(` ${arg}\n`);
   expect(host).not.toBe('');
   expect(disk).toBeUndefined();
   expect(facts).toEqual({ ...DISK, disk: undefined, host: undefined });
-  for (const wrong of ['', 'm1', 'name=m1,place=x,host=y,term=5,index=x,revision=1', `${word},name=a%0Ab`])
-    expect(() => parseAnswer(wrong)).toThrow(/--survivor/);
+  for (const wrong of ['', 'm1', 'name=m1,place=x,host=y,term=5,index=x,revision=1', `${arg},name=a%0Ab`])
+    expect(() => parseSurvivorArg(wrong)).toThrow(/--survivor/);
 });
 
 test('members are candidates only while they have no quorum', () => {
-  const lost = sightOf([seen(1n, { is: 'deaf' }), seen(2n, { is: 'down' }), seen(3n, { is: 'down' })]);
+  const lost = clusterViewOf([memberView(1n, { is: 'deaf' }), memberView(2n, { is: 'down' }), memberView(3n, { is: 'down' })]);
   expect(survivorsIn(lost).map(({ kind, name }) => [kind, name])).toEqual([['member', 'm1']]);
-  expect(survivorsIn(sightOf([seen(1n), seen(2n), seen(3n)]))).toEqual([]);
+  expect(survivorsIn(clusterViewOf([memberView(1n), memberView(2n), memberView(3n)]))).toEqual([]);
 });
 
 test('a member and its disk are merged into one source, with the log position from the disk', () => {
@@ -49,13 +49,13 @@ test('a member and its disk are merged into one source, with the log position fr
 });
 
 test('a pattern finds the directories of all members, and a directory without data is not a source', async () => {
-  const folder = temporaryFolder('disks');
-  for (const name of ['m1.etcd', 'm2.etcd', 'other']) mkdirSync(join(folder, name));
-  const places = await disksAt(join(folder, '{member}.etcd'), '/wal/{member}');
-  expect(places).toEqual([
-    { dataDir: join(folder, 'm1.etcd'), walDir: '/wal/m1' },
-    { dataDir: join(folder, 'm2.etcd'), walDir: '/wal/m2' },
+  const directory = temporaryDirectory('disks');
+  for (const name of ['m1.etcd', 'm2.etcd', 'other']) mkdirSync(join(directory, name));
+  const locations = await findDiskLocations(join(directory, '{member}.etcd'), '/wal/{member}');
+  expect(locations).toEqual([
+    { dataDir: join(directory, 'm1.etcd'), walDir: '/wal/m1' },
+    { dataDir: join(directory, 'm2.etcd'), walDir: '/wal/m2' },
   ]);
-  expect(await diskSource(places[0]!, signal)).toBeUndefined();
-  removeFolder(folder);
+  expect(await inspectDisk(locations[0]!, signal)).toBeUndefined();
+  removeDirectory(directory);
 });

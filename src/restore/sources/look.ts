@@ -9,11 +9,11 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { findProcessUsing } from '../../local-data/in-use.ts';
 import { newerSchema } from '../../mvcc/schema.ts';
-import { isFit } from '../choose-backup.ts';
-import { type DataDirectory, lastPoint, lookAtDataDir } from '../from-data/look.ts';
-import { newerMoments } from '../preview/newer.ts';
+import { isEligible } from '../choose-backup.ts';
+import { type DataDirectory, lastPoint, inspectDataDir } from '../from-data/look.ts';
+import { newerRestorePoints } from '../preview/newer.ts';
 import { PLACEHOLDER } from '../targets.ts';
-import type { DataSource, DiskPlace } from './types.ts';
+import type { DataSource, DiskLocation } from './types.ts';
 
 /**
  * Returns the members that respond although the cluster has no quorum. With quorum nothing is lost, and a restore is a
@@ -43,40 +43,40 @@ export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | '
 
 /** Returns the newest usable backup, and the latest point in time after it that the change log covers. */
 export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: readonly StoredSegment[]): DataSource[] {
-  const newest = backups.findLast((backup) => isFit(backup) && !isImported(backup));
+  const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
   if (newest === undefined) return [];
   const { id, manifest, asOfMs, copies } = newest;
   const common = { name: id, clusterId: manifest.clusterId, doubts: [], place: copies.map(({ store }) => store).join(', ') };
   const revision = BigInt(manifest.revision);
-  const moment = newerMoments({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
+  const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
     ({ kind }) => kind === 'changes',
   );
   return [
-    ...(moment === undefined ? [] : [{ ...common, kind: 'changes' as const, revision: moment.revision, time: moment.time }]),
+    ...(pointInTime === undefined ? [] : [{ ...common, kind: 'changes' as const, revision: pointInTime.revision, time: pointInTime.time }]),
     { ...common, kind: 'backup', revision: manifest.revision, time: new Date(asOfMs).toISOString() },
   ];
 }
 
 /** @param pattern may contain `{member}`, which matches any name. Nothing matches if the parent directory does not exist */
-export async function disksAt(pattern: string, walDir: string | undefined): Promise<DiskPlace[]> {
+export async function findDiskLocations(pattern: string, walDir: string | undefined): Promise<DiskLocation[]> {
   if (!pattern.includes(PLACEHOLDER)) return [{ dataDir: pattern, walDir }];
   const [before = '', after = ''] = basename(pattern).split(PLACEHOLDER);
-  const folder = dirname(pattern);
-  const names = await readdir(folder).catch(() => []);
+  const directory = dirname(pattern);
+  const names = await readdir(directory).catch(() => []);
   return names
     .filter((name) => name.startsWith(before) && name.endsWith(after) && name.length > before.length + after.length)
     .map((name) => {
       const member = name.slice(before.length, name.length - after.length);
-      return { dataDir: join(folder, name), walDir: walDir?.replaceAll(PLACEHOLDER, () => member) };
+      return { dataDir: join(directory, name), walDir: walDir?.replaceAll(PLACEHOLDER, () => member) };
     });
 }
 
 /** @returns undefined if the directory holds no data */
-export async function diskSource(disk: DiskPlace, signal: AbortSignal): Promise<DataSource | undefined> {
+export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Promise<DataSource | undefined> {
   const { dataDir, walDir } = disk;
   const common = { kind: 'disk', place: dataDir, disk } as const;
   try {
-    const found = await lookAtDataDir(dataDir, walDir, signal);
+    const found = await inspectDataDir(dataDir, walDir, signal);
     const usedBy = await findProcessUsing([dataDir, ...(walDir === undefined ? [] : [walDir])], signal);
     const facts = factsOf(found);
     // The log in a restored directory starts at term 1. The first leader election increases the term to 2.
@@ -128,7 +128,7 @@ export function mergeSources(members: readonly DataSource[], disks: readonly Dat
 export function factsOf(
   found: DataDirectory,
 ): Pick<DataSource, 'name' | 'memberId' | 'clusterId' | 'term' | 'index' | 'revision' | 'waiting' | 'time' | 'doubts'> {
-  const { log, summary, doubts, writtenMs } = found;
+  const { log, summary, warnings, writtenMs } = found;
   const { index, term } = lastPoint(found);
   const own = summary.members.find(({ id }) => id === log?.memberId);
   return {
@@ -141,7 +141,7 @@ export function factsOf(
     waiting: log?.entries.length ?? 0,
     time: new Date(writtenMs).toISOString(),
     doubts: [
-      ...doubts,
+      ...warnings,
       ...(log?.flaw?.kind === 'torn' ? ['its last WAL record is only partially written, which is normal after a crash'] : []),
     ],
   };

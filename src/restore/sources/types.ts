@@ -28,7 +28,7 @@ export interface DataSource {
   /** The member ID in hexadecimal. */
   readonly memberId?: string | undefined;
   /** Where the member's data is on this host. The member may still be running. */
-  readonly disk?: DiskPlace | undefined;
+  readonly disk?: DiskLocation | undefined;
   readonly doubts: readonly string[];
   /** Set if the source must not be used without an operator's decision. The last element of `doubts` gives the reason. */
   readonly unfit?: true | undefined;
@@ -36,13 +36,13 @@ export interface DataSource {
   readonly foreign?: true | undefined;
 }
 
-export interface DiskPlace {
+export interface DiskLocation {
   readonly dataDir: string;
   /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
 }
 
-export interface JudgedSources {
+export interface RankedSources {
   /** The best source comes first, and unusable sources come last. */
   readonly sources: readonly DataSource[];
   /** Undefined if there is nothing to restore from. */

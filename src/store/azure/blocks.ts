@@ -8,10 +8,10 @@ import { uploadInParts } from '../parts.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Container } from './container.ts';
 import { refuseExisting } from './head.ts';
-import { createBlob, md5Of, putBlob, toCreate } from './put.ts';
+import { createBlob, md5Of, putBlob, creationOptionsOf } from './put.ts';
 
 /** The commit gets a longer timeout, because it may cover thousands of blocks. */
-const PATIENCE = 3;
+const COMMIT_TIMEOUT_FACTOR = 3;
 
 export async function uploadFile(container: Container, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
   const { signal, alwaysReadable = false } = options;
@@ -28,14 +28,14 @@ export async function uploadFile(container: Container, key: string, source: Grow
         await sendBlock(container, key, id, bytes, `block ${number} of ${key}`, inner);
       });
       const sent = { key, size: spool.length, crc32: spool.crc32 };
-      const creation = toCreate(container, sent, !alwaysReadable);
+      const creation = creationOptionsOf(container, sent, !alwaysReadable);
       crashPoint('before-complete');
       const stored = await createBlob(
         container,
         `commit of ${key}`,
         sent,
         (client, abortSignal) => client.getBlockBlobClient(container.nameOf(key)).commitBlockList(blocks, { ...creation, abortSignal }),
-        { signal, deadlineMs: PATIENCE * container.requestTimeoutMs },
+        { signal, deadlineMs: COMMIT_TIMEOUT_FACTOR * container.requestTimeoutMs },
       );
       crashPoint('after-complete');
       return stored;

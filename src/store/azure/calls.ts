@@ -3,7 +3,7 @@ import type { ContainerClient } from '@azure/storage-blob';
 import { createCalls, type Calls, type CallSettings, type Target } from '../calls.ts';
 import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
-import { wordsFor } from './hints.ts';
+import { describeFault } from './hints.ts';
 
 /** @param abortSignal aborts at the deadline of the attempt */
 export type Attempt<T> = (container: ContainerClient, abortSignal: AbortSignal) => Promise<T>;
@@ -20,7 +20,7 @@ export function createAzureCalls(clients: Clients, target: Target): AzureCalls {
       // After a rotation, the old secret or CA fails, and its file may already contain the new one.
       return async ({ fault }) => (fault === 'login' || fault === 'tls') && !isRenewed && (isRenewed = await clients.renew());
     },
-    wordsFor: (diagnosis, answer) => wordsFor(diagnosis, answer, clients.login()),
+    describeFault: (diagnosis, response) => describeFault(diagnosis, response, clients.login()),
   });
   return {
     ...calls,

@@ -7,12 +7,12 @@ import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { AnonymousCredential, ContainerClient, StorageSharedKeyCredential, type StoragePipelineOptions } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
-import { agentOptions, authorityOf, checkProxy } from '../agent.ts';
-import { placeOf, type Login, type Place } from './login.ts';
+import { agentOptions, readCaFile, checkProxy } from '../agent.ts';
+import { resolveAccess, type AzureCredentials, type AzureAccess } from './login.ts';
 import { pipelineFor, versionFor } from './version.ts';
 
 /** Secret files are re-read after this time, because they may have been rotated. */
-const SECRETS_LAST_MS = 30_000;
+const SECRET_CACHE_TTL_MS = 30_000;
 
 export interface Clients {
   /** Returns the client for the next attempt. */
@@ -23,13 +23,13 @@ export interface Clients {
    */
   renew(): Promise<boolean>;
   /** Returns the credentials of the last attempt. */
-  login(): Login | undefined;
+  login(): AzureCredentials | undefined;
   close(): void;
 }
 
-interface Made {
+interface CachedClient {
   readonly client: ContainerClient;
-  readonly place: Place;
+  readonly connection: AzureAccess;
   /** All inputs from which the client was created. */
   readonly source: string;
   readonly readAtMs: number;
@@ -40,46 +40,46 @@ export function createClients(config: AzureStoreConfig): Clients {
   checkProxy(config);
   // Calls may still be using an old client, so all connections stay open until the store is closed.
   const agents: HttpAgent[] = [];
-  let made: Made | undefined;
+  let cached: CachedClient | undefined;
 
-  async function make(): Promise<Made> {
-    const place = placeOf(config);
-    const ca = authorityOf(config);
-    const source = JSON.stringify([place, ca]);
+  async function refresh(): Promise<CachedClient> {
+    const connection = resolveAccess(config);
+    const ca = readCaFile(config);
+    const source = JSON.stringify([connection, ca]);
     const readAtMs = performance.now();
-    if (made?.source === source) return { ...made, readAtMs };
-    const options = agentOptions(config, place.endpoint, ca);
-    const agent = /^http:/i.test(place.endpoint) ? new HttpAgent(options) : new HttpsAgent(options);
+    if (cached?.source === source) return { ...cached, readAtMs };
+    const options = agentOptions(config, connection.endpoint, ca);
+    const agent = /^http:/i.test(connection.endpoint) ? new HttpAgent(options) : new HttpsAgent(options);
     agents.push(agent);
-    return { client: await clientFor(config, place, agent), place, source, readAtMs };
+    return { client: await createClient(config, connection, agent), connection, source, readAtMs };
   }
 
   return {
     async current() {
-      if (made === undefined || performance.now() - made.readAtMs > SECRETS_LAST_MS) made = await make();
-      return made.client;
+      if (cached === undefined || performance.now() - cached.readAtMs > SECRET_CACHE_TTL_MS) cached = await refresh();
+      return cached.client;
     },
     async renew() {
-      const before = made;
+      const before = cached;
       // Recreating the credential of an identity also discards its cached token.
-      if (before !== undefined && isIdentity(before.place.login)) made = undefined;
-      made = await make();
-      return made.client !== before?.client;
+      if (before !== undefined && isIdentity(before.connection.login)) cached = undefined;
+      cached = await refresh();
+      return cached.client !== before?.client;
     },
-    login: () => made?.place.login,
+    login: () => cached?.connection.login,
     close() {
       for (const agent of agents) agent.destroy();
     },
   };
 }
 
-function isIdentity({ kind }: Login): boolean {
+function isIdentity({ kind }: AzureCredentials): boolean {
   return kind !== 'key' && kind !== 'sas';
 }
 
-async function clientFor(
+async function createClient(
   { container, accessTier }: AzureStoreConfig,
-  { endpoint, login }: Place,
+  { endpoint, login }: AzureAccess,
   agent: HttpAgent,
 ): Promise<ContainerClient> {
   const url = `${endpoint}/${container}`;

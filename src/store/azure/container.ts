@@ -1,6 +1,6 @@
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { normalisePrefix, validKey } from '../keys.ts';
+import { normalizePrefix, validKey } from '../keys.ts';
 import type { Tuning } from '../tuning.ts';
 import { createAzureCalls, type AzureCalls } from './calls.ts';
 import { createClients } from './client.ts';
@@ -22,7 +22,7 @@ export interface Container extends AzureCalls {
  * @throws WardenError `config-invalid`
  */
 export function openContainer(config: AzureStoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Container {
-  const normal = normalisePrefix(config.prefix);
+  const normal = normalizePrefix(config.prefix);
   const prefix = normal === '' ? '' : `${normal}/`;
   const clients = createClients(config);
   const { requestTimeoutMs, retries } = config;

@@ -29,17 +29,17 @@ export async function deleteBlob(container: Container, versions: OldVersions, ke
   } catch (error) {
     if (!(error instanceof CallFault)) throw error;
     const { diagnosis, cause } = error;
-    const kept = whyKept(diagnosis);
+    const kept = keptReasonOf(diagnosis);
     if (kept !== undefined) return { outcome: 'kept', until: lock?.until, reason: kept };
     if (diagnosis.fault !== 'missing') throw container.errorOf(diagnosis, `DELETE of ${key}`, attempts, cause);
     // The response to an earlier attempt may have been lost.
     if (attempts === 1) return { outcome: 'absent' };
   }
-  if (head.isVersion) await versions.look(name, signal);
+  if (head.isVersion) await versions.check(name, signal);
   return { outcome: 'deleted' };
 }
 
-function whyKept({ fault, code, message }: Diagnosis): string | undefined {
+function keptReasonOf({ fault, code, message }: Diagnosis): string | undefined {
   if (fault === 'leased') return 'the blob has a lease; `az storage blob lease break` breaks it';
   if (code === 'BlobImmutableDueToLegalHold') return 'legal hold';
   if (fault === 'immutable') return `the store rejects the deletion: ${message}`;

@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { faultError } from '../faults.ts';
 import { diagnose } from './faults.ts';
-import { wordsFor } from './hints.ts';
-import type { Login } from './login.ts';
+import { describeFault } from './hints.ts';
+import type { AzureCredentials } from './login.ts';
 
 const NOW = Date.parse('2026-12-21T12:00:00Z');
-const SAS: Login = { kind: 'sas', sas: 'se=2027-01-01&sig=x', from: 'file /etc/sas' };
-const KEY: Login = { kind: 'key', account: 'acme', key: 'x' };
+const SAS: AzureCredentials = { kind: 'sas', sas: 'se=2027-01-01&sig=x', from: 'file /etc/sas' };
+const KEY: AzureCredentials = { kind: 'key', account: 'acme', key: 'x' };
 
 /** Builds an error as the SDK throws it. */
-function answer(status: number, code: string, message = '', detail = ''): Error {
+function sdkError(status: number, code: string, message = '', detail = ''): Error {
   const bodyAsText = `<Error><Code>${code}</Code><AuthenticationErrorDetail>${detail}</AuthenticationErrorDetail></Error>`;
   const headers = new Map([
     ['x-ms-error-code', code],
@@ -18,9 +18,9 @@ function answer(status: number, code: string, message = '', detail = ''): Error 
   return Object.assign(new Error(message), { code, statusCode: status, response: { headers, bodyAsText } });
 }
 
-function told(error: Error, login: Login): { message: string; hint: string | undefined } {
+function reported(error: Error, login: AzureCredentials): { message: string; hint: string | undefined } {
   const diagnosis = diagnose(error, NOW);
-  const { message, hint } = faultError(diagnosis, 'LIST', 1, error, (one, text) => wordsFor(one, text, login, NOW));
+  const { message, hint } = faultError(diagnosis, 'LIST', 1, error, (each, text) => describeFault(each, text, login, NOW));
   return { message, hint };
 }
 
@@ -28,7 +28,7 @@ describe('an Azure error', () => {
   test('is reported in one line, without the signed string', () => {
     const long = 'Server failed to authenticate the request.\nRequestId:1\nTime:2026';
     const signed = "The MAC signature found in the HTTP request 'c2VjcmV0' is not the same. Server used following string to sign: 'GET";
-    expect(told(answer(403, 'AuthenticationFailed', long, signed), KEY).message).toBe(
+    expect(reported(sdkError(403, 'AuthenticationFailed', long, signed), KEY).message).toBe(
       'LIST failed, because the credentials were rejected: AuthenticationFailed (403): Server failed to authenticate the request; the signature does not match',
     );
   });
@@ -39,10 +39,10 @@ describe('an Azure error', () => {
     [403, 'AuthorizationPermissionMismatch', KEY, /Storage Blob Data Contributor/],
     [403, 'AuthorizationPermissionMismatch', SAS, /permissions read, create/],
     [400, 'AccountRequiresHttps', KEY, /https/],
-  ] as const)('%i %s has a remedy', (status, code, login, hint) => expect(told(answer(status, code), login).hint).toMatch(hint));
+  ] as const)('%i %s has a remedy', (status, code, login, hint) => expect(reported(sdkError(status, code), login).hint).toMatch(hint));
 
   test('for an unknown host suggests checking the account name', () => {
     const error = Object.assign(new Error('getaddrinfo ENOTFOUND acem.blob.core.windows.net'), { code: 'ENOTFOUND' });
-    expect(told(error, KEY).hint).toContain('name of the storage account');
+    expect(reported(error, KEY).hint).toContain('name of the storage account');
   });
 });

@@ -2,7 +2,7 @@
 import type { AuthenticationError } from '@azure/identity';
 import type { RestError } from '@azure/storage-blob';
 import { asError } from '../../errors.ts';
-import { diagnosisOf, generalFault, type Answer, type Diagnosis, type Fault } from '../faults.ts';
+import { diagnosisOf, generalFault, type ErrorResponse, type Diagnosis, type Fault } from '../faults.ts';
 
 /**
  * Error codes that are more specific than the HTTP status.
@@ -45,7 +45,7 @@ const BY_CODE: Readonly<Record<string, Fault>> = {
 };
 
 /** The SDK's codes for failed connections and incomplete responses. */
-const BROKEN: ReadonlySet<string> = new Set(['REQUEST_SEND_ERROR', 'PARSE_ERROR']);
+const TRANSPORT_ERROR_CODES: ReadonlySet<string> = new Set(['REQUEST_SEND_ERROR', 'PARSE_ERROR']);
 
 export function diagnose(thrown: unknown, now: number = Date.now()): Diagnosis {
   const error = asError(thrown) as Partial<RestError> & Partial<AuthenticationError> & Error;
@@ -55,8 +55,8 @@ export function diagnose(thrown: unknown, now: number = Date.now()): Diagnosis {
   const message = [firstLine(error.errorResponse?.errorDescription ?? error.message), detailOf(response?.bodyAsText)]
     .filter((text) => text !== '')
     .join('; ');
-  const answer = { code, status, message };
-  return diagnosisOf(answer, faultOf(answer), (name) => response?.headers.get(name), now);
+  const errorResponse = { code, status, message };
+  return diagnosisOf(errorResponse, faultOf(errorResponse), (name) => response?.headers.get(name), now);
 }
 
 function firstLine(text: string): string {
@@ -69,9 +69,9 @@ function detailOf(body: string | null | undefined): string {
   return /string to sign/i.test(detail) ? 'the signature does not match' : firstLine(detail);
 }
 
-function faultOf(answer: Answer): Fault {
-  const { code, message } = answer;
+function faultOf(errorResponse: ErrorResponse): Fault {
+  const { code, message } = errorResponse;
   // Azurite responds to a wrong key with this message and the code AuthorizationFailure.
   if (/^Server failed to authenticate/i.test(message)) return 'login';
-  return BY_CODE[code] ?? (BROKEN.has(code) ? 'transient' : generalFault(answer));
+  return BY_CODE[code] ?? (TRANSPORT_ERROR_CODES.has(code) ? 'transient' : generalFault(errorResponse));
 }

@@ -1,6 +1,6 @@
 import { sasPeriod } from '../../config/azure-secrets.ts';
-import type { Diagnosis, Words } from '../faults.ts';
-import type { Login } from './login.ts';
+import type { Diagnosis, FaultText } from '../faults.ts';
+import type { AzureCredentials } from './login.ts';
 
 const BY_CODE: Readonly<Record<string, string>> = {
   AuthorizationFailure:
@@ -11,13 +11,19 @@ const BY_CODE: Readonly<Record<string, string>> = {
   ENOTFOUND: 'check the name of the storage account: there is no such host',
 };
 
-const ROLES = 'an identity needs the role Storage Blob Data Contributor on the container, and a SAS token needs the permissions rcwdl';
+const PERMISSIONS_HINT =
+  'an identity needs the role Storage Blob Data Contributor on the container, and a SAS token needs the permissions rcwdl';
 
-export function wordsFor(diagnosis: Diagnosis, answer: string, login: Login | undefined, now: number = Date.now()): Words {
-  return { ...generalWords(diagnosis, answer), ...reasonFor(diagnosis, login, now) };
+export function describeFault(
+  diagnosis: Diagnosis,
+  response: string,
+  login: AzureCredentials | undefined,
+  now: number = Date.now(),
+): FaultText {
+  return { ...generalFaultText(diagnosis, response), ...reasonFor(diagnosis, login, now) };
 }
 
-function generalWords({ fault, code }: Diagnosis, answer: string): Words {
+function generalFaultText({ fault, code }: Diagnosis, response: string): FaultText {
   if (code === 'ContainerBeingDeleted')
     return {
       sentence: 'failed: the container is being deleted',
@@ -31,15 +37,15 @@ function generalWords({ fault, code }: Diagnosis, answer: string): Words {
       };
     case 'login':
       return {
-        sentence: `failed, because the credentials were rejected: ${answer}`,
+        sentence: `failed, because the credentials were rejected: ${response}`,
         hint: 'check the key, SAS token or identity of this store',
       };
     case 'denied':
-      return { hint: ROLES };
+      return { hint: PERMISSIONS_HINT };
     case 'leased':
-      return { sentence: `failed: the blob has a lease: ${answer}`, hint: 'break the lease: az storage blob lease break' };
+      return { sentence: `failed: the blob has a lease: ${response}`, hint: 'break the lease: az storage blob lease break' };
     case 'immutable':
-      return { sentence: `failed: the blob is immutable: ${answer}` };
+      return { sentence: `failed: the blob is immutable: ${response}` };
     case 'frozen':
       return {
         sentence: `failed: the blob is in the archive tier (${code})`,
@@ -51,7 +57,7 @@ function generalWords({ fault, code }: Diagnosis, answer: string): Words {
 }
 
 /** Describes the probable cause of a fault. */
-function reasonFor({ fault, code, message }: Diagnosis, login: Login | undefined, now: number): Words | undefined {
+function reasonFor({ fault, code, message }: Diagnosis, login: AzureCredentials | undefined, now: number): FaultText | undefined {
   if (login?.kind === 'sas' && (fault === 'login' || fault === 'denied')) {
     const { start, expiry } = sasPeriod(login.sas);
     if (expiry !== undefined && expiry.getTime() <= now)

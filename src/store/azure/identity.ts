@@ -6,7 +6,7 @@ import { Agent as HttpAgent } from 'node:http';
 import type { Agent as HttpsAgent } from 'node:https';
 import { EnvironmentCredential, ManagedIdentityCredential, WorkloadIdentityCredential, type TokenCredential } from '@azure/identity';
 import { asError } from '../../errors.ts';
-import type { Login } from './login.ts';
+import type { AzureCredentials } from './login.ts';
 
 /**
  * Microsoft's own authority hosts. Instance discovery does not know other hosts, such as those of Azure Stack, and must
@@ -15,7 +15,7 @@ import type { Login } from './login.ts';
 const AUTHORITIES: ReadonlySet<string> = new Set(['login.microsoftonline.com', 'login.microsoftonline.us', 'login.chinacloudapi.cn']);
 
 /** @param agent carries the proxy and the CAs of the store */
-export function credentialFor(login: Login, agent: HttpsAgent): TokenCredential {
+export function credentialFor(login: AzureCredentials, agent: HttpsAgent): TokenCredential {
   if (login.kind === 'managed-identity') return managedIdentity(login.clientId);
   const host = URL.parse(process.env['AZURE_AUTHORITY_HOST'] ?? '')?.hostname;
   const disableInstanceDiscovery = host !== undefined && !AUTHORITIES.has(host);
@@ -37,23 +37,26 @@ function managedIdentity(clientId: string | undefined): TokenCredential {
     // Outside Azure, nothing responds. With the probe, the library gives up after a second instead of minutes.
     sendProbeRequest: true,
   };
-  return patient(new ManagedIdentityCredential(options));
+  return withProbeRetry(new ManagedIdentityCredential(options));
 }
 
 /** The library probes only once, for one second, whether this host has a managed identity. A busy host needs longer. */
-const PROBES_MS = [1_000, 4_000] as const;
+const PROBE_TIMEOUTS_MS = [1_000, 4_000] as const;
 
 /** Retries with a longer timeout if the identity endpoint did not respond in time. */
-export function patient(credential: TokenCredential): TokenCredential {
-  const ask = (timeout: number, ...[scopes, options]: Parameters<TokenCredential['getToken']>): ReturnType<TokenCredential['getToken']> =>
+export function withProbeRetry(credential: TokenCredential): TokenCredential {
+  const requestToken = (
+    timeout: number,
+    ...[scopes, options]: Parameters<TokenCredential['getToken']>
+  ): ReturnType<TokenCredential['getToken']> =>
     credential.getToken(scopes, { ...options, requestOptions: { ...options?.requestOptions, timeout } });
   return {
     async getToken(scopes, options) {
       try {
-        return await ask(PROBES_MS[0], scopes, options);
+        return await requestToken(PROBE_TIMEOUTS_MS[0], scopes, options);
       } catch (error) {
         if (options?.abortSignal?.aborted === true || asError(error).name !== 'CredentialUnavailableError') throw error;
-        return ask(PROBES_MS[1], scopes, options);
+        return requestToken(PROBE_TIMEOUTS_MS[1], scopes, options);
       }
     },
   };

@@ -2,7 +2,7 @@
 import type { ContainerGetPropertiesResponse } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { Remark } from '../types.ts';
+import type { StoreNote } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import { type Container, openContainer } from './container.ts';
 
@@ -13,18 +13,18 @@ export interface DeletedBlobs {
    */
   readonly stay: boolean;
   /** Set if the credentials may not query whether blobs are immutable. A container-scoped SAS token can never have this permission. */
-  readonly remark?: Remark;
+  readonly note?: StoreNote;
 }
 
 /** @throws WardenError if the container cannot be queried */
-export async function deletedBlobs(
+export async function probeDeletedBlobs(
   config: AzureStoreConfig,
   tools: { readonly logger: Logger },
   signal: AbortSignal,
 ): Promise<DeletedBlobs> {
   const container = openContainer(config, tools);
   try {
-    const settings = await settingsOf(container, signal);
+    const settings = await fetchProperties(container, signal);
     if (settings?.hasImmutabilityPolicy === true || settings?.hasLegalHold === true) return { stay: true };
     // In an account with versioning, each blob has the ID of its current version.
     const page = await container.call(
@@ -38,14 +38,14 @@ export async function deletedBlobs(
       { signal },
     );
     const stay = page?.some(({ versionId }) => versionId !== undefined) === true;
-    return settings === undefined && !stay ? { stay, remark: unknownPolicy(container) } : { stay };
+    return settings === undefined && !stay ? { stay, note: unknownPolicy(container) } : { stay };
   } finally {
     container.close();
   }
 }
 
 /** Returns undefined if the credentials may not read the container properties. */
-async function settingsOf(container: Container, signal: AbortSignal): Promise<ContainerGetPropertiesResponse | undefined> {
+async function fetchProperties(container: Container, signal: AbortSignal): Promise<ContainerGetPropertiesResponse | undefined> {
   try {
     return await container.call('HEAD of the container', (client, abortSignal) => client.getProperties({ abortSignal }), {
       signal,
@@ -57,7 +57,7 @@ async function settingsOf(container: Container, signal: AbortSignal): Promise<Co
   }
 }
 
-function unknownPolicy({ location }: Container): Remark {
+function unknownPolicy({ location }: Container): StoreNote {
   return {
     code: 'policy-unknown',
     message: `${location}: the credentials may not check whether this container is immutable, so change log segments are joined there; if it is immutable, they use twice the space. A role needs the action Microsoft.Storage/storageAccounts/blobServices/containers/read`,

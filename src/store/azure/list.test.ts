@@ -37,10 +37,10 @@ const keys = async (container: Container, startAfter = ''): Promise<string[]> =>
 
 describe('a blob listing', () => {
   test('of an account with a hierarchical namespace omits directories and has the same order as other stores', async () => {
-    const folder = (name: string): { name: string; metadata: Record<string, string> } => ({ name, metadata: { hdi_isfolder: 'true' } });
+    const directory = (name: string): { name: string; metadata: Record<string, string> } => ({ name, metadata: { hdi_isfolder: 'true' } });
     const container = containerWith({
-      '': { names: [folder('etcd/prod'), 'etcd/prod/1', 'etcd/prod/2'], next: 'a' },
-      a: { names: [folder('etcd/prod-eu'), 'etcd/prod-eu/1'] },
+      '': { names: [directory('etcd/prod'), 'etcd/prod/1', 'etcd/prod/2'], next: 'a' },
+      a: { names: [directory('etcd/prod-eu'), 'etcd/prod-eu/1'] },
     });
     expect(await keys(container)).toEqual(['prod-eu/1', 'prod/1', 'prod/2']);
     expect(await keys(container, 'prod/1')).toEqual(['prod/2']);
@@ -69,8 +69,8 @@ describe('old versions', () => {
   test('of a deleted blob are reported once, with the lifecycle rule that removes them', async () => {
     const versions = watchOldVersions(containerWith({ '': { names: [{ name: 'etcd/1', versionId: '2026' }] } }), 'backups', silentLogger);
     expect(versions.remarks).toEqual([]);
-    await versions.look('etcd/1', signal);
-    await versions.look('etcd/1', signal);
+    await versions.check('etcd/1', signal);
+    await versions.check('etcd/1', signal);
     expect(versions.remarks).toEqual([
       { code: 'old-versions-stay', message: expect.stringMatching(/keeps old versions.*daysAfterCreationGreaterThan.*"backups\/etcd\/"/) },
     ]);
@@ -78,9 +78,9 @@ describe('old versions', () => {
 
   test('of other blobs, and a rejected request, cause no warning', async () => {
     const others = watchOldVersions(containerWith({ '': { names: [{ name: 'etcd/12', versionId: '2026' }] } }), 'backups', silentLogger);
-    await others.look('etcd/1', signal);
+    await others.check('etcd/1', signal);
     const refused = watchOldVersions(containerWith({}), 'backups', silentLogger);
-    await refused.look('etcd/1', signal);
+    await refused.check('etcd/1', signal);
     expect([others.remarks, refused.remarks]).toEqual([[], []]);
   });
 });

@@ -21,12 +21,12 @@ export async function* listBlobs(
   const misbehaves = (how: string): WardenError => new WardenError('store-misbehaves', `${container.location}: LIST ${how}`);
   let marker: string | undefined;
   for (let emptyPages = 0; ;) {
-    const page = await pageAfter(container, fullPrefix, marker, signal);
+    const page = await fetchPage(container, fullPrefix, marker, signal);
     const before = found.size;
     for (const { name, properties, metadata } of page.segment.blobItems) {
       const key = name.slice(container.prefix.length);
-      const isFolder = metadata?.['hdi_isfolder'] === 'true' || name.endsWith('/');
-      if (!name.startsWith(fullPrefix) || isFolder || key === '' || compareKeys(key, startAfter) <= 0) continue;
+      const isDirectory = metadata?.['hdi_isfolder'] === 'true' || name.endsWith('/');
+      if (!name.startsWith(fullPrefix) || isDirectory || key === '' || compareKeys(key, startAfter) <= 0) continue;
       found.set(key, { key, size: properties.contentLength ?? 0, modified: properties.lastModified });
     }
     const next = page.continuationToken ?? '';
@@ -48,7 +48,7 @@ export async function probe(container: Container, signal: AbortSignal): Promise<
   );
 }
 
-async function pageAfter(
+async function fetchPage(
   container: Container,
   prefix: string,
   continuationToken: string | undefined,

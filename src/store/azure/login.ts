@@ -4,7 +4,7 @@ import { parseAccountKey, parseConnectionString, parseSas, type AzureConnection 
 import type { AzureStoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 
-export type Login =
+export type AzureCredentials =
   | { readonly kind: 'key'; readonly account: string; readonly key: string }
   /** `from` names the source of the token, for messages. */
   | { readonly kind: 'sas'; readonly sas: string; readonly from: string }
@@ -13,10 +13,10 @@ export type Login =
   | { readonly kind: 'workload-identity'; readonly clientId: string | undefined }
   | { readonly kind: 'managed-identity'; readonly clientId: string | undefined };
 
-export interface Place {
+export interface AzureAccess {
   /** The URL of the Blob service. */
   readonly endpoint: string;
-  readonly login: Login;
+  readonly login: AzureCredentials;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -25,10 +25,10 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * Re-reads the secrets on every call.
  * @throws WardenError `config-invalid`
  */
-export function placeOf(config: AzureStoreConfig, env: Environment = process.env): Place {
+export function resolveAccess(config: AzureStoreConfig, env: Environment = process.env): AzureAccess {
   const account = config.account ?? accountIn(config.endpoint);
-  const given = configured(config) ?? (config.clientId === undefined ? fromEnvironment(account, env) : undefined);
-  const name = account ?? given?.account ?? accountIn(given?.endpoint) ?? set(env['AZURE_STORAGE_ACCOUNT']);
+  const given = fromConfig(config) ?? (config.clientId === undefined ? fromEnvironment(account, env) : undefined);
+  const name = account ?? given?.account ?? accountIn(given?.endpoint) ?? nonEmpty(env['AZURE_STORAGE_ACCOUNT']);
   const endpoint = config.endpoint ?? given?.endpoint ?? (name === undefined ? undefined : azureEndpoint(name));
   if (endpoint === undefined || name === undefined)
     throw new WardenError('config-invalid', `stores.${config.name} does not specify the storage account of the container`, {
@@ -39,37 +39,37 @@ export function placeOf(config: AzureStoreConfig, env: Environment = process.env
   return { endpoint, login: identityOf(config, env) };
 }
 
-interface Given extends AzureConnection {
+interface SuppliedCredentials extends AzureConnection {
   readonly from: string;
 }
 
-const NOTHING = { account: undefined, key: undefined, sas: undefined, endpoint: undefined };
+const NO_CREDENTIALS = { account: undefined, key: undefined, sas: undefined, endpoint: undefined };
 
-function configured({ accountKey, sasToken, connectionString }: AzureStoreConfig): Given | undefined {
-  if (accountKey !== undefined) return { ...NOTHING, key: parseAccountKey(accountKey.read()), from: accountKey.origin };
-  if (sasToken !== undefined) return { ...NOTHING, sas: parseSas(sasToken.read()), from: sasToken.origin };
+function fromConfig({ accountKey, sasToken, connectionString }: AzureStoreConfig): SuppliedCredentials | undefined {
+  if (accountKey !== undefined) return { ...NO_CREDENTIALS, key: parseAccountKey(accountKey.read()), from: accountKey.origin };
+  if (sasToken !== undefined) return { ...NO_CREDENTIALS, sas: parseSas(sasToken.read()), from: sasToken.origin };
   const connection = connectionString === undefined ? undefined : parseConnectionString(connectionString.read());
   return connection === undefined ? undefined : { ...connection, from: connectionString!.origin };
 }
 
 /** Reads the Azure CLI environment variables, unless they are for a different account. */
-function fromEnvironment(account: string | undefined, env: Environment): Given | undefined {
+function fromEnvironment(account: string | undefined, env: Environment): SuppliedCredentials | undefined {
   const connection = parseConnectionString(env['AZURE_STORAGE_CONNECTION_STRING'] ?? '');
   if (connection !== undefined && [undefined, connection.account ?? accountIn(connection.endpoint)].includes(account))
     return { ...connection, from: 'environment AZURE_STORAGE_CONNECTION_STRING' };
-  const named = set(env['AZURE_STORAGE_ACCOUNT']);
+  const named = nonEmpty(env['AZURE_STORAGE_ACCOUNT']);
   if (named !== undefined && account !== undefined && named !== account) return undefined;
   const key = parseAccountKey(env['AZURE_STORAGE_KEY'] ?? '');
-  if (key !== undefined) return { ...NOTHING, key, from: 'environment AZURE_STORAGE_KEY' };
+  if (key !== undefined) return { ...NO_CREDENTIALS, key, from: 'environment AZURE_STORAGE_KEY' };
   const sas = parseSas(env['AZURE_STORAGE_SAS_TOKEN'] ?? '');
-  return sas === undefined ? undefined : { ...NOTHING, sas, from: 'environment AZURE_STORAGE_SAS_TOKEN' };
+  return sas === undefined ? undefined : { ...NO_CREDENTIALS, sas, from: 'environment AZURE_STORAGE_SAS_TOKEN' };
 }
 
-function identityOf({ clientId }: AzureStoreConfig, env: Environment): Login {
-  if (set(env['AZURE_FEDERATED_TOKEN_FILE']) !== undefined) return { kind: 'workload-identity', clientId };
-  if (['AZURE_CLIENT_SECRET', 'AZURE_CLIENT_CERTIFICATE_PATH'].some((name) => set(env[name]) !== undefined))
+function identityOf({ clientId }: AzureStoreConfig, env: Environment): AzureCredentials {
+  if (nonEmpty(env['AZURE_FEDERATED_TOKEN_FILE']) !== undefined) return { kind: 'workload-identity', clientId };
+  if (['AZURE_CLIENT_SECRET', 'AZURE_CLIENT_CERTIFICATE_PATH'].some((name) => nonEmpty(env[name]) !== undefined))
     return { kind: 'service-principal' };
-  return { kind: 'managed-identity', clientId: clientId ?? set(env['AZURE_CLIENT_ID']) };
+  return { kind: 'managed-identity', clientId: clientId ?? nonEmpty(env['AZURE_CLIENT_ID']) };
 }
 
 /** Requests to the read-only secondary, `ACCOUNT-secondary`, are signed with the name of the primary account. */
@@ -85,6 +85,6 @@ function accountIn(endpoint: string | undefined): string | undefined {
 }
 
 /** Compose files and systemd units use an empty environment variable to mean unset. */
-function set(text: string | undefined): string | undefined {
+function nonEmpty(text: string | undefined): string | undefined {
   return text === undefined || text === '' ? undefined : text;
 }

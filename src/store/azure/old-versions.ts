@@ -1,23 +1,23 @@
 /** Checks once whether the account keeps deleted blobs as old versions, which still cost money. */
 import type { Logger } from '../../telemetry/logger.ts';
 import { asError } from '../../errors.ts';
-import type { Remark } from '../types.ts';
+import type { StoreNote } from '../types.ts';
 import type { Container } from './container.ts';
 
 export interface OldVersions {
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly StoreNote[];
   /** @param name the name of a blob that was just deleted */
-  look(name: string, signal: AbortSignal): Promise<void>;
+  check(name: string, signal: AbortSignal): Promise<void>;
 }
 
 export function watchOldVersions(container: Container, containerName: string, logger: Logger): OldVersions {
-  const remarks: Remark[] = [];
-  let looked = false;
+  const remarks: StoreNote[] = [];
+  let checked = false;
   return {
     remarks,
-    async look(name, signal) {
-      if (looked) return;
-      looked = true;
+    async check(name, signal) {
+      if (checked) return;
+      checked = true;
       try {
         const stays = await container.call(
           'LIST of old versions',

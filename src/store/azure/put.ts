@@ -18,7 +18,7 @@ export async function putBlob(
 ): Promise<StoredObject> {
   const name = container.nameOf(key);
   const sent = { key, size: body.length, crc32: crcHex(crc32(body)) };
-  const creation = { ...toCreate(container, sent, isData), transactionalContentMD5: md5Of(body) };
+  const creation = { ...creationOptionsOf(container, sent, isData), transactionalContentMD5: md5Of(body) };
   return createBlob(
     container,
     `PUT of ${key}`,
@@ -35,7 +35,7 @@ interface NewBlob {
 }
 
 /** @param isData whether to use the configured access tier */
-export function toCreate({ accessTier }: Container, sent: SentBlob, isData: boolean): NewBlob {
+export function creationOptionsOf({ accessTier }: Container, sent: SentBlob, isData: boolean): NewBlob {
   return {
     conditions: { ifNoneMatch: '*' },
     metadata: metadataOf(sent),

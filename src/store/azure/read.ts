@@ -11,9 +11,9 @@ import type { CallOptions, Range } from '../types.ts';
 import { CallFault, timeoutError } from '../calls.ts';
 import type { Container } from './container.ts';
 
-const PIECE_BYTES = 4 << 20;
+const CHUNK_BYTES = 4 << 20;
 
-interface Piece {
+interface Chunk {
   readonly bytes: Buffer;
   /** The length of the entire blob. */
   readonly total: number;
@@ -34,22 +34,22 @@ export async function* readBlob(container: Container, key: string, options: Read
   if (end - start > maxLength && range !== undefined) throw tooLong(container.location, key, range.length, maxLength);
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
-  const request = (at: number, etag?: string): Promise<Piece> => {
-    const wanted = { key, name, at, length: Math.min(PIECE_BYTES, end - at), etag };
-    const piece = requestPiece(container, wanted, range === undefined ? maxLength : Infinity, signal);
+  const request = (at: number, etag?: string): Promise<Chunk> => {
+    const wanted = { key, name, at, length: Math.min(CHUNK_BYTES, end - at), etag };
+    const chunk = requestChunk(container, wanted, range === undefined ? maxLength : Infinity, signal);
     // The caller may stop before it awaits this chunk.
-    piece.catch(() => {});
-    return piece;
+    chunk.catch(() => {});
+    return chunk;
   };
   try {
     options.signal.throwIfAborted();
-    let coming = start < end ? request(start) : undefined;
-    for (let at = start; coming !== undefined;) {
-      const { bytes, total, etag } = await coming;
+    let pending = start < end ? request(start) : undefined;
+    for (let at = start; pending !== undefined;) {
+      const { bytes, total, etag } = await pending;
       if (range !== undefined && end > total) throw tooShort(container.location, key, total, end);
       end = Math.min(end, total);
       at += bytes.length;
-      coming = at < end ? request(at, etag) : undefined;
+      pending = at < end ? request(at, etag) : undefined;
       if (bytes.length > 0) yield bytes;
     }
   } catch (error) {
@@ -60,7 +60,7 @@ export async function* readBlob(container: Container, key: string, options: Read
   }
 }
 
-interface Wanted {
+interface ChunkRequest {
   readonly key: string;
   readonly name: string;
   readonly at: number;
@@ -69,7 +69,7 @@ interface Wanted {
   readonly etag: string | undefined;
 }
 
-async function requestPiece(container: Container, wanted: Wanted, maxLength: number, signal: AbortSignal): Promise<Piece> {
+async function requestChunk(container: Container, wanted: ChunkRequest, maxLength: number, signal: AbortSignal): Promise<Chunk> {
   const { location } = container;
   const { key, at, length } = wanted;
   try {
@@ -92,10 +92,10 @@ async function requestPiece(container: Container, wanted: Wanted, maxLength: num
 async function download(
   client: ContainerClient,
   container: Container,
-  { key, name, at, length, etag }: Wanted,
+  { key, name, at, length, etag }: ChunkRequest,
   maxLength: number,
   abortSignal: AbortSignal,
-): Promise<Piece> {
+): Promise<Chunk> {
   const { location, requestTimeoutMs } = container;
   const response = await client.getBlobClient(name).download(at, length, {
     abortSignal,
@@ -103,7 +103,7 @@ async function download(
     ...(etag === undefined ? {} : { conditions: { ifMatch: etag } }),
   });
   const body = response.readableStreamBody!;
-  const silence = setTimeout(() => destroy(body, timeoutError(requestTimeoutMs)), requestTimeoutMs);
+  const idleTimer = setTimeout(() => destroy(body, timeoutError(requestTimeoutMs)), requestTimeoutMs);
   try {
     const { first, last, total } = rangeOf(response);
     if (first !== at || last - at > length)
@@ -111,10 +111,10 @@ async function download(
     if (total > maxLength) throw tooLong(location, key, total, maxLength);
     const bytes = Buffer.allocUnsafeSlow(last - at);
     let filled = 0;
-    body.on('data', (piece: Buffer) => {
-      silence.refresh();
-      filled += piece.copy(bytes, filled);
-      release(piece); // thousands of chunks would hold a lot of memory until the next garbage collection
+    body.on('data', (chunk: Buffer) => {
+      idleTimer.refresh();
+      filled += chunk.copy(bytes, filled);
+      release(chunk); // thousands of chunks would hold a lot of memory until the next garbage collection
     });
     await finished(body, { writable: false });
     if (filled < bytes.length) throw new Error(`received less data than announced: ${filled} of ${bytes.length} bytes`);
@@ -123,7 +123,7 @@ async function download(
     destroy(body);
     throw error;
   } finally {
-    clearTimeout(silence);
+    clearTimeout(idleTimer);
   }
 }
 

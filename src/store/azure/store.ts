@@ -23,15 +23,15 @@ export function openAzureStore(config: AzureStoreConfig, tools: { readonly logge
     name: config.name,
     kind: 'azure',
     location: container.location,
-    spoolFolder: undefined,
+    spoolDirectory: undefined,
     remarks: versions.remarks,
     check: (_neededBytes, { signal }) => probe(container, signal),
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>
       uploadFile(container, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),
     async get(key, options) {
-      const pieces = await Array.fromAsync(readBlob(container, key, options));
-      return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
+      const chunks = await Array.fromAsync(readBlob(container, key, options));
+      return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
     },
     stream: (key, { signal, range }) => readBlob(container, key, { signal, range }),
     async head(key, options) {
@@ -42,7 +42,7 @@ export function openAzureStore(config: AzureStoreConfig, tools: { readonly logge
     delete: (key, options) => deleteBlob(container, versions, key, options),
     // Azure removes the blocks of unfinished uploads automatically.
     sweep: async () => ({ removed: [] }),
-    trouble: () => container.trouble(),
+    retryReason: () => container.trouble(),
     close: async () => container.close(),
   };
 }

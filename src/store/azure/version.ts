@@ -6,14 +6,14 @@
 import { newPipeline, type Pipeline, type StoragePipelineOptions } from '@azure/storage-blob';
 
 /** Azure Stack Hub has supported this version since update 2301. */
-const OLDEST = '2020-10-02';
+const BASE_API_VERSION = '2020-10-02';
 /** The first version with the Cold access tier. */
-const WITH_COLD = '2021-12-02';
+const COLD_TIER_API_VERSION = '2021-12-02';
 
 type Factory = Pipeline['factories'][number];
 
 export function versionFor(accessTier: string | undefined): string {
-  return accessTier?.toLowerCase() === 'cold' ? WITH_COLD : OLDEST;
+  return accessTier?.toLowerCase() === 'cold' ? COLD_TIER_API_VERSION : BASE_API_VERSION;
 }
 
 /** Sets the version before the SDK signs a request, because the signature covers it. */

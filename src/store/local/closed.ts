@@ -21,7 +21,7 @@ export function closedStore({ name, path }: LocalStoreConfig, reason: string): S
     name,
     kind: 'local',
     location: resolve(path),
-    spoolFolder: undefined,
+    spoolDirectory: undefined,
     check: refuseLater,
     put: refuseLater,
     upload: refuseLater,

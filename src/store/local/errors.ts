@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { StoreFull } from '../full.ts';
-import { roomIn } from './room.ts';
+import { readFreeBytes } from './room.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
   ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },
@@ -36,7 +36,7 @@ export function isErrno(error: unknown, code: string): boolean {
 export async function localError(error: unknown, path: string, needed?: number): Promise<unknown> {
   const errno = (error as NodeJS.ErrnoException | undefined)?.code;
   if (error instanceof WardenError || typeof errno !== 'string' || !/^E[A-Z0-9]+$/.test(errno)) return error;
-  if (isFull(error)) return diskFull(path, await freeBytes(path), needed, error);
+  if (isFull(error)) return diskFull(path, await readNearestFreeBytes(path), needed, error);
   const meaning = MEANINGS[errno];
   if (meaning === undefined) return new WardenError('disk-failed', `${path} failed: ${asError(error).message}`, { cause: error });
   const hint = meaning.code === 'store-denied' ? ownerHint(error as NodeJS.ErrnoException, path) : meaning.hint;
@@ -51,9 +51,9 @@ function ownerHint(error: NodeJS.ErrnoException, path: string): string {
 }
 
 export function diskFull(path: string, free: number | undefined, needed: number | undefined, cause?: unknown): WardenError {
-  const figures = `${free ?? 'unknown'} bytes free, ${needed ?? 'more'} needed`;
+  const sizes = `${free ?? 'unknown'} bytes free, ${needed ?? 'more'} needed`;
   const missing = free === undefined || needed === undefined ? undefined : Math.max(0, needed - free);
-  return new StoreFull(`${path} is out of space: ${figures}`, missing, {
+  return new StoreFull(`${path} is out of space: ${sizes}`, missing, {
     hint: 'free up space, run `etcd-warden prune`, or choose another directory',
     cause,
   });
@@ -63,10 +63,10 @@ export function diskFull(path: string, free: number | undefined, needed: number 
  * Returns the bytes that this user may still write at `path` or its nearest existing ancestor, or undefined if that
  * cannot be determined.
  */
-export async function freeBytes(path: string): Promise<number | undefined> {
+export async function readNearestFreeBytes(path: string): Promise<number | undefined> {
   for (let at = path; ; at = at.slice(0, at.lastIndexOf('/')) || '/') {
     try {
-      return await roomIn(at);
+      return await readFreeBytes(at);
     } catch {
       if (at === '/') return undefined;
     }

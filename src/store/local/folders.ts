@@ -2,34 +2,34 @@
 import { lstat, mkdir, open, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { giveToOwnerOf } from '../../owner.ts';
-import { TEMPORARY_FOLDER } from '../keys.ts';
+import { copyOwner } from '../../owner.ts';
+import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from './errors.ts';
 
 /**
  * Creates the directories for an object and assigns them to the owner of the store. The root must already exist,
  * because a missing root may mean an unmounted disk.
  */
-export async function makeFoldersOf(root: string, key: string): Promise<void> {
-  let folder = root;
+export async function createParentDirectories(root: string, key: string): Promise<void> {
+  let directory = root;
   for (const name of key.split('/').slice(0, -1)) {
-    const parent = folder;
-    folder = join(folder, name);
+    const parent = directory;
+    directory = join(directory, name);
     try {
-      await mkdir(folder, { mode: 0o700 });
-      await giveToOwnerOf(join(root, TEMPORARY_FOLDER), folder);
+      await mkdir(directory, { mode: 0o700 });
+      await copyOwner(join(root, TEMPORARY_DIRECTORY), directory);
     } catch (error) {
       if (!isErrno(error, 'EEXIST')) throw error;
-      await refuseLink(folder);
+      await refuseLink(directory);
     }
     // An earlier process may have been killed before it synced the directory entry.
-    await syncFolder(parent);
+    await syncDirectory(parent);
   }
 }
 
 /** This is best effort, because an empty directory does no harm. */
-export async function removeEmptyFolders(root: string, folder: string): Promise<void> {
-  for (let at = folder; at.startsWith(`${root}/`); at = dirname(at)) {
+export async function removeEmptyDirectories(root: string, directory: string): Promise<void> {
+  for (let at = directory; at.startsWith(`${root}/`); at = dirname(at)) {
     try {
       await rmdir(at);
     } catch {
@@ -39,14 +39,14 @@ export async function removeEmptyFolders(root: string, folder: string): Promise<
 }
 
 /** Returns the path of an object, which need not exist. */
-export async function pathOf(root: string, key: string): Promise<string> {
+export async function resolveObjectPath(root: string, key: string): Promise<string> {
   const names = key.split('/');
-  let folder = root;
+  let directory = root;
   for (const name of names.slice(0, -1)) {
-    folder = join(folder, name);
-    await refuseLink(folder);
+    directory = join(directory, name);
+    await refuseLink(directory);
   }
-  return join(folder, names.at(-1)!);
+  return join(directory, names.at(-1)!);
 }
 
 /** Linux returns EINVAL if the file system cannot sync directories, as on older SMB mounts. FUSE passes other codes through. */
@@ -56,8 +56,8 @@ const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
  * Makes created and removed entries in the directory durable across a power loss.
  * @returns false if the file system does not support that
  */
-export async function syncFolder(folder: string): Promise<boolean> {
-  const handle = await open(folder, 'r');
+export async function syncDirectory(directory: string): Promise<boolean> {
+  const handle = await open(directory, 'r');
   try {
     await handle.sync();
     return true;
@@ -70,8 +70,8 @@ export async function syncFolder(folder: string): Promise<boolean> {
 }
 
 /** Accepts only a directory or a missing path. */
-export async function refuseLink(folder: string): Promise<void> {
-  const found = await lstat(folder).catch((error: unknown) => {
+export async function refuseLink(directory: string): Promise<void> {
+  const found = await lstat(directory).catch((error: unknown) => {
     if (isErrno(error, 'ENOENT')) return undefined;
     throw error;
   });
@@ -79,5 +79,5 @@ export async function refuseLink(folder: string): Promise<void> {
   const what = found.isSymbolicLink()
     ? 'is a symbolic link; a store does not follow symbolic links below its own directory'
     : 'is a file, but must be a directory';
-  throw new WardenError('refused', `${folder} ${what}`);
+  throw new WardenError('refused', `${directory} ${what}`);
 }

@@ -8,25 +8,25 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeCheck } from '../../format/facts.ts';
 import { checkKey } from '../../format/keys.ts';
 import { nameOfProcess } from '../temporary.ts';
-import { noteGivenUp, processesGivenUp, withSureStores } from './given-up.ts';
+import { recordStuckProcess, readStuckProcesses, narrowToHungStores } from './given-up.ts';
 import { openLocalStore } from './store.ts';
 
 const { signal } = new AbortController();
 const ID = '20261122T120000000Z-aaaaaa';
 
 describe('a stuck process', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'given-up-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'given-up-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   test('blocks deletions and holds in its store until it is gone, but not new backups', async () => {
-    const [hung, well, stateDir] = ['hung', 'well', 'state'].map((name) => join(folder, name)) as [string, string, string];
+    const [hung, healthy, stateDir] = ['hung', 'well', 'state'].map((name) => join(directory, name)) as [string, string, string];
     const other = spawn('sleep', ['60']);
     const pid = other.pid!;
     const sinceMs = Date.parse('2026-11-22T12:00:00Z');
     const store = openLocalStore({ type: 'local', name: 'hung', path: hung }, { stateDir });
     await store.put('prod/old', Buffer.from('x'), { signal });
-    await noteGivenUp(stateDir, nameOfProcess(pid), { pid, verb: 'prune', cluster: 'prod', stores: [hung], sinceMs });
+    await recordStuckProcess(stateDir, nameOfProcess(pid), { pid, verb: 'prune', cluster: 'prod', stores: [hung], sinceMs });
 
     const refusal = {
       code: 'refused',
@@ -39,11 +39,11 @@ describe('a stuck process', () => {
     await expect(store.sweep({ signal, now: new Date(), olderThanMs: 0 })).rejects.toMatchObject(refusal);
     await expect(store.requireSettled?.()).rejects.toMatchObject(refusal);
     await store.put('prod/new', Buffer.from('x'), { signal });
-    await openLocalStore({ type: 'local', name: 'well', path: well }, { stateDir }).put(holdKey, hold, { signal });
+    await openLocalStore({ type: 'local', name: 'well', path: healthy }, { stateDir }).put(holdKey, hold, { signal });
 
     other.kill('SIGKILL');
     await once(other, 'exit');
-    expect(await processesGivenUp(stateDir, Date.now())).toEqual([]);
+    expect(await readStuckProcesses(stateDir, Date.now())).toEqual([]);
     expect(readdirSync(join(stateDir, 'given-up'))).toEqual([]);
     await store.put(holdKey, hold, { signal });
     expect(await store.delete('prod/old', { signal })).toEqual({ outcome: 'deleted' });
@@ -52,16 +52,16 @@ describe('a stuck process', () => {
   test('expires five minutes after its host was rebooted', async () => {
     const noted = { pid: 7, verb: 'prune', cluster: 'prod', stores: ['/a'], sinceMs: Date.now() };
     // The third field identifies the boot.
-    await noteGivenUp(folder, 'warden-7-123-00000000-aaaaaaaaaaaa', noted);
-    expect(await processesGivenUp(folder, Date.now() + 4 * 60_000)).toEqual([noted]);
-    expect(await processesGivenUp(folder, Date.now() + 6 * 60_000)).toEqual([]);
-    expect(readdirSync(join(folder, 'given-up'))).toEqual([]);
+    await recordStuckProcess(directory, 'warden-7-123-00000000-aaaaaaaaaaaa', noted);
+    expect(await readStuckProcesses(directory, Date.now() + 4 * 60_000)).toEqual([noted]);
+    expect(await readStuckProcesses(directory, Date.now() + 6 * 60_000)).toEqual([]);
+    expect(readdirSync(join(directory, 'given-up'))).toEqual([]);
   });
 
   test('does not block its other stores once it is known which disk hangs', () => {
     const job = { pid: 7, verb: 'backup', cluster: 'prod', stores: ['/a', '/b'], sinceMs: 0 };
     const probe = { pid: 8, verb: 'probe', cluster: '', stores: ['/a'], sinceMs: 0 };
-    expect(withSureStores([job])).toEqual([job]);
-    expect(withSureStores([job, probe])).toEqual([{ ...job, stores: ['/a'] }, probe]);
+    expect(narrowToHungStores([job])).toEqual([job]);
+    expect(narrowToHungStores([job, probe])).toEqual([{ ...job, stores: ['/a'] }, probe]);
   });
 });

@@ -7,11 +7,11 @@
 import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { isLeftBehind } from '../temporary.ts';
+import { isAbandoned } from '../temporary.ts';
 import { replaceSmallFile } from './small-file.ts';
-import { fromDisk } from './wait.ts';
+import { withDiskTimeout } from './wait.ts';
 
-export interface GivenUp {
+export interface StuckProcess {
   readonly pid: number;
   /** The job kind, such as `prune`, or `probe` if the process only checks whether the disk responds. */
   readonly verb: string;
@@ -28,53 +28,53 @@ const SCHEMA = 1;
  * A record expires after this time if its process cannot be checked, because it belongs to another container or
  * predates a reboot. The daemon that can see the process touches the file twice a minute.
  */
-const ELSEWHERE_MS = 5 * 60_000;
+const FOREIGN_RECORD_TTL_MS = 5 * 60_000;
 
 /**
  * @param name the result of `nameOfProcess`
  * @throws the file system error
  */
-export async function noteGivenUp(stateDir: string, name: string, process: GivenUp): Promise<void> {
+export async function recordStuckProcess(stateDir: string, name: string, process: StuckProcess): Promise<void> {
   const text = `${JSON.stringify({ schema: SCHEMA, ...process })}\n`;
-  await replaceSmallFile(join(folderOf(stateDir), name), text, { synced: false });
+  await replaceSmallFile(join(directoryOf(stateDir), name), text, { synced: false });
 }
 
 /** Call this when the process has exited. Otherwise the next check removes the record. */
-export async function forgetGivenUp(stateDir: string, name: string): Promise<void> {
-  await rm(join(folderOf(stateDir), name), { force: true });
+export async function removeStuckProcessRecord(stateDir: string, name: string): Promise<void> {
+  await rm(join(directoryOf(stateDir), name), { force: true });
 }
 
 /** Returns the stuck processes that still exist, and removes the records of the others. */
-export async function processesGivenUp(stateDir: string, nowMs: number): Promise<readonly GivenUp[]> {
-  const folder = folderOf(stateDir);
-  const found: GivenUp[] = [];
-  for (const name of await fromDisk(stateDir, () => readdir(folder)).catch((): string[] => [])) {
-    const path = join(folder, name);
+export async function readStuckProcesses(stateDir: string, nowMs: number): Promise<readonly StuckProcess[]> {
+  const directory = directoryOf(stateDir);
+  const found: StuckProcess[] = [];
+  for (const name of await withDiskTimeout(stateDir, () => readdir(directory)).catch((): string[] => [])) {
+    const path = join(directory, name);
     const process = decode(await readFile(path, 'utf8').catch(() => ''));
     const seenMs = (await stat(path).catch(() => undefined))?.mtimeMs ?? 0;
-    const isSeen = isLeftBehind(name, Infinity, 0) === false;
+    const isSeen = isAbandoned(name, Infinity, 0) === false;
     if (isSeen) await utimes(path, nowMs / 1000, nowMs / 1000).catch(() => undefined);
-    const isGone = isSeen ? false : isLeftBehind(name, nowMs - seenMs, ELSEWHERE_MS);
+    const isGone = isSeen ? false : isAbandoned(name, nowMs - seenMs, FOREIGN_RECORD_TTL_MS);
     if (isGone === true) await rm(path, { force: true }).catch(() => undefined);
     else if (isGone === false && process !== undefined) found.push(process);
   }
-  return withSureStores(found);
+  return narrowToHungStores(found);
 }
 
 /** Once it is known which disk hangs, a process no longer counts as blocked on its other stores. */
-export function withSureStores(processes: readonly GivenUp[]): readonly GivenUp[] {
+export function narrowToHungStores(processes: readonly StuckProcess[]): readonly StuckProcess[] {
   const hung = new Set(processes.flatMap(({ verb, stores }) => (verb === 'probe' ? stores : [])));
   return processes.map((process) => {
-    const sure = process.stores.filter((path) => hung.has(path));
-    return sure.length === 0 ? process : { ...process, stores: sure };
+    const confirmed = process.stores.filter((path) => hung.has(path));
+    return confirmed.length === 0 ? process : { ...process, stores: confirmed };
   });
 }
 
 /** @throws WardenError `refused` while a stuck process may still change the store */
-export async function requireNoneGivenUp(stateDir: string, store: string): Promise<void> {
-  const process = (await processesGivenUp(stateDir, Date.now())).find(({ stores }) => stores.includes(store));
+export async function requireNoStuckProcess(stateDir: string, store: string): Promise<void> {
+  const process = (await readStuckProcesses(stateDir, Date.now())).find(({ stores }) => stores.includes(store));
   if (process === undefined) return;
-  throw new WardenError('refused', givenUpText(store, process), {
+  throw new WardenError('refused', stuckProcessText(store, process), {
     hint: 'make the disk or the file server respond again: the process then exits on its own',
   });
 }
@@ -83,19 +83,19 @@ export function hungText(store: string, sinceMs: number): string {
   return `the disk of ${store} has not responded since ${new Date(sinceMs).toISOString()}`;
 }
 
-export function givenUpText(store: string, { pid, verb, cluster, sinceMs }: GivenUp): string {
+export function stuckProcessText(store: string, { pid, verb, cluster, sinceMs }: StuckProcess): string {
   if (verb === 'probe') return hungText(store, sinceMs);
-  const work = `${verb}${cluster === '' ? '' : ` of ${cluster}`}`;
-  return `${store} must not be changed now: process ${pid} (${work}) has been stuck since ${new Date(sinceMs).toISOString()}, cannot be killed, and may still change backups there`;
+  const job = `${verb}${cluster === '' ? '' : ` of ${cluster}`}`;
+  return `${store} must not be changed now: process ${pid} (${job}) has been stuck since ${new Date(sinceMs).toISOString()}, cannot be killed, and may still change backups there`;
 }
 
-function folderOf(stateDir: string): string {
+function directoryOf(stateDir: string): string {
   return join(stateDir, 'given-up');
 }
 
-function decode(text: string): GivenUp | undefined {
+function decode(text: string): StuckProcess | undefined {
   try {
-    const value = JSON.parse(text) as Partial<GivenUp> & { readonly schema?: unknown };
+    const value = JSON.parse(text) as Partial<StuckProcess> & { readonly schema?: unknown };
     const { schema, pid, verb, cluster, stores, sinceMs } = value;
     const isKnown = schema === SCHEMA && Array.isArray(stores) && typeof pid === 'number' && typeof sinceMs === 'number';
     return isKnown && typeof verb === 'string' && typeof cluster === 'string' ? { pid, verb, cluster, stores, sinceMs } : undefined;

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { WardenError } from '../../errors.ts';
 
-const LABEL_WITHIN_MS = 60_000;
+const CHCON_TIMEOUT_MS = 60_000;
 
 /**
  * Recursively gives a replacement the SELinux label of the original. Otherwise etcd may not be allowed to read it. Does
@@ -10,7 +10,7 @@ const LABEL_WITHIN_MS = 60_000;
  * @param options.hint the hint for the error
  * @throws WardenError `refused`
  */
-export async function labelLike(
+export async function copySelinuxLabel(
   reference: string,
   path: string,
   { signal, hint }: { readonly signal: AbortSignal; readonly hint: string },
@@ -20,7 +20,7 @@ export async function labelLike(
   if ((await readdir(selinux).catch(() => [])).length === 0) return;
   const args = ['--recursive', `--reference=${reference}`, path];
   const failure = await new Promise<string | undefined>((resolve) => {
-    execFile(chcon, args, { env: { PATH: process.env['PATH'], LANG: 'C' }, timeout: LABEL_WITHIN_MS, signal }, (error, _, stderr) =>
+    execFile(chcon, args, { env: { PATH: process.env['PATH'], LANG: 'C' }, timeout: CHCON_TIMEOUT_MS, signal }, (error, _, stderr) =>
       resolve(error === null ? undefined : stderr.trim() || error.message),
     );
   });

@@ -1,10 +1,10 @@
 import type { Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { compareKeys, TEMPORARY_FOLDER } from '../keys.ts';
+import { compareKeys, TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { ObjectInfo } from '../types.ts';
 import { isErrno } from './errors.ts';
-import { TEMPORARY_BESIDE } from './temporary-folder.ts';
+import { CLUSTER_TEMPORARY_DIRECTORY } from './temporary-folder.ts';
 
 export interface ListWindow {
   readonly prefix: string;
@@ -19,21 +19,21 @@ export interface ListWindow {
  */
 export async function* walk(root: string, window: ListWindow, below = ''): AsyncGenerator<ObjectInfo> {
   const { prefix, startAfter, signal } = window;
-  for (const key of await keysIn(root, below)) {
+  for (const key of await listKeys(root, below)) {
     signal.throwIfAborted();
     if (key.endsWith('/')) {
       const mayMatch = key.startsWith(prefix) || prefix.startsWith(key);
       const mayFollow = startAfter.startsWith(key) || compareKeys(key, startAfter) > 0;
       if (mayMatch && mayFollow) yield* walk(root, window, key);
     } else if (key.startsWith(prefix) && compareKeys(key, startAfter) > 0) {
-      const info = await infoOf(join(root, key), key);
+      const info = await statObject(join(root, key), key);
       if (info !== undefined) yield info;
     }
   }
 }
 
 /** Undefined when there is no file at this path. */
-export async function infoOf(path: string, key: string): Promise<ObjectInfo | undefined> {
+export async function statObject(path: string, key: string): Promise<ObjectInfo | undefined> {
   try {
     const stat = await lstat(path);
     return stat.isFile() ? { key, size: stat.size, modified: stat.mtime } : undefined;
@@ -44,7 +44,7 @@ export async function infoOf(path: string, key: string): Promise<ObjectInfo | un
 }
 
 /** Lists the keys of files, and of directories with a trailing slash. */
-async function keysIn(root: string, below: string): Promise<string[]> {
+async function listKeys(root: string, below: string): Promise<string[]> {
   let entries: Dirent[];
   try {
     entries = await readdir(join(root, below), { withFileTypes: true });
@@ -56,7 +56,9 @@ async function keysIn(root: string, below: string): Promise<string[]> {
   return entries
     .filter(
       (entry) =>
-        (entry.isFile() || entry.isDirectory()) && entry.name !== TEMPORARY_BESIDE && !(below === '' && entry.name === TEMPORARY_FOLDER),
+        (entry.isFile() || entry.isDirectory()) &&
+        entry.name !== CLUSTER_TEMPORARY_DIRECTORY &&
+        !(below === '' && entry.name === TEMPORARY_DIRECTORY),
     )
     .map((entry) => below + entry.name + (entry.isDirectory() ? '/' : ''))
     .sort(compareKeys);

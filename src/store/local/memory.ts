@@ -13,36 +13,36 @@ const SCHEMA = 1;
 const MAX_KEYS = 500;
 const MAX_CHARACTERS = 1_000_000;
 /** Change log segments are written every few seconds, so only a few are recorded. */
-const FEW = 20;
+const MAX_STANDALONE_KEYS = 20;
 
 /** A directory that was at the store's path at some time. */
-export interface KnownFolder {
+export interface KnownDirectory {
   /** The mount point of its file system. */
   readonly mount: string;
   /** The keys of its manifests, oldest backup first. For a store without backups, some keys of change log segments or file archives. */
   readonly manifests: readonly string[];
 }
 
-export interface Remembered extends KnownFolder {
+export interface StoreState extends KnownDirectory {
   /** Directories whose backups are hidden because another file system was mounted over them. */
-  readonly covered: readonly KnownFolder[];
+  readonly covered: readonly KnownDirectory[];
   /** The clusters whose directory was the mount point of a separate disk. */
   readonly disks: readonly string[];
 }
 
-export interface StoreMemory {
+export interface StoreStateFile {
   readonly stateDir: string;
   /** Returns undefined if nothing is recorded. Never rejects. */
-  read(): Promise<Remembered | undefined>;
+  read(): Promise<StoreState | undefined>;
   /** Never rejects. */
-  write(remembered: Remembered): Promise<void>;
+  write(state: StoreState): Promise<void>;
   forget(): Promise<void>;
   /** Whether this message differs from the last one that was reported for the store. Never rejects. */
-  isNew(sentence: string): Promise<boolean>;
+  isNew(message: string): Promise<boolean>;
 }
 
 /** @param path the path of the store */
-export function storeMemory(stateDir: string, path: string): StoreMemory {
+export function openStoreState(stateDir: string, path: string): StoreStateFile {
   const name = join(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
   const file = `${name}.json`;
   return {
@@ -55,19 +55,19 @@ export function storeMemory(stateDir: string, path: string): StoreMemory {
         return undefined; // missing, damaged, or owned by another user
       }
     },
-    async write(remembered) {
+    async write(state) {
       try {
-        await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...remembered })}\n`, { synced: true });
+        await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...state })}\n`, { synced: true });
       } catch {
         // A full or read-only disk must not stop backups.
       }
     },
     forget: () => rm(file, { force: true }),
-    async isNew(sentence) {
-      const said = `${name}.said`;
-      if ((await readSmallFile(said).catch(() => undefined)) === sentence) return false;
+    async isNew(message) {
+      const lastMessageFile = `${name}.said`;
+      if ((await readSmallFile(lastMessageFile).catch(() => undefined)) === message) return false;
       // If the message cannot be recorded, it is reported again next time.
-      await replaceSmallFile(said, sentence, { synced: false }).catch(() => undefined);
+      await replaceSmallFile(lastMessageFile, message, { synced: false }).catch(() => undefined);
       return true;
     },
   };
@@ -82,7 +82,7 @@ export function newestOf(keys: Iterable<string>): string[] {
   const byName = (some: readonly string[]): string[] => some.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
   const all = [...new Set(keys)];
   const manifests = all.filter(isManifest);
-  return manifests.length > 0 ? byName(manifests).slice(-MAX_KEYS) : byName(all.filter(isApart)).slice(-FEW);
+  return manifests.length > 0 ? byName(manifests).slice(-MAX_KEYS) : byName(all.filter(isStandaloneObject)).slice(-MAX_STANDALONE_KEYS);
 }
 
 export function isManifest(key: string): boolean {
@@ -90,26 +90,26 @@ export function isManifest(key: string): boolean {
 }
 
 /** Whether a store without backups can hold this object: see `changes.stores` and `backup.filesStores`. */
-export function isApart(key: string): boolean {
+export function isStandaloneObject(key: string): boolean {
   const type = parseKey(key)?.type;
   return type === 'changes' || type === 'files';
 }
 
 /** Whether enough such objects have already been recorded. */
 export function hasEnough(manifests: readonly string[]): boolean {
-  return manifests.length >= FEW || manifests.some(isManifest);
+  return manifests.length >= MAX_STANDALONE_KEYS || manifests.some(isManifest);
 }
 
-function decode(value: unknown, path: string): Remembered | undefined {
+function decode(value: unknown, path: string): StoreState | undefined {
   if (!isRecord(value) || value['schema'] !== SCHEMA || value['path'] !== path || !Array.isArray(value['covered'])) return undefined;
-  const folder = asFolder(value);
-  if (folder === undefined) return undefined;
+  const directory = asDirectory(value);
+  if (directory === undefined) return undefined;
   // State files from earlier releases have no `disks` field.
   const disks = Array.isArray(value['disks']) ? value['disks'].filter((name) => typeof name === 'string') : [];
-  return { ...folder, covered: value['covered'].flatMap((each) => asFolder(each) ?? []), disks };
+  return { ...directory, covered: value['covered'].flatMap((each) => asDirectory(each) ?? []), disks };
 }
 
-function asFolder(value: unknown): KnownFolder | undefined {
+function asDirectory(value: unknown): KnownDirectory | undefined {
   if (!isRecord(value)) return undefined;
   const { mount, manifests } = value;
   if (typeof mount !== 'string' || !Array.isArray(manifests) || !manifests.every((key) => typeof key === 'string')) return undefined;

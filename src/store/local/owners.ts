@@ -7,23 +7,23 @@ import { command } from '../../quote.ts';
 const DEPTH = 2;
 
 /** @returns a message with the directory and the command that fixes it, or undefined if all directories have the same owner */
-export async function mixedOwners(root: string): Promise<string | undefined> {
+export async function findMixedOwners(root: string): Promise<string | undefined> {
   const owner = await stat(root).catch(() => undefined);
   if (owner === undefined) return undefined;
-  const found = await folderOfOther(root, owner.uid, DEPTH);
+  const found = await findForeignDirectory(root, owner.uid, DEPTH);
   if (found === undefined) return undefined;
-  const mend = command('chown', '-R', `--reference=${root}`, root);
-  return `${found.path} belongs to uid ${found.uid}, but the store belongs to uid ${owner.uid}, which cannot write there: \`${mend}\``;
+  const fixCommand = command('chown', '-R', `--reference=${root}`, root);
+  return `${found.path} belongs to uid ${found.uid}, but the store belongs to uid ${owner.uid}, which cannot write there: \`${fixCommand}\``;
 }
 
-async function folderOfOther(folder: string, uid: number, depth: number): Promise<{ path: string; uid: number } | undefined> {
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
+async function findForeignDirectory(directory: string, uid: number, depth: number): Promise<{ path: string; uid: number } | undefined> {
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
   for (const entry of entries) {
     if (!entry.isDirectory() || entry.name === 'lost+found') continue;
-    const path = join(folder, entry.name);
+    const path = join(directory, entry.name);
     const found = await lstat(path).catch(() => undefined);
     if (found !== undefined && found.uid !== uid) return { path, uid: found.uid };
-    const below = depth > 1 ? await folderOfOther(path, uid, depth - 1) : undefined;
+    const below = depth > 1 ? await findForeignDirectory(path, uid, depth - 1) : undefined;
     if (below !== undefined) return below;
   }
   return undefined;

@@ -7,14 +7,22 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/keys.ts';
-import type { Remark } from '../types.ts';
+import type { StoreNote } from '../types.ts';
 import { walk } from './list.ts';
-import { hasEnough, isApart, isManifest, newestOf, type KnownFolder, type Remembered, type StoreMemory } from './memory.ts';
+import {
+  hasEnough,
+  isStandaloneObject,
+  isManifest,
+  newestOf,
+  type KnownDirectory,
+  type StoreState,
+  type StoreStateFile,
+} from './memory.ts';
 import { resolveRoot } from './root.ts';
 import { command } from '../../quote.ts';
 
 /** The maximum number of backups that a message lists. */
-const NAMED = 5;
+const MAX_LISTED_BACKUPS = 5;
 
 export interface Presence {
   /** @throws WardenError `store-missing` if the directory that held the backups is missing */
@@ -25,7 +33,7 @@ export interface Presence {
    */
   confirmDisk(root: string, key: string): Promise<void>;
   /** Reports the backups that a mount point hides, and how to read them. */
-  covered(root: string): Promise<readonly Remark[]>;
+  covered(root: string): Promise<readonly StoreNote[]>;
   /** Call these after writing, deleting or listing. `listed` needs all keys with that prefix. */
   added(root: string, key: string): Promise<void>;
   removed(key: string): Promise<void>;
@@ -35,108 +43,111 @@ export interface Presence {
 /** @param mountOf finds the mount point of the file system that contains a directory */
 export function startPresence(
   path: string,
-  { memory, mountOf = mountPointOf }: { memory: StoreMemory; mountOf?: ((folder: string) => Promise<string>) | undefined },
+  {
+    memory: stateFile,
+    mountOf = findMountPoint,
+  }: { memory: StoreStateFile; mountOf?: ((directory: string) => Promise<string>) | undefined },
 ): Presence {
   /** Handles a directory that exists but has none of the known backups. */
-  async function judgeOther(root: string, before: Remembered): Promise<void> {
+  async function evaluateUnknownDirectory(root: string, before: StoreState): Promise<void> {
     const mount = await mountOf(root);
-    const found = await firstObject(root);
+    const found = await findFirstObject(root);
     const isMountedOver = isBelow(mount, before.mount);
     const hidden = isMountedOver ? before.manifests.filter(isManifest) : [];
     const covered = hidden.length === 0 ? before.covered : [...before.covered, { mount: before.mount, manifests: hidden }];
     const now = { ...before, mount, manifests: found === undefined ? before.manifests : newestOf([found]), covered };
-    if (isMountedOver) await memory.write(now);
+    if (isMountedOver) await stateFile.write(now);
     if (found === undefined) throw missing('is empty', now);
     // The disk is not mounted, and these backups were written when it was unmounted before.
     if (isBelow(before.mount, mount)) throw missing(`is no longer on the file system of ${before.mount}`, before);
     // This is a different disk at the same mount point, with its own backups.
-    if (!isMountedOver) await memory.write(now);
+    if (!isMountedOver) await stateFile.write(now);
   }
 
-  function missing(how: string, { manifests, covered }: Pick<Remembered, 'manifests' | 'covered'>): WardenError {
+  function missing(how: string, { manifests, covered }: Pick<StoreState, 'manifests' | 'covered'>): WardenError {
     const newest = manifests.at(-1)!;
     const count = manifests.length === 1 ? 'a backup' : `${manifests.length} backups`;
     const held = isManifest(newest) ? `${count}, the newest ${idOf(newest)}` : newest;
     const below = covered.length === 0 ? '' : '; the mount point hides older backups';
     return new WardenError('store-missing', `${path} ${how}: it held ${held}${below}`, {
-      hint: `mount its disk, or restore the directory; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', memory.stateDir)}`,
+      hint: `mount its disk, or restore the directory; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', stateFile.stateDir)}`,
     });
   }
 
-  async function isDisk(folder: string): Promise<boolean> {
-    return mountOf(folder).then(
-      (mount) => mount === folder,
+  async function isMountPoint(directory: string): Promise<boolean> {
+    return mountOf(directory).then(
+      (mount) => mount === directory,
       () => false,
     );
   }
 
   return {
     async confirm(root) {
-      const before = await memory.read();
+      const before = await stateFile.read();
       if (before === undefined || before.manifests.length === 0) return;
       if (root === undefined) throw missing('is missing', before);
       // Check the newest first, because it almost always exists.
-      for (const key of before.manifests.toReversed()) if (await isThere(root, key)) return;
-      await judgeOther(root, before);
+      for (const key of before.manifests.toReversed()) if (await objectExists(root, key)) return;
+      await evaluateUnknownDirectory(root, before);
     },
 
     async confirmDisk(root, key) {
       const cluster = clusterOf(key);
-      const { manifests = [], disks = [] } = (await memory.read()) ?? {};
+      const { manifests = [], disks = [] } = (await stateFile.read()) ?? {};
       const own = manifests.filter((each) => clusterOf(each) === cluster);
-      if (own.length === 0 || !disks.includes(cluster) || (await isDisk(join(root, cluster)))) return;
-      for (const each of own.toReversed()) if (await isThere(root, each)) return;
+      if (own.length === 0 || !disks.includes(cluster) || (await isMountPoint(join(root, cluster)))) return;
+      for (const each of own.toReversed()) if (await objectExists(root, each)) return;
       throw missing(`is missing the disk of ${cluster}`, { manifests: own, covered: [] });
     },
 
     async covered(root) {
-      const now = await memory.read();
+      const now = await stateFile.read();
       if (now === undefined || now.covered.length === 0) return [];
-      const left: KnownFolder[] = [];
+      const left: KnownDirectory[] = [];
       for (const { mount, manifests } of now.covered) {
         const lacking: string[] = [];
-        for (const key of manifests) if (!(await isThere(root, key))) lacking.push(key);
+        for (const key of manifests) if (!(await objectExists(root, key))) lacking.push(key);
         if (lacking.length > 0) left.push({ mount, manifests: lacking });
       }
       // Drop the backups that were copied to the new disk from the state.
-      if (JSON.stringify(left) !== JSON.stringify(now.covered)) await memory.write({ ...now, covered: left });
-      const manifests = left.flatMap((folder) => folder.manifests);
+      if (JSON.stringify(left) !== JSON.stringify(now.covered)) await stateFile.write({ ...now, covered: left });
+      const manifests = left.flatMap((directory) => directory.manifests);
       if (manifests.length === 0) return [];
-      const named = newestOf(manifests).slice(-NAMED).map(idOf).join(', ');
-      const others = manifests.length > NAMED ? ` and ${manifests.length - NAMED} older ones` : '';
-      const message = `a mount point hides these backups: ${named}${others}; ${await howToReach(root, path, mountOf)}`;
+      const named = newestOf(manifests).slice(-MAX_LISTED_BACKUPS).map(idOf).join(', ');
+      const others = manifests.length > MAX_LISTED_BACKUPS ? ` and ${manifests.length - MAX_LISTED_BACKUPS} older ones` : '';
+      const message = `a mount point hides these backups: ${named}${others}; ${await buildRecoveryHint(root, path, mountOf)}`;
       return [{ code: 'covered-backups', message }];
     },
 
     async added(root, key) {
-      if (!isManifest(key) && !isApart(key)) return;
-      const { manifests = [], covered = [], disks = [] } = (await memory.read()) ?? {};
-      if (isApart(key) && hasEnough(manifests)) return;
+      if (!isManifest(key) && !isStandaloneObject(key)) return;
+      const { manifests = [], covered = [], disks = [] } = (await stateFile.read()) ?? {};
+      if (isStandaloneObject(key) && hasEnough(manifests)) return;
       const cluster = clusterOf(key);
       const others = disks.filter((name) => name !== cluster);
-      await memory.write({
+      await stateFile.write({
         mount: await mountOf(root),
         manifests: newestOf([...manifests, key]),
         covered,
-        disks: (await isDisk(join(root, cluster))) ? [...others, cluster] : others,
+        disks: (await isMountPoint(join(root, cluster))) ? [...others, cluster] : others,
       });
     },
 
     async removed(key) {
-      const before = isManifest(key) || isApart(key) ? await memory.read() : undefined;
+      const before = isManifest(key) || isStandaloneObject(key) ? await stateFile.read() : undefined;
       if (before?.manifests.includes(key) === true)
-        await memory.write({ ...before, manifests: before.manifests.filter((each) => each !== key) });
+        await stateFile.write({ ...before, manifests: before.manifests.filter((each) => each !== key) });
     },
 
     async listed(prefix, keys) {
-      const before = await memory.read();
+      const before = await stateFile.read();
       // Only stores that were written to are tracked. A USB stick that was only read may disappear.
       if (before === undefined) return;
       const known = before.manifests.filter((key) => key.startsWith(prefix));
       // The disk may have been unmounted during the listing.
       if (known.length > 0 && !known.some((key) => keys.includes(key))) return;
       const manifests = newestOf([...before.manifests.filter((key) => !key.startsWith(prefix)), ...keys]);
-      if (manifests.join() !== before.manifests.join()) await memory.write({ ...before, manifests });
+      if (manifests.join() !== before.manifests.join()) await stateFile.write({ ...before, manifests });
     },
   };
 }
@@ -146,32 +157,32 @@ export function startPresence(
  * hides.
  * @returns the previous state, or undefined if there was none
  */
-export async function acceptStore(path: string, memory: StoreMemory): Promise<Remembered | undefined> {
-  const isPresent = await startPresence(path, { memory })
+export async function acceptStore(path: string, stateFile: StoreStateFile): Promise<StoreState | undefined> {
+  const isPresent = await startPresence(path, { memory: stateFile })
     .confirm(await resolveRoot(path).catch(() => undefined))
     .then(
       () => true,
       () => false,
     );
-  const before = await memory.read();
-  if (isPresent || before === undefined || before.covered.length === 0) await memory.forget();
-  else await memory.write({ ...before, manifests: [] });
+  const before = await stateFile.read();
+  if (isPresent || before === undefined || before.covered.length === 0) await stateFile.forget();
+  else await stateFile.write({ ...before, manifests: [] });
   return before;
 }
 
-async function mountPointOf(folder: string): Promise<string> {
-  const { dev } = await stat(folder);
-  for (let at = folder; ; at = dirname(at)) if (at === '/' || (await stat(dirname(at))).dev !== dev) return at;
+async function findMountPoint(directory: string): Promise<string> {
+  const { dev } = await stat(directory);
+  for (let at = directory; ; at = dirname(at)) if (at === '/' || (await stat(dirname(at))).dev !== dev) return at;
 }
 
 /** A bind mount of the parent directory shows the files that the mount point hides. */
-async function howToReach(root: string, path: string, mountOf: (folder: string) => Promise<string>): Promise<string> {
+async function buildRecoveryHint(root: string, path: string, mountOf: (directory: string) => Promise<string>): Promise<string> {
   const mount = await mountOf(root);
-  const seen = join('/mnt', basename(mount), relative(mount, root));
-  return `to read them: ${command('mount', '--bind', dirname(mount), '/mnt')}; then copy them: ${command('etcd-warden', 'copy', '--missing', '--from', seen, '--to', path)}`;
+  const bindPath = join('/mnt', basename(mount), relative(mount, root));
+  return `to read them: ${command('mount', '--bind', dirname(mount), '/mnt')}; then copy them: ${command('etcd-warden', 'copy', '--missing', '--from', bindPath, '--to', path)}`;
 }
 
-async function isThere(root: string, key: string): Promise<boolean> {
+async function objectExists(root: string, key: string): Promise<boolean> {
   return lstat(join(root, key)).then(
     () => true,
     () => false,
@@ -179,7 +190,7 @@ async function isThere(root: string, key: string): Promise<boolean> {
 }
 
 /** Searches only cluster directories. Others, such as `lost+found`, may be unreadable. */
-async function firstObject(root: string): Promise<string | undefined> {
+async function findFirstObject(root: string): Promise<string | undefined> {
   const { signal } = new AbortController();
   for (const name of (await readdir(root)).filter((each) => NAME.test(each)))
     for await (const { key } of walk(root, { prefix: `${name}/`, startAfter: '', signal }, `${name}/`))
@@ -196,6 +207,6 @@ function idOf(key: string): string {
   return parsed !== undefined && 'id' in parsed ? parsed.id : key;
 }
 
-function isBelow(folder: string, above: string): boolean {
-  return folder !== above && folder.startsWith(above === '/' ? '/' : `${above}/`);
+function isBelow(directory: string, above: string): boolean {
+  return directory !== above && directory.startsWith(above === '/' ? '/' : `${above}/`);
 }

@@ -4,7 +4,7 @@ import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { JobContext } from '../../context.ts';
 import { temporaryName } from '../temporary.ts';
-import { temporaryFolders } from './temporary-folder.ts';
+import { listTemporaryDirectories } from './temporary-folder.ts';
 
 /**
  * Writes and syncs an empty file on each disk of the store, because reads may be served from the page cache while the
@@ -12,8 +12,8 @@ import { temporaryFolders } from './temporary-folder.ts';
  */
 export async function probeDisk(store: string, { progress }: Pick<JobContext, 'progress'>): Promise<void> {
   progress({ step: 'ask', subject: store });
-  for (const folder of await temporaryFolders(store).catch((): string[] => []))
-    await writeEmpty(join(folder, temporaryName())).catch(() => {});
+  for (const directory of await listTemporaryDirectories(store).catch((): string[] => []))
+    await writeEmpty(join(directory, temporaryName())).catch(() => {});
 }
 
 async function writeEmpty(path: string): Promise<void> {

@@ -10,17 +10,17 @@ import { dirname } from 'node:path';
 import { crashPoint } from '../../crash-points.ts';
 import { exists } from '../object-errors.ts';
 import { isErrno } from './errors.ts';
-import { makeFoldersOf, pathOf, syncFolder } from './folders.ts';
+import { createParentDirectories, resolveObjectPath, syncDirectory } from './folders.ts';
 
-const NO_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
+const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
 
 /** @param temporary a synced file, whose temporary name is removed */
 export async function publish(root: string, temporary: string, key: string): Promise<void> {
-  const target = await pathOf(root, key);
+  const target = await resolveObjectPath(root, key);
   crashPoint('before-rename');
   for (let attempt = 0; ; attempt++) {
     try {
-      await makeFoldersOf(root, key);
+      await createParentDirectories(root, key);
       await linkOrRename(root, temporary, target, key);
       break;
     } catch (error) {
@@ -31,7 +31,7 @@ export async function publish(root: string, temporary: string, key: string): Pro
   }
   crashPoint('after-rename');
   crashPoint('before-dir-fsync');
-  await syncFolder(dirname(target));
+  await syncDirectory(dirname(target));
   crashPoint('after-dir-fsync');
   await unlink(temporary).catch((error: unknown) => {
     // After a rename, the temporary name is already gone.
@@ -44,7 +44,7 @@ async function linkOrRename(root: string, temporary: string, target: string, key
     await link(temporary, target);
   } catch (error) {
     if (isErrno(error, 'EEXIST')) throw exists(root, key);
-    if (!NO_LINKS.some((code) => isErrno(error, code))) throw error;
+    if (!NO_HARD_LINK_CODES.some((code) => isErrno(error, code))) throw error;
     if ((await lstat(target).catch(() => undefined)) !== undefined) throw exists(root, key);
     await rename(temporary, target);
   }

@@ -3,7 +3,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { missing, tooShort } from '../object-errors.ts';
 import type { Range } from '../types.ts';
 import { isErrno } from './errors.ts';
-import { pathOf } from './folders.ts';
+import { resolveObjectPath } from './folders.ts';
 
 const BLOCK = 1 << 20;
 
@@ -42,7 +42,7 @@ export async function* readBlocks(root: string, key: string, range: Range | unde
 }
 
 async function openObject(root: string, key: string): Promise<FileHandle> {
-  const path = await pathOf(root, key);
+  const path = await resolveObjectPath(root, key);
   let handle: FileHandle;
   try {
     handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);

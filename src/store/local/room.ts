@@ -5,7 +5,7 @@ import { statfs } from 'node:fs/promises';
  * tmpfs without a limit, and some FUSE and 9p file systems report all zeros although they have free space.
  * @throws the file system error
  */
-export async function roomIn(folder: string): Promise<number | undefined> {
-  const { blocks, bavail, bsize } = await statfs(folder);
+export async function readFreeBytes(directory: string): Promise<number | undefined> {
+  const { blocks, bavail, bsize } = await statfs(directory);
   return blocks === 0 ? undefined : bavail * bsize;
 }

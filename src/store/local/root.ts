@@ -2,15 +2,15 @@
 import { lstat, mkdir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { giveToOwnerOf } from '../../owner.ts';
-import { TEMPORARY_FOLDER } from '../keys.ts';
+import { copyOwner } from '../../owner.ts';
+import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from './errors.ts';
-import { refuseLink, syncFolder } from './folders.ts';
+import { refuseLink, syncDirectory } from './folders.ts';
 
 /** A store must not be inside any of these directories, except in /dev/shm. */
-const SYSTEM = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];
+const SYSTEM_DIRECTORIES = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];
 /** A store must not be one of these directories, but it may be inside one. */
-const SHARED = ['/', '/home', '/media', '/mnt', '/opt', '/root', '/run', '/srv', '/tmp', '/var', '/var/lib', '/var/tmp'];
+const SHARED_DIRECTORIES = ['/', '/home', '/media', '/mnt', '/opt', '/root', '/run', '/srv', '/tmp', '/var', '/var/lib', '/var/tmp'];
 
 export interface Root {
   /** Returns undefined if the directory does not exist yet. Throws if it disappears later. */
@@ -25,8 +25,8 @@ export interface Root {
 export function startRoot(path: string, confirm: (root: string | undefined) => Promise<void>): Root {
   let seen = false;
   let durable = false;
-  const resolveNow = shared(() => resolveRoot(path));
-  const forListing = shared(findAndConfirm);
+  const resolveNow = singleFlight(() => resolveRoot(path));
+  const forListing = singleFlight(findAndConfirm);
 
   async function findAndConfirm(): Promise<string | undefined> {
     const resolved = await resolveNow();
@@ -43,12 +43,12 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
   return {
     forListing,
     forReading: async () => (seen ? await resolveNow() : undefined) ?? forListing(),
-    forWriting: shared(async () => {
+    forWriting: singleFlight(async () => {
       const resolved = await forListing();
-      await makeFolder(join(resolved ?? path, TEMPORARY_FOLDER));
+      await makeDirectory(join(resolved ?? path, TEMPORARY_DIRECTORY));
       seen = true;
       const root = resolved ?? (await resolveRoot(path)) ?? path;
-      if (!durable) await syncNameOf(root);
+      if (!durable) await syncAncestors(root);
       durable = true;
       return root;
     }),
@@ -56,7 +56,7 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
 }
 
 /** Concurrent calls share one result. If the disk hangs, each separate call would occupy one of Node's four pool threads. */
-function shared<T>(call: () => Promise<T>): () => Promise<T> {
+function singleFlight<T>(call: () => Promise<T>): () => Promise<T> {
   let flight: Promise<T> | undefined;
   return () => (flight ??= call().finally(() => (flight = undefined)));
 }
@@ -86,24 +86,25 @@ export async function resolveRoot(path: string): Promise<string | undefined> {
 }
 
 function refuseSystem(path: string, resolved: string): void {
-  const isSystem = SYSTEM.some((folder) => `${resolved}/`.startsWith(`${folder}/`)) && !`${resolved}/`.startsWith('/dev/shm/');
-  if (!isSystem && !SHARED.includes(resolved)) return;
-  const leads = resolved === path ? '' : ` resolves to ${resolved}, which`;
-  throw new WardenError('refused', `${path}${leads} is a system directory`, {
+  const isSystem =
+    SYSTEM_DIRECTORIES.some((directory) => `${resolved}/`.startsWith(`${directory}/`)) && !`${resolved}/`.startsWith('/dev/shm/');
+  if (!isSystem && !SHARED_DIRECTORIES.includes(resolved)) return;
+  const resolvesTo = resolved === path ? '' : ` resolves to ${resolved}, which`;
+  throw new WardenError('refused', `${path}${resolvesTo} is a system directory`, {
     hint: 'choose another directory, for example /var/backups/etcd',
   });
 }
 
 /** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */
-async function makeFolder(folder: string): Promise<void> {
+async function makeDirectory(directory: string): Promise<void> {
   try {
-    await mkdir(folder, { mode: 0o700 });
-    await giveToOwnerOf(dirname(folder), folder);
+    await mkdir(directory, { mode: 0o700 });
+    await copyOwner(dirname(directory), directory);
   } catch (error) {
-    if (isErrno(error, 'EEXIST')) return refuseLink(folder);
+    if (isErrno(error, 'EEXIST')) return refuseLink(directory);
     if (!isErrno(error, 'ENOENT')) throw error;
-    await makeFolder(dirname(folder));
-    return makeFolder(folder);
+    await makeDirectory(dirname(directory));
+    return makeDirectory(directory);
   }
 }
 
@@ -111,13 +112,13 @@ async function makeFolder(folder: string): Promise<void> {
  * Makes the directory entries of the root and its ancestors durable across a power loss, even if an earlier run created
  * them: that run may have been killed before the sync.
  */
-async function syncNameOf(root: string): Promise<void> {
+async function syncAncestors(root: string): Promise<void> {
   const { dev } = await stat(root);
   for (let at = root; at !== '/'; at = dirname(at)) {
     const parent = dirname(at);
     if ((await stat(parent)).dev !== dev) return;
     try {
-      await syncFolder(parent);
+      await syncDirectory(parent);
     } catch (error) {
       // A user without access to this directory cannot have created anything in it.
       if (isErrno(error, 'EACCES') || isErrno(error, 'EPERM')) return;

@@ -1,21 +1,21 @@
 /** Reads and replaces small files outside the stores, such as those in the state directory. */
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { giveToOwnerOf, makeOwnedFolder } from '../../owner.ts';
-import { Places } from '../places.ts';
-import { fromDisk } from './wait.ts';
+import { copyOwner, makeOwnedDirectory } from '../../owner.ts';
+import { Semaphore } from '../places.ts';
+import { withDiskTimeout } from './wait.ts';
 
 /** These files are caches. The daemon continues without them if their disk hangs. */
-const LIMIT_MS = 20_000;
+const IO_TIMEOUT_MS = 20_000;
 /** Node has four pool threads for file I/O. A hung disk must not occupy all of them. */
-const places = new Places(2);
+const semaphore = new Semaphore(2);
 
-function inTurn<T>(path: string, call: () => Promise<T>): Promise<T> {
-  return places.run(() => fromDisk(path, call, { limitMs: LIMIT_MS }));
+function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> {
+  return semaphore.run(() => withDiskTimeout(path, call, { timeoutMs: IO_TIMEOUT_MS }));
 }
 
 export function readSmallFile(path: string): Promise<string> {
-  return inTurn(path, () => readFile(path, 'utf8'));
+  return withIoSlot(path, () => readFile(path, 'utf8'));
 }
 
 /**
@@ -24,8 +24,8 @@ export function readSmallFile(path: string): Promise<string> {
  * @param synced if false, the file may be empty after a power loss
  */
 export async function replaceSmallFile(path: string, text: string, { synced }: { readonly synced: boolean }): Promise<void> {
-  await inTurn(path, async () => {
-    await makeOwnedFolder(dirname(path));
+  await withIoSlot(path, async () => {
+    await makeOwnedDirectory(dirname(path));
     await replaceFile(path, text, { synced, mode: 0o600 });
   });
 }
@@ -51,7 +51,7 @@ export async function replaceFile(
     } finally {
       await file.close();
     }
-    await giveToOwnerOf(dirname(path), next);
+    await copyOwner(dirname(path), next);
     await rename(next, path);
   } catch (error) {
     await rm(next, { force: true });

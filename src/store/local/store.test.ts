@@ -20,29 +20,29 @@ import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { wholeSpool } from '../../../test/integration/store/growing.ts';
+import { completeSpool } from '../../../test/integration/store/growing.ts';
 import { createSpool } from '../../archive/spool.ts';
 import type { Store } from '../types.ts';
 import { localError } from './errors.ts';
-import { storeMemory } from './memory.ts';
+import { openStoreState } from './memory.ts';
 import { acceptStore } from './presence.ts';
-import { mixedOwners } from './owners.ts';
+import { findMixedOwners } from './owners.ts';
 import { resolveRoot } from './root.ts';
 import { openLocalStore } from './store.ts';
 
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 let path: string;
 let store: Store;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'local-store-'));
-  path = join(folder, 'backups');
+  directory = mkdtempSync(join(tmpdir(), 'local-store-'));
+  path = join(directory, 'backups');
   store = openLocalStore({ type: 'local', name: 'local', path });
 });
 afterEach(() => {
   vi.restoreAllMocks();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 const at = (root: string): Store => openLocalStore({ type: 'local', name: 'local', path: root });
@@ -50,7 +50,7 @@ const put = (key = 'a/b'): Promise<unknown> => store.put(key, Buffer.from('conte
 
 /** Makes a method of all open files fail, like a broken disk. */
 async function failing(method: 'sync' | 'writeFile' | 'write' | 'read' | 'chmod', code: string): Promise<ReturnType<typeof vi.spyOn>> {
-  const handle = await open(folder);
+  const handle = await open(directory);
   await handle.close();
   const prototype = Object.getPrototypeOf(handle) as Record<typeof method, () => Promise<never>>;
   return vi.spyOn(prototype, method).mockRejectedValue(Object.assign(new Error(`${code}: injected`), { code }));
@@ -64,14 +64,14 @@ async function names(prefix = ''): Promise<string[]> {
 
 describe('the root of a local store', () => {
   test('is created by the first check or write, but not by a read', async () => {
-    store = at(join(folder, 'x/y/z'));
+    store = at(join(directory, 'x/y/z'));
     expect(await names()).toEqual([]);
     expect(await store.head('a', { signal })).toBeUndefined();
     expect(await store.delete('a', { signal })).toEqual({ outcome: 'absent' });
     expect(await store.sweep({ signal, olderThanMs: 0, now: new Date() })).toEqual({ removed: [] });
-    expect(existsSync(join(folder, 'x'))).toBe(false);
+    expect(existsSync(join(directory, 'x'))).toBe(false);
     await store.check(0, { signal });
-    expect(statSync(join(folder, 'x/y/z/.tmp')).mode & 0o777).toBe(0o700);
+    expect(statSync(join(directory, 'x/y/z/.tmp')).mode & 0o777).toBe(0o700);
   });
 
   test('a file as root is refused', async () => {
@@ -97,18 +97,18 @@ describe('the root of a local store', () => {
   );
 
   test('a symlink to a directory is followed, and a dangling symlink is refused', async () => {
-    symlinkSync(join(folder, 'real'), path);
+    symlinkSync(join(directory, 'real'), path);
     await expect(put()).rejects.toMatchObject({ code: 'store-unavailable', message: expect.stringContaining('dangling symbolic link') });
-    mkdirSync(join(folder, 'real'));
+    mkdirSync(join(directory, 'real'));
     await put();
-    expect(existsSync(join(folder, 'real/a/b'))).toBe(true);
-    await store.upload('a/c', wholeSpool(join(store.spoolFolder!, 'spool'), Buffer.from('linked')), { signal });
-    expect(existsSync(join(store.spoolFolder!, 'spool'))).toBe(false);
+    expect(existsSync(join(directory, 'real/a/b'))).toBe(true);
+    await store.upload('a/c', completeSpool(join(store.spoolDirectory!, 'spool'), Buffer.from('linked')), { signal });
+    expect(existsSync(join(store.spoolDirectory!, 'spool'))).toBe(false);
   });
 
   test('a directory that is created concurrently is not mistaken for a dangling symlink', async () => {
     for (let i = 0; i < 200; i += 1) {
-      const created = join(folder, `created-${i}`);
+      const created = join(directory, `created-${i}`);
       const [root] = await Promise.all([resolveRoot(created), mkdir(created)]);
       expect([undefined, created]).toContain(root);
     }
@@ -134,21 +134,24 @@ describe('the root of a local store', () => {
     beforeEach(() => void (mounts = {}));
 
     /** Opens the store as another process would. */
-    const again = (): Store =>
-      openLocalStore({ type: 'local', name: 'local', path }, { stateDir: join(folder, 'state'), mountOf: async (at) => mounts[at] ?? '/' });
-    const write = (key: string): Promise<unknown> => again().put(key, Buffer.from('{}'), { signal });
+    const reopen = (): Store =>
+      openLocalStore(
+        { type: 'local', name: 'local', path },
+        { stateDir: join(directory, 'state'), mountOf: async (at) => mounts[at] ?? '/' },
+      );
+    const write = (key: string): Promise<unknown> => reopen().put(key, Buffer.from('{}'), { signal });
     const listed = async (): Promise<string[]> => {
       const keys: string[] = [];
-      for await (const { key } of again().list('prod/', { signal })) keys.push(key);
+      for await (const { key } of reopen().list('prod/', { signal })) keys.push(key);
       return keys;
     };
     const calls: readonly (() => Promise<unknown>)[] = [
-      () => again().check(0, { signal }),
+      () => reopen().check(0, { signal }),
       () => write(KEYS[2]!),
       listed,
-      () => again().get(KEYS[0]!, { signal }),
+      () => reopen().get(KEYS[0]!, { signal }),
     ];
-    const accept = (): Promise<unknown> => acceptStore(path, storeMemory(join(folder, 'state'), path));
+    const accept = (): Promise<unknown> => acceptStore(path, openStoreState(join(directory, 'state'), path));
 
     test('a missing directory that held backups is refused until it returns', async () => {
       await write(KEYS[0]!);
@@ -157,7 +160,7 @@ describe('the root of a local store', () => {
         await expect(call()).rejects.toMatchObject({
           code: 'store-missing',
           message: `${path} is missing: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
-          hint: expect.stringContaining(`etcd-warden accept-store ${path} --state-dir ${join(folder, 'state')}`),
+          hint: expect.stringContaining(`etcd-warden accept-store ${path} --state-dir ${join(directory, 'state')}`),
         });
       }
       expect(existsSync(path)).toBe(false);
@@ -180,11 +183,11 @@ describe('the root of a local store', () => {
     });
 
     test('a directory without recorded state is used as it is', async () => {
-      await again().check(0, { signal });
+      await reopen().check(0, { signal });
       rmSync(path, { recursive: true });
       await put(KEYS[0]);
       await write(KEYS[1]!);
-      rmSync(join(folder, 'state'), { recursive: true });
+      rmSync(join(directory, 'state'), { recursive: true });
       rmSync(path, { recursive: true });
       await write(KEYS[2]!);
       expect(await listed()).toEqual([KEYS[2]]);
@@ -216,11 +219,11 @@ describe('the root of a local store', () => {
       mounts[path] = path;
       await put(KEYS[2]);
       const remarks = async (): Promise<unknown> => {
-        const store_ = again();
+        const store_ = reopen();
         await store_.check(0, { signal });
         return store_.remarks;
       };
-      const message = `a mount point hides these backups: 20261122T100000123Z-k3f9qa, 20261122T110000123Z-k3f9qb; to read them: mount --bind ${folder} /mnt; then copy them: etcd-warden copy --missing --from /mnt/backups --to ${path}`;
+      const message = `a mount point hides these backups: 20261122T100000123Z-k3f9qa, 20261122T110000123Z-k3f9qb; to read them: mount --bind ${directory} /mnt; then copy them: etcd-warden copy --missing --from /mnt/backups --to ${path}`;
       expect(await remarks()).toEqual([{ code: 'covered-backups', message }]);
 
       // After the disk is unmounted again, the hidden directory is not used as the store.
@@ -249,7 +252,7 @@ describe('the root of a local store', () => {
         message: expect.stringContaining('the mount point hides older backups'),
       });
       await accept();
-      const store_ = again();
+      const store_ = reopen();
       const remarks = async (): Promise<unknown> => store_.check(0, { signal }).then(() => store_.remarks);
       await write(KEYS[1]!);
       expect(await remarks()).toMatchObject([{ code: 'covered-backups' }]);
@@ -269,8 +272,8 @@ describe('the root of a local store', () => {
       rmSync(path, { recursive: true });
       renameSync(`${path}-away`, path);
       expect(await listed()).toEqual([key]);
-      await again().delete(key, { signal });
-      await again().check(0, { signal });
+      await reopen().delete(key, { signal });
+      await reopen().check(0, { signal });
     });
 
     test('if only the disk of one cluster is not mounted, only that cluster is refused', async () => {
@@ -296,8 +299,8 @@ describe('the root of a local store', () => {
 
     test('a store whose backups etcd-warden deleted may be empty', async () => {
       await write(KEYS[0]!);
-      await again().delete(KEYS[0]!, { signal });
-      await again().check(0, { signal });
+      await reopen().delete(KEYS[0]!, { signal });
+      await reopen().check(0, { signal });
     });
   });
 
@@ -319,9 +322,9 @@ describe('the root of a local store', () => {
 
   test.runIf(process.geteuid?.() === 0)('a directory of another user is reported with the command that fixes it', async () => {
     await store.put('main/checks/a', Buffer.from('a'), { signal });
-    expect(await mixedOwners(path)).toBeUndefined();
+    expect(await findMixedOwners(path)).toBeUndefined();
     chownSync(join(path, 'main/checks'), 61_184, 0);
-    expect(await mixedOwners(path)).toBe(
+    expect(await findMixedOwners(path)).toBe(
       `${path}/main/checks belongs to uid 61184, but the store belongs to uid 0, which cannot write there: \`chown -R --reference=${path} ${path}\``,
     );
   });
@@ -348,8 +351,8 @@ describe('the root of a local store', () => {
 
 describe('a network share', () => {
   /** Makes only directory syncs fail, as the kernel does on such a share. */
-  async function withoutFolderSync(code: string): Promise<void> {
-    const handle = await open(folder);
+  async function withoutDirectorySync(code: string): Promise<void> {
+    const handle = await open(directory);
     const prototype = Object.getPrototypeOf(handle) as { sync: () => Promise<void> };
     const { sync } = prototype;
     await handle.close();
@@ -362,17 +365,17 @@ describe('a network share', () => {
   test.each(['EPERM', 'EACCES', 'ENOTSUP'])('that rejects chmod with %s accepts backups and leaves no temporary file', async (code) => {
     await failing('chmod', code);
     await put();
-    const spool = await createSpool(join(store.spoolFolder!, 'spool'), 10);
+    const spool = await createSpool(join(store.spoolDirectory!, 'spool'), 10);
     await spool.append([Buffer.from('x')]);
     await spool.close();
     unlinkSync(spool.path);
     await store.check(1, { signal });
-    expect(readdirSync(store.spoolFolder!)).toEqual([]);
+    expect(readdirSync(store.spoolDirectory!)).toEqual([]);
     expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('rejects chmod: backups work') }]);
   });
 
   test.each(['EINVAL', 'ENOTSUP'])('that returns %s for a directory sync accepts backups', async (code) => {
-    await withoutFolderSync(code);
+    await withoutDirectorySync(code);
     await put();
     expect(await store.delete('a/b', { signal })).toEqual({ outcome: 'deleted' });
     await store.check(1, { signal });
@@ -381,7 +384,7 @@ describe('a network share', () => {
 
   test('a failed directory sync, and a file that cannot be synced, fail the backup', async () => {
     await put();
-    await withoutFolderSync('EIO');
+    await withoutDirectorySync('EIO');
     await expect(put('c/d')).rejects.toMatchObject({ code: 'disk-failed' });
     vi.restoreAllMocks();
     await failing('sync', 'EINVAL');
@@ -389,12 +392,12 @@ describe('a network share', () => {
   });
 
   test('has its limitations reported once, and a warning every time if other users can read the files', async () => {
-    const tools = { stateDir: join(folder, 'state') };
+    const tools = { stateDir: join(directory, 'state') };
     const share = (): Store => openLocalStore({ type: 'local', name: 'local', path }, tools);
     await put();
     await failing('chmod', 'EPERM');
-    chmodSync(store.spoolFolder!, 0o755);
-    const handle = await open(folder);
+    chmodSync(store.spoolDirectory!, 0o755);
+    const handle = await open(directory);
     await handle.close();
     const prototype = Object.getPrototypeOf(handle) as { stat: () => Promise<Stats> };
     const { stat } = prototype;
@@ -415,7 +418,7 @@ describe('a network share', () => {
 describe('symlinks and unexpected files below the root', () => {
   test('symlinks are not followed', async () => {
     await put();
-    const outside = join(folder, 'outside');
+    const outside = join(directory, 'outside');
     mkdirSync(outside);
     writeFileSync(join(outside, 'secret'), 'x');
     symlinkSync(outside, join(path, 'link'));
@@ -431,7 +434,7 @@ describe('symlinks and unexpected files below the root', () => {
 
   test('a temporary directory that is a symlink is refused', async () => {
     mkdirSync(path);
-    symlinkSync(folder, join(path, '.tmp'));
+    symlinkSync(directory, join(path, '.tmp'));
     await expect(put()).rejects.toMatchObject({ code: 'refused' });
   });
 
@@ -464,10 +467,10 @@ describe('writing to a broken disk', () => {
     const sync = await failing('sync', 'EIO');
     await expect(put()).rejects.toMatchObject({ code: 'disk-failed' });
     expect(sync).toHaveBeenCalledTimes(1);
-    const spool = wholeSpool(join(store.spoolFolder!, 'spool'), Buffer.from('x'));
+    const spool = completeSpool(join(store.spoolDirectory!, 'spool'), Buffer.from('x'));
     sync.mockClear();
     await expect(store.upload('second', spool, { signal })).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(store.upload('third', wholeSpool(join(folder, 'elsewhere'), Buffer.from('x')), { signal })).rejects.toMatchObject({
+    await expect(store.upload('third', completeSpool(join(directory, 'elsewhere'), Buffer.from('x')), { signal })).rejects.toMatchObject({
       code: 'disk-failed',
     });
     expect(sync).toHaveBeenCalledTimes(2);
@@ -541,22 +544,22 @@ describe('the sweep of temporary files', () => {
 
   test('only our own files whose process has exited are removed', async () => {
     await put();
-    const temporary = store.spoolFolder!;
+    const temporary = store.spoolDirectory!;
     const { temporaryName } = await import('../temporary.ts');
-    const living = temporaryName();
-    const [, pid, start, place] = /^warden-(\d+)-(\d+)-([0-9a-f]+)-/.exec(living)!;
-    const dead = `warden-${pid}-${Number(start) - 1}-${place}-000000000000`; // the PID was reused
-    const gone = `warden-4194999-1-${place}-000000000000`; // above the highest possible PID
+    const live = temporaryName();
+    const [, pid, start, pidScope] = /^warden-(\d+)-(\d+)-([0-9a-f]+)-/.exec(live)!;
+    const dead = `warden-${pid}-${Number(start) - 1}-${pidScope}-000000000000`; // the PID was reused
+    const gone = `warden-4194999-1-${pidScope}-000000000000`; // above the highest possible PID
     const elsewhere = `${own}-${start}-00000000-000000000000`; // another host or container
     const foreign = ['x', 'tmp-1', 'warden-1', `${dead}.bak`, '.nfs0001'];
     const old = new Date(Date.now() - 7_200_000);
-    for (const name of [living, dead, gone, elsewhere, `${elsewhere.slice(0, -1)}1`, ...foreign]) {
+    for (const name of [live, dead, gone, elsewhere, `${elsewhere.slice(0, -1)}1`, ...foreign]) {
       writeFileSync(join(temporary, name), 'x');
       utimesSync(join(temporary, name), old, old);
     }
     utimesSync(join(temporary, elsewhere), new Date(), new Date());
-    mkdirSync(join(temporary, `warden-1-1-${place}-00000000000d`));
-    symlinkSync('/etc/passwd', join(temporary, `warden-1-1-${place}-00000000000e`));
+    mkdirSync(join(temporary, `warden-1-1-${pidScope}-00000000000d`));
+    symlinkSync('/etc/passwd', join(temporary, `warden-1-1-${pidScope}-00000000000e`));
 
     const { removed } = await store.sweep({ signal, olderThanMs: 3_600_000, now: new Date() });
     expect(removed.map(({ name }) => name.slice(temporary.length + 1)).sort()).toEqual([`${elsewhere.slice(0, -1)}1`, dead, gone].sort());
@@ -569,17 +572,17 @@ describe('the sweep of temporary files', () => {
     const { temporaryName } = await import('../temporary.ts');
     const name = temporaryName().replace(/-\d+-/, '-1-');
     const { chownSync } = await import('node:fs');
-    writeFileSync(join(store.spoolFolder!, name), 'x');
-    chownSync(join(store.spoolFolder!, name), 65_534, 65_534);
+    writeFileSync(join(store.spoolDirectory!, name), 'x');
+    chownSync(join(store.spoolDirectory!, name), 65_534, 65_534);
     expect(await store.sweep({ signal, olderThanMs: 0, now: new Date(Date.now() + 1e9) })).toEqual({ removed: [] });
   });
 
   test('an unreadable temporary directory is an error, and does not count as empty', async () => {
     await put();
-    rmSync(store.spoolFolder!, { recursive: true });
+    rmSync(store.spoolDirectory!, { recursive: true });
     expect(await store.sweep({ signal, olderThanMs: 0, now: new Date() })).toEqual({ removed: [] });
-    writeFileSync(store.spoolFolder!, 'a file');
+    writeFileSync(store.spoolDirectory!, 'a file');
     await expect(store.sweep({ signal, olderThanMs: 0, now: new Date() })).rejects.toMatchObject({ code: 'store-unavailable' });
-    chmodSync(store.spoolFolder!, 0o600);
+    chmodSync(store.spoolDirectory!, 0o600);
   });
 });

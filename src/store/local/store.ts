@@ -6,42 +6,42 @@ import { access, constants, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { LocalStoreConfig } from '../../config/types.ts';
 import { parseKey } from '../../format/keys.ts';
-import { validKey, validPrefix, TEMPORARY_FOLDER } from '../keys.ts';
+import { validKey, validPrefix, TEMPORARY_DIRECTORY } from '../keys.ts';
 import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
 import { sweepTemporaryFiles } from '../temporary.ts';
-import type { DeleteResult, Range, Remark, Store, StoredObject } from '../types.ts';
-import { diskFull, freeBytes, isErrno, localError } from './errors.ts';
-import { pathOf, removeEmptyFolders, syncFolder } from './folders.ts';
-import { requireNoneGivenUp } from './given-up.ts';
-import { infoOf, walk } from './list.ts';
-import { storeMemory } from './memory.ts';
+import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
+import { diskFull, readNearestFreeBytes, isErrno, localError } from './errors.ts';
+import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './folders.ts';
+import { requireNoStuckProcess } from './given-up.ts';
+import { statObject, walk } from './list.ts';
+import { openStoreState } from './memory.ts';
 import { startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { startRoot } from './root.ts';
-import { lacksOf } from './share.ts';
-import { besideObject, temporaryFolders } from './temporary-folder.ts';
-import { fromDisk, nameDisk } from './wait.ts';
+import { probeLimitations } from './share.ts';
+import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-folder.ts';
+import { withDiskTimeout, registerDisk } from './wait.ts';
 import { writeSmall, writeSpool } from './write.ts';
 
 export interface LocalStoreTools {
   /** Holds the record of the store's backups: see store-state.ts. */
   readonly stateDir: string;
   /** Finds the mount point of the file system that contains a directory. Tests replace it. */
-  readonly mountOf?: (folder: string) => Promise<string>;
+  readonly mountOf?: (directory: string) => Promise<string>;
 }
 
 export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools): Store {
   const path = resolve(config.path);
-  const memory = tools === undefined ? undefined : storeMemory(tools.stateDir, path);
-  const presence = memory === undefined ? undefined : startPresence(path, { memory, mountOf: tools?.mountOf });
+  const stateFile = tools === undefined ? undefined : openStoreState(tools.stateDir, path);
+  const presence = stateFile === undefined ? undefined : startPresence(path, { memory: stateFile, mountOf: tools?.mountOf });
   const root = startRoot(path, async (at) => presence?.confirm(at));
-  let remarks: readonly Remark[] = [];
-  nameDisk(path);
+  let remarks: readonly StoreNote[] = [];
+  registerDisk(path);
 
   async function guarded<T>(run: () => Promise<T>, signal: AbortSignal, needed?: number): Promise<T> {
     try {
-      return await fromDisk(path, run, { signal, inTurn: true });
+      return await withDiskTimeout(path, run, { signal, queued: true });
     } catch (error) {
       throw await localError(error, path, needed);
     }
@@ -52,7 +52,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     let isOver = false;
     try {
       for (;;) {
-        const next = await fromDisk(path, () => blocks.next(), { signal, inTurn: true });
+        const next = await withDiskTimeout(path, () => blocks.next(), { signal, queued: true });
         isOver = next.done === true;
         if (next.done === true) return;
         yield next.value;
@@ -68,14 +68,14 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
   }
 
   async function requireSettled(): Promise<void> {
-    if (tools !== undefined) await requireNoneGivenUp(tools.stateDir, path);
+    if (tools !== undefined) await requireNoStuckProcess(tools.stateDir, path);
   }
 
   async function* read(key: string, range: Range | undefined, signal: AbortSignal, maxLength?: number): AsyncGenerator<Buffer> {
     const at = await root.forReading();
     if (at === undefined) throw missing(path, key);
     if (maxLength !== undefined) {
-      const length = range?.length ?? (await infoOf(await pathOf(at, validKey(key)), key))?.size ?? 0;
+      const length = range?.length ?? (await statObject(await resolveObjectPath(at, validKey(key)), key))?.size ?? 0;
       if (length > maxLength) throw tooLong(at, key, length, maxLength);
     }
     yield* readBlocks(at, validKey(key), range, signal);
@@ -85,7 +85,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     name: config.name,
     kind: 'local',
     location: path,
-    spoolFolder: join(path, TEMPORARY_FOLDER),
+    spoolDirectory: join(path, TEMPORARY_DIRECTORY),
 
     get remarks() {
       return remarks;
@@ -97,13 +97,13 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       guarded(
         async () => {
           const at = await root.forWriting();
-          const folder = join(at, TEMPORARY_FOLDER);
+          const directory = join(at, TEMPORARY_DIRECTORY);
           // Only the kernel knows about read-only mounts, ACLs and security modules.
-          await access(folder, constants.W_OK | constants.X_OK);
-          const { limits, warnings } = await lacksOf(folder, path);
-          const isNews = limits !== undefined && (await memory?.isNew(limits.message)) !== false;
-          remarks = [...((await presence?.covered(at)) ?? []), ...(isNews ? [limits] : []), ...warnings];
-          const free = await freeBytes(folder);
+          await access(directory, constants.W_OK | constants.X_OK);
+          const { limits, warnings } = await probeLimitations(directory, path);
+          const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
+          remarks = [...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
+          const free = await readNearestFreeBytes(directory);
           if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
         },
         signal,
@@ -118,7 +118,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           if (isHold(key)) await requireSettled();
           const at = await root.forWriting();
           await presence?.confirmDisk(at, key);
-          const stored = await besideObject(at, validKey(key), (folder) => writeSmall(at, folder, key, body, signal));
+          const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
           await presence?.added(at, key);
           return stored;
         },
@@ -132,13 +132,15 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         withSpool(source, options, async (spool) => {
           const at = await root.forWriting();
           await presence?.confirmDisk(at, key);
-          const stored = await besideObject(at, validKey(key), (folder) => writeSpool(at, folder, key, spool.anew(), options));
+          const stored = await withTemporaryDirectory(at, validKey(key), (directory) =>
+            writeSpool(at, directory, key, spool.fromStart(), options),
+          );
           await presence?.added(at, key);
           return stored;
         });
       try {
         // An upload may wait for the member, so it has no timeout here. Its disk calls have their own timeouts.
-        return await fromDisk(path, work, { signal: options.signal, limitMs: Infinity });
+        return await withDiskTimeout(path, work, { signal: options.signal, timeoutMs: Infinity });
       } catch (error) {
         throw await localError(error, path, source.maxLength);
       }
@@ -156,7 +158,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       guarded(async () => {
         signal.throwIfAborted();
         const at = await root.forReading();
-        return at === undefined ? undefined : infoOf(await pathOf(at, validKey(key)), key);
+        return at === undefined ? undefined : statObject(await resolveObjectPath(at, validKey(key)), key);
       }, signal),
 
     list: (prefix, { startAfter = '', signal }) =>
@@ -187,9 +189,9 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       guarded(async () => {
         await requireSettled();
         const at = await root.forReading();
-        const folders = at === undefined ? [] : await temporaryFolders(at);
+        const directories = at === undefined ? [] : await listTemporaryDirectories(at);
         const swept = [];
-        for (const folder of folders) swept.push(...(await sweepTemporaryFiles(folder, options)).removed);
+        for (const directory of directories) swept.push(...(await sweepTemporaryFiles(directory, options)).removed);
         return { removed: swept };
       }, options.signal),
 
@@ -198,7 +200,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
 }
 
 export async function deleteObject(root: string, key: string): Promise<DeleteResult> {
-  const path = await pathOf(root, key);
+  const path = await resolveObjectPath(root, key);
   try {
     await unlink(path);
   } catch (error) {
@@ -208,8 +210,8 @@ export async function deleteObject(root: string, key: string): Promise<DeleteRes
       return { outcome: 'kept', until: undefined, reason: 'the file system refuses to delete the file: it is immutable or append-only' };
     throw error;
   }
-  await syncFolder(dirname(path));
-  await removeEmptyFolders(root, dirname(path));
+  await syncDirectory(dirname(path));
+  await removeEmptyDirectories(root, dirname(path));
   return { outcome: 'deleted' };
 }
 

@@ -6,19 +6,19 @@
 import { dirname } from 'node:path';
 import { formatDurationShort } from '../../config/units.ts';
 import { WardenError } from '../../errors.ts';
-import { Places } from '../places.ts';
+import { Semaphore } from '../places.ts';
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
-const LIMIT_MS = 2 * 60_000;
+const DISK_TIMEOUT_MS = 2 * 60_000;
 /** Allows for a sync of many megabytes, even on a network share that accepts only 100 kB/s. */
-export const SYNC_MS = 10 * 60_000;
+export const SYNC_TIMEOUT_MS = 10 * 60_000;
 /** After an abort, a call gets this long to clean up. */
-const LAST_MS = 2_000;
+const ABORT_GRACE_MS = 2_000;
 /** The delay after the daemon has reported the disk as hung. A job that runs for hours then retries the disk. */
-const AGAIN_MS = 60_000;
+const HUNG_DISK_RETRY_MS = 60_000;
 
 interface Disk {
-  readonly folder: string;
+  readonly directory: string;
   /** Each function stops one caller from waiting. */
   readonly waits: Set<() => void>;
   /** The number of hung calls whose callers have stopped waiting. */
@@ -26,37 +26,37 @@ interface Disk {
   /** A time on the monotonic clock. */
   notBeforeMs: number;
   /** Undefined if calls to this disk are not serialized. */
-  readonly turns?: Places;
+  readonly queue?: Semaphore;
 }
 
 /** The disks by directory. */
 const disks = new Map<string, Disk>();
-/** The disks by device: see {@link takeTurns}. */
-const shared = new Map<string, Disk>();
+/** The disks by device: see {@link serializeDiskCalls}. */
+const disksByDevice = new Map<string, Disk>();
 
 interface WaitOptions {
   /** Defaults to two minutes. Use Infinity for work that may wait for something other than the disk. */
-  readonly limitMs?: number;
+  readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
   /** Set if the call is not nested in another call, so that it can wait in the queue. */
-  readonly inTurn?: boolean;
+  readonly queued?: boolean;
 }
 
 /**
  * @param path a store, or a file in its directory
  * @throws WardenError `disk-failed` if the disk does not respond in time, or the signal's reason shortly after an abort
  */
-export function fromDisk<T>(
+export function withDiskTimeout<T>(
   path: string,
   call: () => Promise<T>,
-  { limitMs = LIMIT_MS, signal, inTurn = false }: WaitOptions = {},
+  { timeoutMs = DISK_TIMEOUT_MS, signal, queued = false }: WaitOptions = {},
 ): Promise<T> {
   const disk = diskOf(path);
-  if (disk.hanging > 0 || performance.now() < disk.notBeforeMs) return Promise.reject(hangs(disk.folder));
+  if (disk.hanging > 0 || performance.now() < disk.notBeforeMs) return Promise.reject(hungDiskError(disk.directory));
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   let left = false;
   let isHanging = false;
-  let last: NodeJS.Timeout | undefined;
+  let graceTimer: NodeJS.Timeout | undefined;
   const leave = (error: Error): void => {
     left = true;
     stop();
@@ -65,20 +65,20 @@ export function fromDisk<T>(
   const hang = (): void => {
     isHanging = true;
     disk.hanging += 1;
-    leave(hangs(disk.folder, limitMs));
+    leave(hungDiskError(disk.directory, timeoutMs));
     // Queued calls would otherwise wait for as long as the disk hangs.
-    if (disk.turns !== undefined) for (const other of disk.waits) other();
+    if (disk.queue !== undefined) for (const other of disk.waits) other();
   };
-  const onAbort = (): void => void (last = setTimeout(() => leave(signal?.reason as Error), LAST_MS));
-  let limit: NodeJS.Timeout | undefined;
+  const onAbort = (): void => void (graceTimer = setTimeout(() => leave(signal?.reason as Error), ABORT_GRACE_MS));
+  let timeoutTimer: NodeJS.Timeout | undefined;
   const begin = (): Promise<T> => {
-    if (left) return Promise.reject(hangs(disk.folder));
-    if (limitMs !== Infinity) limit = setTimeout(hang, limitMs);
+    if (left) return Promise.reject(hungDiskError(disk.directory));
+    if (timeoutMs !== Infinity) timeoutTimer = setTimeout(hang, timeoutMs);
     return call();
   };
   function stop(): void {
-    clearTimeout(limit);
-    clearTimeout(last);
+    clearTimeout(timeoutTimer);
+    clearTimeout(graceTimer);
     signal?.removeEventListener('abort', onAbort);
     disk.waits.delete(hang);
   }
@@ -89,8 +89,8 @@ export function fromDisk<T>(
     if (isHanging) disk.hanging -= 1;
     stop();
   };
-  const answer = inTurn && disk.turns !== undefined ? disk.turns.run(begin) : begin();
-  answer.then(
+  const result = queued && disk.queue !== undefined ? disk.queue.run(begin) : begin();
+  result.then(
     (value) => {
       settled();
       if (left) closeLate(value);
@@ -106,37 +106,37 @@ export function fromDisk<T>(
 
 /** Does not wait for a hung disk: earlier reads and writes remain valid. */
 export async function closeOnDisk(path: string, handle: { readonly close: () => Promise<void> }): Promise<void> {
-  await fromDisk(path, () => handle.close()).catch((error: unknown) => {
+  await withDiskTimeout(path, () => handle.close()).catch((error: unknown) => {
     if (!(error instanceof WardenError)) throw error;
   });
 }
 
 /** Fails all pending calls for these directories, after the daemon has detected that their disks hang. */
-export function disksHang(folders: readonly string[]): void {
-  for (const folder of folders) {
-    const disk = diskOf(folder);
-    disk.notBeforeMs = performance.now() + AGAIN_MS;
+export function markDisksHung(directories: readonly string[]): void {
+  for (const directory of directories) {
+    const disk = diskOf(directory);
+    disk.notBeforeMs = performance.now() + HUNG_DISK_RETRY_MS;
     for (const hang of disk.waits) hang();
   }
 }
 
 /** Registers a store directory, so that all files below it count as one disk. */
-export function nameDisk(folder: string): void {
-  if (!disks.has(folder)) disks.set(folder, newDisk(folder));
+export function registerDisk(directory: string): void {
+  if (!disks.has(directory)) disks.set(directory, newDisk(directory));
 }
 
 /**
  * Serializes the calls of all stores on a device, so that a hung device occupies only one thread. This is for a process
  * that serves many clusters.
  */
-export function takeTurns(folder: string, device: string): void {
-  let disk = shared.get(device);
-  if (disk === undefined) shared.set(device, (disk = { ...newDisk(folder), turns: new Places(1) }));
-  disks.set(folder, disk);
+export function serializeDiskCalls(directory: string, device: string): void {
+  let disk = disksByDevice.get(device);
+  if (disk === undefined) disksByDevice.set(device, (disk = { ...newDisk(directory), queue: new Semaphore(1) }));
+  disks.set(directory, disk);
 }
 
-function newDisk(folder: string): Disk {
-  return { folder, waits: new Set(), hanging: 0, notBeforeMs: -Infinity };
+function newDisk(directory: string): Disk {
+  return { directory, waits: new Set(), hanging: 0, notBeforeMs: -Infinity };
 }
 
 function diskOf(path: string): Disk {
@@ -145,14 +145,14 @@ function diskOf(path: string): Disk {
     if (known !== undefined) return known;
     if (at === dirname(at)) break;
   }
-  const folder = dirname(path);
-  nameDisk(folder);
-  return disks.get(folder)!;
+  const directory = dirname(path);
+  registerDisk(directory);
+  return disks.get(directory)!;
 }
 
-function hangs(folder: string, forMs?: number): WardenError {
-  const long = forMs === undefined || forMs === Infinity ? '' : ` for ${formatDurationShort(forMs)}`;
-  return new WardenError('disk-failed', `the disk of ${folder} has not responded${long}`, {
+function hungDiskError(directory: string, forMs?: number): WardenError {
+  const duration = forMs === undefined || forMs === Infinity ? '' : ` for ${formatDurationShort(forMs)}`;
+  return new WardenError('disk-failed', `the disk of ${directory} has not responded${duration}`, {
     hint: 'check the disk or the file server, and the kernel log; processes that are blocked on it cannot be killed',
   });
 }

@@ -5,29 +5,29 @@ import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { crashPoint } from '../../crash-points.ts';
 import { WardenError } from '../../errors.ts';
-import { giveToOwnerOf } from '../../owner.ts';
+import { copyOwner } from '../../owner.ts';
 import { exists } from '../object-errors.ts';
 import { crcHex, type SpoolReader } from '../spool-reader.ts';
 import { temporaryName } from '../temporary.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
-import { orAbort, startPace } from '../waiting.ts';
-import { pathOf } from './folders.ts';
+import { orAbort, createRateLimiter } from '../waiting.ts';
+import { resolveObjectPath } from './folders.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './share.ts';
-import { fromDisk, SYNC_MS } from './wait.ts';
+import { withDiskTimeout, SYNC_TIMEOUT_MS } from './wait.ts';
 
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */
 const SYNC_STEP = 64 << 20;
 
-/** @param folder the directory for temporary files */
-export async function writeSmall(root: string, folder: string, key: string, body: Buffer, signal: AbortSignal): Promise<StoredObject> {
+/** @param directory the directory for temporary files */
+export async function writeSmall(root: string, directory: string, key: string, body: Buffer, signal: AbortSignal): Promise<StoredObject> {
   await refuseExisting(root, key);
-  const temporary = join(folder, temporaryName());
+  const temporary = join(directory, temporaryName());
   await withTemporary(temporary, async (handle) => {
     await handle.writeFile(body);
     signal.throwIfAborted();
-    await sync(handle, folder);
+    await sync(handle, directory);
     await confirmLength(handle, key, body.length);
     await publish(root, temporary, key);
   });
@@ -36,74 +36,80 @@ export async function writeSmall(root: string, folder: string, key: string, body
 
 /**
  * Publishes a spool in the store's own temporary directory with a hard link, and copies any other spool.
- * @param folder the directory for temporary files
+ * @param directory the directory for temporary files
  */
 export async function writeSpool(
   root: string,
-  folder: string,
+  directory: string,
   key: string,
   spool: SpoolReader,
   options: UploadOptions,
 ): Promise<StoredObject> {
   await refuseExisting(root, key);
-  if (await isIn(folder, spool)) {
-    const stored = await follow(spool, folder, key, options);
-    await fromDisk(root, () => publish(root, spool.source.path, key));
+  if (await isIn(directory, spool)) {
+    const stored = await follow(spool, directory, key, options);
+    await withDiskTimeout(root, () => publish(root, spool.source.path, key));
     return stored;
   }
-  const temporary = join(folder, temporaryName());
+  const temporary = join(directory, temporaryName());
   return withTemporary(temporary, async (handle) => {
-    const stored = await follow(spool, folder, key, options, handle);
-    await fromDisk(root, () => publish(root, temporary, key));
+    const stored = await follow(spool, directory, key, options, handle);
+    await withDiskTimeout(root, () => publish(root, temporary, key));
     return stored;
   });
 }
 
 /** Also compares devices, because a directory between the two may be a mount point. */
-async function isIn(folder: string, { source, handle }: SpoolReader): Promise<boolean> {
-  if ((await realpath(dirname(source.path)).catch(() => undefined)) !== folder) return false;
-  const [own, opened] = await Promise.all([lstat(folder), handle.stat()]);
+async function isIn(directory: string, { source, handle }: SpoolReader): Promise<boolean> {
+  if ((await realpath(dirname(source.path)).catch(() => undefined)) !== directory) return false;
+  const [own, opened] = await Promise.all([lstat(directory), handle.stat()]);
   return own.dev === opened.dev && opened.isFile();
 }
 
 /**
  * Returns when the bytes are durable and accepted. Also verifies that the disk returns what was written.
- * @param folder the directory for temporary files
+ * @param directory the directory for temporary files
  * @param copy the file to copy the bytes to
  */
-async function follow(spool: SpoolReader, folder: string, key: string, options: UploadOptions, copy?: FileHandle): Promise<StoredObject> {
+async function follow(
+  spool: SpoolReader,
+  directory: string,
+  key: string,
+  options: UploadOptions,
+  copy?: FileHandle,
+): Promise<StoredObject> {
   const { signal } = options;
   const target = copy ?? spool.handle;
   const buffer = Buffer.allocUnsafeSlow(BLOCK);
-  const pace = startPace(options.maxRate ?? 0);
+  const throttle = createRateLimiter(options.maxRate ?? 0);
   let synced = 0;
   for (let isFirst = true; ; isFirst = false) {
     const bytes = await spool.fill(buffer, signal, isFirst);
     if (bytes === 0) break;
-    if (copy !== undefined) await writeAll(copy, folder, buffer.subarray(0, bytes));
+    if (copy !== undefined) await writeAll(copy, directory, buffer.subarray(0, bytes));
     crashPoint(isFirst ? 'first-byte' : 'mid');
     options.onProgress?.(spool.length);
     if (spool.length - synced >= SYNC_STEP) {
-      await fromDisk(folder, () => target.datasync(), { limitMs: SYNC_MS });
+      await withDiskTimeout(directory, () => target.datasync(), { timeoutMs: SYNC_TIMEOUT_MS });
       synced = spool.length;
     }
-    await pace(bytes, signal);
+    await throttle(bytes, signal);
   }
   await spool.confirm(signal);
-  await sync(target, folder);
+  await sync(target, directory);
   await confirmLength(target, key, spool.length);
   await orAbort(options.accepted, signal);
   return { key, size: spool.length, crc32: spool.crc32, confirmed: 'checksum' };
 }
 
-async function writeAll(handle: FileHandle, folder: string, bytes: Buffer): Promise<void> {
-  for (let at = 0; at < bytes.length;) at += (await fromDisk(folder, () => handle.write(bytes, at))).bytesWritten;
+async function writeAll(handle: FileHandle, directory: string, bytes: Buffer): Promise<void> {
+  for (let at = 0; at < bytes.length;) at += (await withDiskTimeout(directory, () => handle.write(bytes, at))).bytesWritten;
 }
 
 /** Never retry a failed sync: the kernel discards the pages that it could not write, so the second sync succeeds (fsyncgate). */
-async function sync(handle: FileHandle, folder: string): Promise<void> {
+async function sync(handle: FileHandle, directory: string): Promise<void> {
   crashPoint('before-fsync');
-  await fromDisk(folder, () => handle.sync(), { limitMs: SYNC_MS });
+  await withDiskTimeout(directory, () => handle.sync(), { timeoutMs: SYNC_TIMEOUT_MS });
   crashPoint('after-fsync');
 }
 
@@ -114,22 +120,22 @@ async function confirmLength(handle: FileHandle, key: string, length: number): P
 
 /** Fails early, before any work is done. `publish` checks again. */
 async function refuseExisting(root: string, key: string): Promise<void> {
-  const path = await pathOf(root, key);
+  const path = await resolveObjectPath(root, key);
   if ((await lstat(path).catch(() => undefined)) !== undefined) throw exists(root, key);
 }
 
 async function withTemporary<T>(path: string, write: (handle: FileHandle) => Promise<T>): Promise<T> {
   const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-  const handle = await fromDisk(path, () => open(path, flags, 0o600));
+  const handle = await withDiskTimeout(path, () => open(path, flags, 0o600));
   try {
     crashPoint('open-tmp');
     await makePrivate(handle);
-    await giveToOwnerOf(dirname(path), path);
+    await copyOwner(dirname(path), path);
     return await write(handle);
   } catch (error) {
-    await fromDisk(path, () => unlink(path)).catch(() => {}); // the sweep removes the file later
+    await withDiskTimeout(path, () => unlink(path)).catch(() => {}); // the sweep removes the file later
     throw error;
   } finally {
-    await fromDisk(path, () => handle.close());
+    await withDiskTimeout(path, () => handle.close());
   }
 }

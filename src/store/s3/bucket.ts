@@ -2,7 +2,7 @@ import { ListObjectsV2Command, type StorageClass } from '@aws-sdk/client-s3';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { normalisePrefix, validKey } from '../keys.ts';
+import { normalizePrefix, validKey } from '../keys.ts';
 import { createS3Calls, type Attempt, type S3Calls } from './calls.ts';
 import { createClients } from './client.ts';
 import { TUNING, type Tuning } from '../tuning.ts';
@@ -46,7 +46,7 @@ export interface Bucket extends S3Calls {
  */
 export function openBucket(config: S3StoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Bucket {
   const { bucket: Bucket, storageClass } = config;
-  const normal = normalisePrefix(config.prefix);
+  const normal = normalizePrefix(config.prefix);
   const prefix = normal === '' ? '' : `${normal}/`;
   const clients = createClients(config);
   const listOne: Attempt<unknown> = (send) => send(new ListObjectsV2Command({ Bucket, Prefix: prefix, MaxKeys: 1 }));

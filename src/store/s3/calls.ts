@@ -5,7 +5,7 @@ import { createCalls, withDeadline, type Calls, type CallSettings, type Target }
 import type { Diagnosis } from '../faults.ts';
 import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
-import { wordsFor } from './hints.ts';
+import { describeFault } from './hints.ts';
 import type { Features, Service } from './service.ts';
 
 /** @param signal replaces the signal of the attempt, which aborts at the deadline */
@@ -41,7 +41,7 @@ export function createS3Calls(config: S3StoreConfig, clients: Clients, target: T
   }
 
   /** Without a body, expired access keys, a wrong host name and a missing permission look the same. */
-  async function explained(diagnosis: Diagnosis, { bodyless, signal }: S3Settings): Promise<Diagnosis> {
+  async function refineDiagnosis(diagnosis: Diagnosis, { bodyless, signal }: S3Settings): Promise<Diagnosis> {
     if (bodyless !== true || (diagnosis.status !== 400 && diagnosis.status !== 403) || diagnosis.fault === 'clock') return diagnosis;
     try {
       await withDeadline(signal, config.requestTimeoutMs, (inner) => send(explain, inner));
@@ -55,7 +55,7 @@ export function createS3Calls(config: S3StoreConfig, clients: Clients, target: T
 
   const calls = createCalls<S3Settings>(target, {
     async diagnose(error, settings) {
-      const diagnosis = await explained(diagnose(error), settings);
+      const diagnosis = await refineDiagnosis(diagnose(error), settings);
       return (await clients.current()).service.learn(diagnosis, settings.uses ?? {}) ? undefined : diagnosis;
     },
     corrector() {
@@ -74,7 +74,7 @@ export function createS3Calls(config: S3StoreConfig, clients: Clients, target: T
         return true;
       };
     },
-    wordsFor: (diagnosis, answer) => wordsFor(config, diagnosis, answer),
+    describeFault: (diagnosis, response) => describeFault(config, diagnosis, response),
   });
   return { ...calls, call: (what, attempt, settings) => calls.call(what, (signal) => send(attempt, signal), settings) };
 }

@@ -12,12 +12,12 @@ import { join } from 'node:path';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { getProfileName, loadSharedConfigFiles } from '@smithy/core/config';
 import type { S3StoreConfig } from '../../config/types.ts';
-import { agentOptions, authorityOf, checkProxy } from '../agent.ts';
+import { agentOptions, readCaFile, checkProxy } from '../agent.ts';
 import { serviceOf, type Service } from './service.ts';
 import { PlainAgent } from './sockets.ts';
 
 /** Credential files are re-read after this time, because they may have been rotated. */
-const CREDENTIALS_LAST_MS = 30_000;
+const CREDENTIALS_CACHE_TTL_MS = 30_000;
 /** The SDK refreshes credentials this long before they expire. */
 const SDK_REFRESH_AHEAD_MS = 5 * 60_000;
 
@@ -33,7 +33,7 @@ export interface Clients {
 export function createClients(config: S3StoreConfig): Clients {
   checkProxy(config);
   // Calls may still be using an old client, so all clients stay open until the store is closed.
-  const made: S3Client[] = [];
+  const created: S3Client[] = [];
   let region: string | undefined;
   let client: S3Client | undefined;
   let stamp = '';
@@ -42,18 +42,18 @@ export function createClients(config: S3StoreConfig): Clients {
 
   return {
     async current() {
-      const shared = await (settings ??= sharedSettings(config.profile));
+      const shared = await (settings ??= readSharedSettings(config.profile));
       const endpoint = config.endpoint ?? shared.endpoint;
       // Few servers other than AWS have a host name for each bucket.
       const pathStyle = config.pathStyle || (config.endpoint === undefined && endpoint !== undefined);
       const known = (service ??= serviceOf({ ...config, pathStyle }, endpoint));
-      const now = [known.pathStyle, ...filesOf(config).map(stampOf)].join(' ');
+      const now = [known.pathStyle, ...filesOf(config).map(readFileStamp)].join(' ');
       if (client === undefined || now !== stamp) {
         stamp = now;
         client = new S3Client(
           clientConfig(config, { endpoint, pathStyle: known.pathStyle, region: region ?? config.region ?? shared.region }),
         );
-        made.push(client);
+        created.push(client);
         if (config.checksum === 'crc32') sendUnsignedOverTls(client, known);
       }
       return { client, service: known };
@@ -66,7 +66,7 @@ export function createClients(config: S3StoreConfig): Clients {
       client = undefined;
     },
     close() {
-      for (const old of made) old.destroy();
+      for (const old of created) old.destroy();
     },
   };
 }
@@ -77,7 +77,7 @@ interface SharedSettings {
 }
 
 /** Reads the settings from the environment or the shared AWS files, as the AWS tools do. */
-export async function sharedSettings(profile: string | undefined, env: NodeJS.ProcessEnv = process.env): Promise<SharedSettings> {
+export async function readSharedSettings(profile: string | undefined, env: NodeJS.ProcessEnv = process.env): Promise<SharedSettings> {
   const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true });
   const name = getProfileName(profile === undefined ? {} : { profile });
   const own = { ...credentialsFile[name], ...configFile[name] };
@@ -91,15 +91,18 @@ export async function sharedSettings(profile: string | undefined, env: NodeJS.Pr
   };
 }
 
-interface Where {
+interface EndpointSettings {
   readonly endpoint: string | undefined;
   readonly pathStyle: boolean;
   readonly region: string | undefined;
 }
 
 /** `ignoreCache` makes the SDK re-read shared files that have changed. */
-function clientConfig(config: S3StoreConfig, { endpoint, pathStyle, region }: Where): S3ClientConfig & { readonly ignoreCache: true } {
-  const agent = agentOptions(config, endpoint, authorityOf(config));
+function clientConfig(
+  config: S3StoreConfig,
+  { endpoint, pathStyle, region }: EndpointSettings,
+): S3ClientConfig & { readonly ignoreCache: true } {
+  const agent = agentOptions(config, endpoint, readCaFile(config));
   const credentials = explicitCredentials(config);
   return {
     ignoreCache: true,
@@ -133,7 +136,7 @@ function explicitCredentials({
     accessKeyId: accessKeyId.read(),
     secretAccessKey: secretAccessKey.read(),
     ...(sessionToken === undefined ? {} : { sessionToken: sessionToken.read() }),
-    expiration: new Date(Date.now() + SDK_REFRESH_AHEAD_MS + CREDENTIALS_LAST_MS),
+    expiration: new Date(Date.now() + SDK_REFRESH_AHEAD_MS + CREDENTIALS_CACHE_TTL_MS),
   });
 }
 
@@ -164,7 +167,7 @@ function filesOf({ caFile, accessKeyId }: S3StoreConfig): string[] {
   return [...(caFile === undefined ? [] : [caFile]), ...(accessKeyId === undefined ? shared : [])];
 }
 
-function stampOf(path: string): string {
+function readFileStamp(path: string): string {
   const stat = statSync(path, { throwIfNoEntry: false });
   // A file may be missing briefly while it is being replaced.
   return stat === undefined ? 'gone' : `${stat.ino}.${stat.size}.${stat.mtimeMs}`;

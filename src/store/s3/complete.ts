@@ -14,7 +14,7 @@ export interface Upload {
 }
 
 /** Completion gets a longer timeout, because S3 may need minutes for thousands of parts. */
-const PATIENCE = 3;
+const COMPLETE_TIMEOUT_FACTOR = 3;
 
 /** @throws WardenError `object-exists` if another writer created the object first */
 export async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: SentObject, signal: AbortSignal): Promise<void> {
@@ -26,7 +26,12 @@ export async function completeUpload(bucket: Bucket, { key, id, parts }: Upload,
         if (await isDone(inner, conditional)) return;
         await send(new CompleteMultipartUploadCommand({ ...input, ...(conditional ? { IfNoneMatch: '*' } : {}) }));
       },
-      { signal, uses: { conditional: true }, deadlineMs: PATIENCE * bucket.requestTimeoutMs, expects: ['changed', 'no-parts', 'missing'] },
+      {
+        signal,
+        uses: { conditional: true },
+        deadlineMs: COMPLETE_TIMEOUT_FACTOR * bucket.requestTimeoutMs,
+        expects: ['changed', 'no-parts', 'missing'],
+      },
     );
   await createObject({ location: bucket.location, key, find: (options) => findObject(bucket, sent, options), call }, signal);
 }

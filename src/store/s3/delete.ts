@@ -38,7 +38,7 @@ export async function deleteObject(bucket: Bucket, locks: Locks, key: string, op
 
 /** Cleans up after a failure. Errors are ignored, because the original error is more important. */
 export async function deleteQuietly(bucket: Bucket, key: string): Promise<void> {
-  await remove(bucket, key, AbortSignal.timeout(bucket.tuning.abandonMs)).catch(() => {});
+  await remove(bucket, key, AbortSignal.timeout(bucket.tuning.cleanupTimeoutMs)).catch(() => {});
 }
 
 async function remove(bucket: Bucket, key: string, signal: AbortSignal): Promise<void> {

@@ -3,10 +3,10 @@ import type { S3StoreConfig } from '../../config/types.ts';
 import type { WardenError } from '../../errors.ts';
 import { faultError, type Fault } from '../faults.ts';
 import { diagnose } from './faults.ts';
-import { wordsFor } from './hints.ts';
+import { describeFault } from './hints.ts';
 import { partSizeFor, TUNING } from '../tuning.ts';
 
-interface Answer {
+interface FakeResponse {
   readonly name?: string;
   readonly code?: string;
   readonly status?: number;
@@ -15,11 +15,11 @@ interface Answer {
 }
 
 const config = { bucket: 'b', encryption: 'none' } as S3StoreConfig;
-const told = (error: Error, what = 'x'): WardenError =>
-  faultError(diagnose(error), what, 6, error, (diagnosis, text) => wordsFor(config, diagnosis, text));
+const reported = (error: Error, what = 'x'): WardenError =>
+  faultError(diagnose(error), what, 6, error, (diagnosis, text) => describeFault(config, diagnosis, text));
 
 /** Builds an error as the SDK throws it. */
-function sdkError({ name = 'Error', code, status, message = 'text', headers = {} }: Answer): Error {
+function sdkError({ name = 'Error', code, status, message = 'text', headers = {} }: FakeResponse): Error {
   return Object.assign(new Error(message), {
     name,
     ...(code === undefined ? {} : { code }),
@@ -28,7 +28,7 @@ function sdkError({ name = 'Error', code, status, message = 'text', headers = {}
 }
 
 describe('the diagnosis of a failed call', () => {
-  const cases: readonly [Fault, Answer][] = [
+  const cases: readonly [Fault, FakeResponse][] = [
     ['transient', { name: 'SlowDown', status: 503 }],
     ['transient', { name: 'UnknownError', status: 500 }],
     ['transient', { name: 'x', status: 599 }],
@@ -73,10 +73,10 @@ describe('the diagnosis of a failed call', () => {
     ['permanent', { name: 'TypeError' }],
   ];
 
-  test.each(cases)('%s: %j', (fault, answer) => {
-    const error = sdkError(answer);
+  test.each(cases)('%s: %j', (fault, response) => {
+    const error = sdkError(response);
     expect(diagnose(error, Date.parse('2026-11-22T10:00:00Z')).fault).toBe(fault);
-    const shown = told(error, 's3://b: PUT of k');
+    const shown = reported(error, 's3://b: PUT of k');
     expect(shown.message).toContain('s3://b: PUT of k');
     expect(shown.cause).toBe(error);
   });
@@ -92,9 +92,9 @@ describe('the diagnosis of a failed call', () => {
 
   test('repeated checksum mismatches lead to a hint about the server', () => {
     const error = sdkError({ name: 'XAmzContentSHA256Mismatch', status: 400 });
-    expect(told(error).hint).toContain('checksum: none');
+    expect(reported(error).hint).toContain('checksum: none');
     const other = sdkError({ name: 'SlowDown', status: 503 });
-    expect(told(other).hint).toBeUndefined();
+    expect(reported(other).hint).toBeUndefined();
   });
 
   test('any thrown value can be diagnosed', () => {

@@ -1,6 +1,6 @@
 /** Classifies the errors of the AWS SDK. */
 import { asError } from '../../errors.ts';
-import { diagnosisOf, generalFault, type Answer, type Diagnosis, type Fault } from '../faults.ts';
+import { diagnosisOf, generalFault, type ErrorResponse, type Diagnosis, type Fault } from '../faults.ts';
 
 /** Error codes that are more specific than the HTTP status. See "Error responses" in the S3 API Reference. */
 const BY_CODE: Readonly<Record<string, Fault>> = {
@@ -54,15 +54,15 @@ export function diagnose(thrown: unknown, now: number = Date.now()): Diagnosis {
   const error = asError(thrown) as SdkError;
   const headers = error.$response?.headers ?? {};
   const code = [error.code, error.Code].find((each) => typeof each === 'string') ?? error.name;
-  const answer = { code, status: error.$metadata?.httpStatusCode, message: error.message };
+  const response = { code, status: error.$metadata?.httpStatusCode, message: error.message };
   const region = headers['x-amz-bucket-region'] ?? (typeof error.Region === 'string' ? error.Region : undefined);
-  return { ...diagnosisOf(answer, faultOf(answer), (name) => headers[name], now), region };
+  return { ...diagnosisOf(response, faultOf(response), (name) => headers[name], now), region };
 }
 
-function faultOf(answer: Answer): Fault {
-  const { code, status, message } = answer;
+function faultOf(response: ErrorResponse): Fault {
+  const { code, status, message } = response;
   const known = BY_CODE[code] ?? (status === undefined ? undefined : BY_STATUS[status]);
   if (known !== undefined) return known;
-  const fault = generalFault(answer);
+  const fault = generalFault(response);
   return fault === 'permanent' && status !== undefined && /checksum|x-amz-sdk|trailer/i.test(message) ? 'unsupported' : fault;
 }

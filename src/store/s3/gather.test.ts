@@ -12,9 +12,9 @@ function bytes(length: number): Buffer {
 }
 
 /** A body that arrives in chunks of this length. */
-function bodyOf(whole: Buffer, piece: number, whenOver: (body: PassThrough) => void = (body) => body.end()): PassThrough {
+function bodyOf(whole: Buffer, chunk: number, whenOver: (body: PassThrough) => void = (body) => body.end()): PassThrough {
   const body = new PassThrough({ highWaterMark: 64 * MIB });
-  for (let at = 0; at < whole.length; at += piece) body.write(Buffer.from(Uint8Array.prototype.slice.call(whole, at, at + piece)));
+  for (let at = 0; at < whole.length; at += chunk) body.write(Buffer.from(Uint8Array.prototype.slice.call(whole, at, at + chunk)));
   whenOver(body);
   return body;
 }
@@ -28,9 +28,9 @@ async function blocksOf(body: PassThrough, expected: number): Promise<Buffer[]> 
 }
 
 describe('a body in small chunks', () => {
-  test.each([1000, 4096, 16_384, 65_536, 200_000])('of %i bytes becomes blocks of 1 MiB', async (piece) => {
+  test.each([1000, 4096, 16_384, 65_536, 200_000])('of %i bytes becomes blocks of 1 MiB', async (chunk) => {
     const whole = bytes(2 * MIB + 12_345);
-    const blocks = await blocksOf(bodyOf(whole, piece), whole.length);
+    const blocks = await blocksOf(bodyOf(whole, chunk), whole.length);
     expect(blocks.map(({ length }) => length)).toEqual([MIB, MIB, 12_345]);
     expect(Buffer.concat(blocks).equals(whole)).toBe(true);
   });
@@ -54,7 +54,7 @@ test('large chunks are used as blocks directly', async () => {
   const whole = bytes(5000 + 300_000 + 6000);
   const body = new PassThrough({ highWaterMark: MIB });
   const large = whole.subarray(5000, 305_000);
-  for (const piece of [Buffer.from(whole.subarray(0, 5000)), large, Buffer.from(whole.subarray(305_000))]) body.write(piece);
+  for (const chunk of [Buffer.from(whole.subarray(0, 5000)), large, Buffer.from(whole.subarray(305_000))]) body.write(chunk);
   body.end();
   const blocks = await blocksOf(body, whole.length);
   expect(blocks.map(({ length }) => length)).toEqual([5000, 300_000, 6000]);

@@ -8,10 +8,10 @@ import { release } from '../release.ts';
 const BLOCK = 1 << 20;
 
 /** Larger chunks are used as blocks directly, without a copy. */
-const LARGE = 1 << 18;
+const LARGE_CHUNK_BYTES = 1 << 18;
 
 /** Number of full blocks that may wait for the reader. */
-const AHEAD = 2;
+const READ_AHEAD_BLOCKS = 2;
 
 export interface Gathered {
   /** Bytes received so far. */
@@ -29,36 +29,36 @@ export function gather(body: Readable, expected: number): Gathered {
   let end: { readonly error: Error | null | undefined } | undefined;
   let wake: (() => void) | undefined;
 
-  function handOver(): void {
+  function flushBlock(): void {
     if (block !== undefined) ready.push(filled === block.length ? block : block.subarray(0, filled));
     block = undefined;
     filled = 0;
   }
 
-  function collect(piece: Buffer): void {
-    for (let at = 0; at < piece.length;) {
-      block ??= Buffer.allocUnsafeSlow(Math.min(BLOCK, Math.max(expected - received, piece.length - at)));
-      const copied = piece.copy(block, filled, at);
+  function collect(chunk: Buffer): void {
+    for (let at = 0; at < chunk.length;) {
+      block ??= Buffer.allocUnsafeSlow(Math.min(BLOCK, Math.max(expected - received, chunk.length - at)));
+      const copied = chunk.copy(block, filled, at);
       at += copied;
       filled += copied;
       received += copied;
-      if (filled === block.length) handOver();
+      if (filled === block.length) flushBlock();
     }
-    release(piece); // thousands of chunks would hold 100 MiB until the next garbage collection
+    release(chunk); // thousands of chunks would hold 100 MiB until the next garbage collection
   }
 
-  body.on('data', (piece: Buffer) => {
-    if (piece.length >= LARGE) {
-      handOver();
-      ready.push(piece);
-      received += piece.length;
-    } else collect(piece);
-    if (ready.length >= AHEAD) body.pause();
+  body.on('data', (chunk: Buffer) => {
+    if (chunk.length >= LARGE_CHUNK_BYTES) {
+      flushBlock();
+      ready.push(chunk);
+      received += chunk.length;
+    } else collect(chunk);
+    if (ready.length >= READ_AHEAD_BLOCKS) body.pause();
     if (ready.length > 0) wake?.();
   });
   // This also handles an error after the last `next`, which would otherwise crash the process.
   finished(body, { writable: false }, (error) => {
-    handOver();
+    flushBlock();
     end = { error };
     wake?.();
   });

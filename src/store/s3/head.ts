@@ -66,13 +66,13 @@ export async function refuseExisting(bucket: Bucket, key: string, options: CallO
 }
 
 /** Some services are eventually consistent for new objects. These retries take 16 s in total. */
-const MOST_LOOKS = 6;
+const MAX_VISIBILITY_RETRIES = 6;
 
 /** @throws WardenError `verification-failed` if the store has a different object than was sent, or none */
 export async function confirmObject(bucket: Bucket, sent: SentObject, options: CallOptions): Promise<StoredObject> {
   let head = await headObject(bucket, sent.key, options);
-  for (let looks = 0; head === undefined && looks < Math.min(bucket.retries, MOST_LOOKS); looks++) {
-    await wait(bucket.tuning.firstPauseMs * 2 ** looks, options.signal);
+  for (let polls = 0; head === undefined && polls < Math.min(bucket.retries, MAX_VISIBILITY_RETRIES); polls++) {
+    await wait(bucket.tuning.initialBackoffMs * 2 ** polls, options.signal);
     head = await headObject(bucket, sent.key, options);
   }
   const stored = storedAs(sent, head);

@@ -1,30 +1,30 @@
 import { isIP } from 'node:net';
 import type { S3StoreConfig } from '../../config/types.ts';
-import type { Diagnosis, Words } from '../faults.ts';
+import type { Diagnosis, FaultText } from '../faults.ts';
 import { WRONG_STYLE } from './service.ts';
 
-const KMS = 'for `encryption: sse-kms` this user also needs kms:GenerateDataKey and kms:Decrypt for the key';
-const SSE_C =
+const KMS_HINT = 'for `encryption: sse-kms` this user also needs kms:GenerateDataKey and kms:Decrypt for the key';
+const SSE_C_HINT =
   'AWS blocks SSE-C in buckets created since April 2026: allow it in the encryption settings of the bucket, or choose another `encryption`';
 
-const RIGHTS =
+const PERMISSIONS_HINT =
   'the store needs the permissions s3:ListBucket, GetObject, PutObject, DeleteObject, AbortMultipartUpload and ListBucketMultipartUploads';
-const LOGIN =
+const CREDENTIALS_HINT =
   'the access key is unknown, has expired, or does not belong to the secret key: correct `accessKeyId` and `secretAccessKey` of this store, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
-const OLD_SERVER =
+const OLD_SERVER_HINT =
   'set `checksum: none` for an older S3 server; Content-MD5 then protects the transfer, and the size and SHA-256 protect the backup';
 const DIGESTS: ReadonlySet<string> = new Set(['BadDigest', 'InvalidDigest', 'XAmzContentChecksumMismatch', 'XAmzContentSHA256Mismatch']);
 
-export function wordsFor(config: S3StoreConfig, diagnosis: Diagnosis, answer: string): Words {
-  const words = generalWords(diagnosis, answer);
-  return { ...words, hint: hintFor(config, diagnosis) ?? words.hint };
+export function describeFault(config: S3StoreConfig, diagnosis: Diagnosis, response: string): FaultText {
+  const text = generalFaultText(diagnosis, response);
+  return { ...text, hint: hintFor(config, diagnosis) ?? text.hint };
 }
 
-function generalWords({ fault, code, region }: Diagnosis, answer: string): Words {
+function generalFaultText({ fault, code, region }: Diagnosis, response: string): FaultText {
   switch (fault) {
     case 'transient':
       // A mismatch on every attempt probably means that the server hashes different bytes than it received.
-      return { hint: DIGESTS.has(code) ? OLD_SERVER : undefined };
+      return { hint: DIGESTS.has(code) ? OLD_SERVER_HINT : undefined };
     case 'no-container':
       return { sentence: 'failed: the bucket does not exist', hint: 'create the bucket, or correct its name, endpoint or region' };
     case 'region':
@@ -33,16 +33,16 @@ function generalWords({ fault, code, region }: Diagnosis, answer: string): Words
         hint: `set the region of this store${region === undefined ? '' : ` to ${region}`}`,
       };
     case 'login':
-      return { sentence: `was denied: ${answer}`, hint: LOGIN };
+      return { sentence: `was denied: ${response}`, hint: CREDENTIALS_HINT };
     case 'denied':
-      return { sentence: `was denied: ${answer}`, hint: RIGHTS };
+      return { sentence: `was denied: ${response}`, hint: PERMISSIONS_HINT };
     case 'frozen':
       return {
         sentence: 'failed: the object is in an archive storage class and cannot be read now',
         hint: 'restore the object from the archive tier, which may take hours, and retry: aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY',
       };
     case 'unsupported':
-      return { sentence: `failed: the server does not support this request: ${answer}`, hint: OLD_SERVER };
+      return { sentence: `failed: the server does not support this request: ${response}`, hint: OLD_SERVER_HINT };
     default:
       return {};
   }
@@ -52,26 +52,26 @@ function generalWords({ fault, code, region }: Diagnosis, answer: string): Words
 export function hintFor(config: S3StoreConfig, { fault, code, status, message }: Diagnosis): string | undefined {
   const { endpoint, bucket, encryption } = config;
   const url = endpoint === undefined ? null : URL.parse(endpoint);
-  const answer = `${code} ${message}`;
+  const response = `${code} ${message}`;
   const isRefused = fault === 'denied' || fault === 'login';
   if (url !== null) {
     const misplaced = misplacedBucket(url, bucket, fault, status);
     if (misplaced !== undefined) return misplaced;
   }
-  if (url?.protocol === 'https:' && /WRONG.VERSION.NUMBER|PACKET.LENGTH.TOO.LONG/i.test(answer))
+  if (url?.protocol === 'https:' && /WRONG.VERSION.NUMBER|PACKET.LENGTH.TOO.LONG/i.test(response))
     return `the server does not use TLS on this port: set the endpoint to http://${url.host}`;
   if (url?.protocol === 'http:') {
-    if (/HTTPS (?:server|port)|HPE_INVALID_CONSTANT|Parse Error|plain HTTP request/i.test(answer))
+    if (/HTTPS (?:server|port)|HPE_INVALID_CONSTANT|Parse Error|plain HTTP request/i.test(response))
       return `the server requires TLS on this port: set the endpoint to https://${url.host}`;
-    if (/^ECONNRESET |socket hang up/.test(answer))
+    if (/^ECONNRESET |socket hang up/.test(response))
       return `the server closed the connection; if it requires TLS on this port, set the endpoint to https://${url.host}`;
   }
   if (url !== null) {
     const style = styleHint(url, config, { code, message });
     if (style !== undefined) return style;
   }
-  if (isRefused && encryption === 'sse-kms') return KMS;
-  if (isRefused && encryption === 'sse-c' && endpoint === undefined) return SSE_C;
+  if (isRefused && encryption === 'sse-kms') return KMS_HINT;
+  if (isRefused && encryption === 'sse-c' && endpoint === undefined) return SSE_C_HINT;
   return undefined;
 }
 

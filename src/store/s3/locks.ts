@@ -9,7 +9,7 @@ import {
   GetObjectLockConfigurationCommand,
   GetObjectRetentionCommand,
 } from '@aws-sdk/client-s3';
-import type { Remark } from '../types.ts';
+import type { StoreNote } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 import type { Attempt } from './calls.ts';
@@ -17,10 +17,10 @@ import type { Attempt } from './calls.ts';
 export interface Locks {
   /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
   hidden(key: string, signal: AbortSignal): Promise<string | undefined>;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly StoreNote[];
 }
 
-const RIGHTS = 's3:GetObjectRetention and s3:GetObjectLegalHold';
+const LOCK_PERMISSIONS = 's3:GetObjectRetention and s3:GetObjectLegalHold';
 
 /** Returns the rule for `aws s3api put-bucket-lifecycle-configuration --lifecycle-configuration`. */
 function lifecycleRule(prefix: string): string {
@@ -36,20 +36,20 @@ function lifecycleRule(prefix: string): string {
 }
 
 /** `unknown` means that the service does not support the request or has no such configuration. */
-type Answer<T> = T | 'denied' | 'unknown';
+type QueryResult<T> = T | 'denied' | 'unknown';
 
 export function openLocks(bucket: Bucket): Locks {
   const { Bucket } = bucket;
-  const remarks: Remark[] = [];
-  let looked: Promise<void> | undefined;
+  const remarks: StoreNote[] = [];
+  let probed: Promise<void> | undefined;
   let hasObjectLock = false;
   let headShowsLocks = false;
 
-  function remark(code: string, message: string): void {
+  function addNote(code: string, message: string): void {
     remarks.push({ code, message: `${bucket.location}: ${message}` });
   }
 
-  async function ask<T extends object>(subject: string, attempt: Attempt<T>, signal: AbortSignal): Promise<Answer<T>> {
+  async function query<T extends object>(subject: string, attempt: Attempt<T>, signal: AbortSignal): Promise<QueryResult<T>> {
     const what = `request for ${subject}`;
     try {
       const expects = ['denied', 'missing', 'unsupported', 'permanent', 'no-container', 'transient'] as const;
@@ -64,20 +64,20 @@ export function openLocks(bucket: Bucket): Locks {
     return bucket.call(what, attempt, { signal });
   }
 
-  async function look(signal: AbortSignal): Promise<void> {
-    const lock = await ask('Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
+  async function probeBucket(signal: AbortSignal): Promise<void> {
+    const lock = await query('Object Lock', (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
     hasObjectLock = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
     if (lock === 'denied') {
-      remark(
+      addNote(
         'object-lock-unknown',
-        `etcd-warden has no permission to check whether the bucket has Object Lock, so a deletion may hide locked backups: allow s3:GetBucketObjectLockConfiguration, ${RIGHTS}`,
+        `etcd-warden has no permission to check whether the bucket has Object Lock, so a deletion may hide locked backups: allow s3:GetBucketObjectLockConfiguration, ${LOCK_PERMISSIONS}`,
       );
     }
-    const versions = await ask('versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
+    const versions = await query('versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
     if (typeof versions !== 'object' || versions.Status !== 'Enabled') return;
-    const rules = await ask('lifecycle rules', (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal);
+    const rules = await query('lifecycle rules', (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal);
     if (typeof rules === 'object' && rules.Rules?.some((rule) => rule.NoncurrentVersionExpiration !== undefined) === true) return;
-    remark(
+    addNote(
       'old-versions-stay',
       `the bucket keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${lifecycleRule(bucket.prefix)}`,
     );
@@ -86,16 +86,16 @@ export function openLocks(bucket: Bucket): Locks {
   return {
     remarks,
     async hidden(key, signal) {
-      await (looked ??= look(signal).catch((error: unknown) => {
-        looked = undefined;
+      await (probed ??= probeBucket(signal).catch((error: unknown) => {
+        probed = undefined;
         throw error;
       }));
       if (!hasObjectLock || headShowsLocks) return undefined;
       const input = bucket.object(key);
-      const retention = await ask('retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
-      const hold = await ask('a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
+      const retention = await query('retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
+      const hold = await query('a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
       if (retention === 'denied' || hold === 'denied')
-        return `the bucket has Object Lock, but etcd-warden has no permission to check whether this object is locked: allow ${RIGHTS}`;
+        return `the bucket has Object Lock, but etcd-warden has no permission to check whether this object is locked: allow ${LOCK_PERMISSIONS}`;
       headShowsLocks = true;
       return undefined;
     },

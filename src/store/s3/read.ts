@@ -10,9 +10,9 @@ import { diagnose } from './faults.ts';
 import { gather, type Gathered } from './gather.ts';
 
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
-const FORGIVEN_AFTER = 1 << 20;
+const RESET_FAILURES_AFTER_BYTES = 1 << 20;
 
-interface Reading {
+interface ReadState {
   readonly key: string;
   /** Next byte to read. */
   at: number;
@@ -31,26 +31,26 @@ export interface ReadOptions extends CallOptions {
 export async function* readObject(bucket: Bucket, key: string, options: ReadOptions): AsyncGenerator<Buffer> {
   const { range, maxLength = Infinity } = options;
   const start = range?.offset ?? 0;
-  const reading: Reading = { key, at: start, end: range === undefined ? undefined : start + range.length, etag: undefined };
+  const state: ReadState = { key, at: start, end: range === undefined ? undefined : start + range.length, etag: undefined };
   bucket.object(key); // rejects an invalid key even for an empty range
-  for (let failures = 0, from = start; reading.end === undefined || reading.at < reading.end;) {
+  for (let failures = 0, from = start; state.end === undefined || state.at < state.end;) {
     const attempt = new AbortController();
     const signal = AbortSignal.any([options.signal, attempt.signal]);
     try {
-      const response = await request(bucket, reading, signal);
+      const response = await request(bucket, state, signal);
       // The length is known before the body arrives, without a HEAD for every manifest.
-      const length = (reading.end ?? 0) - start;
+      const length = (state.end ?? 0) - start;
       if (length > maxLength) throw tooLong(bucket.location, key, length, maxLength);
-      yield* body(bucket, reading, response, attempt);
+      yield* body(bucket, state, response, attempt);
     } catch (error) {
       if (options.signal.aborted) throw options.signal.reason;
       if (error instanceof WardenError) throw error;
       const diagnosis = diagnose(attempt.signal.aborted ? attempt.signal.reason : error);
-      if (reading.at - from >= FORGIVEN_AFTER) failures = 0;
-      from = reading.at;
+      if (state.at - from >= RESET_FAILURES_AFTER_BYTES) failures = 0;
+      from = state.at;
       failures++;
       if (diagnosis.fault !== 'transient' || failures > bucket.retries) throw bucket.errorOf(diagnosis, `GET of ${key}`, failures, error);
-      await bucket.pause(failures, diagnosis, options.signal);
+      await bucket.backOff(failures, diagnosis, options.signal);
     } finally {
       attempt.abort(); // closes the connection if the reader stops early
     }
@@ -58,9 +58,9 @@ export async function* readObject(bucket: Bucket, key: string, options: ReadOpti
 }
 
 /** Requests the missing bytes, and checks that the response contains them. */
-async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): Promise<GetObjectCommandOutput> {
+async function request(bucket: Bucket, state: ReadState, signal: AbortSignal): Promise<GetObjectCommandOutput> {
   const { location } = bucket;
-  const { key, at, end, etag } = reading;
+  const { key, at, end, etag } = state;
   const isWhole = at === 0 && end === undefined;
   const input = {
     ...bucket.toUse(key),
@@ -81,11 +81,11 @@ async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): P
     if (diagnosis.fault === 'range') throw tooShort(location, key, at, end ?? at);
     throw new WardenError('verification-failed', `${location}: ${key} was replaced while it was being read`, { cause });
   }
-  reading.etag ??= response.ETag;
+  state.etag ??= response.ETag;
   if (isWhole) {
     if (response.ContentLength === undefined)
       throw new WardenError('store-misbehaves', `${location}: the response to GET of ${key} has no length`);
-    reading.end = response.ContentLength;
+    state.end = response.ContentLength;
     return response;
   }
   const [, first, last] = /^bytes (\d+)-(\d+)\/(?:\d+|\*)$/.exec(response.ContentRange ?? '') ?? [];
@@ -99,17 +99,17 @@ async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): P
   return response;
 }
 
-async function* body(bucket: Bucket, reading: Reading, response: GetObjectCommandOutput, attempt: AbortController): AsyncGenerator<Buffer> {
-  const end = reading.end ?? 0;
-  const next = watchProgress(bucket, attempt, gather(response.Body as Readable, end - reading.at));
+async function* body(bucket: Bucket, state: ReadState, response: GetObjectCommandOutput, attempt: AbortController): AsyncGenerator<Buffer> {
+  const end = state.end ?? 0;
+  const next = watchProgress(bucket, attempt, gather(response.Body as Readable, end - state.at));
   for (let block = await next(); block !== undefined; block = await next()) {
-    if (block.length > end - reading.at)
-      throw new WardenError('store-misbehaves', `${bucket.location}: the response to GET of ${reading.key} is longer than requested`);
-    reading.at += block.length;
+    if (block.length > end - state.at)
+      throw new WardenError('store-misbehaves', `${bucket.location}: the response to GET of ${state.key} is longer than requested`);
+    state.at += block.length;
     yield block;
   }
-  if (reading.at < end)
-    throw Object.assign(new Error(`the response ended ${end - reading.at} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
+  if (state.at < end)
+    throw Object.assign(new Error(`the response ended ${end - state.at} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
 }
 
 /**
@@ -125,19 +125,19 @@ function watchProgress(bucket: Bucket, attempt: AbortController, gathered: Gathe
   return async () => {
     let start = performance.now();
     let timer: NodeJS.Timeout;
-    function judgeAfter(ms: number): void {
+    function scheduleRateCheck(ms: number): void {
       timer = setTimeout(() => {
         if (gathered.received - before < wanted) attempt.abort(timeoutError(requestTimeoutMs));
-        else begin();
+        else startWindow();
       }, ms);
     }
-    function begin(): void {
+    function startWindow(): void {
       start = performance.now();
       waited = 0;
       before = gathered.received;
-      judgeAfter(requestTimeoutMs);
+      scheduleRateCheck(requestTimeoutMs);
     }
-    judgeAfter(Math.max(0, requestTimeoutMs - waited));
+    scheduleRateCheck(Math.max(0, requestTimeoutMs - waited));
     try {
       const block = await gathered.next();
       waited += performance.now() - start;

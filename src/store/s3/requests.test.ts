@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { wholeSpool } from '../../../test/integration/store/growing.ts';
+import { completeSpool } from '../../../test/integration/store/growing.ts';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
@@ -26,7 +26,7 @@ interface Seen {
 
 let seen: Seen[] = [];
 /** Overrides the default response if it returns true. */
-let special: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
+let override: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
 let url: string;
 let scratch: string;
 let done = false;
@@ -37,7 +37,7 @@ const server = createServer((request, response) => {
 function reply(request: IncomingMessage, response: ServerResponse): void {
   const call = callOf(request);
   seen.push({ call, headers: request.headers, url: request.url ?? '' });
-  if (special?.(request, response) === true) return;
+  if (override?.(request, response) === true) return;
   if (call === 'Create') response.end('<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>');
   else if (call === 'Complete') {
     done = true;
@@ -76,7 +76,7 @@ afterAll(() => {
 });
 beforeEach(() => {
   seen = [];
-  special = undefined;
+  override = undefined;
   done = false;
 });
 
@@ -112,7 +112,7 @@ function open(changes: Partial<S3StoreConfig> = {}): Store {
 }
 
 async function everything(store: Store): Promise<void> {
-  await store.upload('k', wholeSpool(join(scratch, randomBytes(8).toString('hex')), body), { signal });
+  await store.upload('k', completeSpool(join(scratch, randomBytes(8).toString('hex')), body), { signal });
   await store.get('k', { signal });
   await store.close();
 }
@@ -139,7 +139,7 @@ describe('an upload on the wire', () => {
 
   test('a new object that is briefly not found counts as stored, and is never deleted', async () => {
     let hidden = 2;
-    special = ({ method }, response) => {
+    override = ({ method }, response) => {
       if (method !== 'HEAD' || !done || hidden === 0) return false;
       hidden -= 1;
       response.writeHead(404).end();
@@ -184,7 +184,7 @@ describe('an upload on the wire', () => {
   });
 
   test('an object with wrong content is detected and deleted', async () => {
-    special = (request, response) => {
+    override = (request, response) => {
       if (callOf(request) !== 'Head' || !done) return false;
       response.writeHead(200, { 'content-length': body.length - 1 }).end();
       return true;
@@ -196,7 +196,7 @@ describe('an upload on the wire', () => {
 
 describe('a service that', () => {
   const refusing = (status: number, code: string, message: string, when: (request: IncomingMessage) => boolean): void => {
-    special = (request, response) => {
+    override = (request, response) => {
       if (!when(request)) return false;
       response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`);
       return true;
@@ -221,7 +221,7 @@ describe('a service that', () => {
     await everything(open());
     const md5 = seen.filter(({ call }) => call === 'UploadPart').map(({ headers }) => headers['content-md5']);
     expect(md5).toEqual(Array.from({ length: 3 }, () => expect.stringMatching(/^[\w+/]{22}==$/)));
-    special = undefined;
+    override = undefined;
     seen = [];
     done = false;
     await everything(open({ checksum: 'none' }));
@@ -229,7 +229,7 @@ describe('a service that', () => {
   });
 
   test('loses all responses to a PUT may have the object, which is detected', async () => {
-    special = (request, response) => {
+    override = (request, response) => {
       if (callOf(request) !== 'PutObject') return false;
       done = true;
       response.destroy();
@@ -241,7 +241,7 @@ describe('a service that', () => {
 
   test('rejects a HEAD is queried for the reason with a LIST', async () => {
     let expired = true;
-    special = (request, response) => {
+    override = (request, response) => {
       if (!expired) return false;
       if (callOf(request) === 'List') {
         expired = false;
@@ -259,7 +259,7 @@ describe('a service that', () => {
     await store.put('manifest', Buffer.from('{}'), { signal }).catch(() => undefined);
     expect(header('x-amz-storage-class')['PutObject']).toBeUndefined();
     const upload = (options: Partial<UploadOptions>): Promise<unknown> =>
-      store.upload('k', wholeSpool(join(scratch, randomBytes(8).toString('hex')), body), { signal, ...options }).catch(() => undefined);
+      store.upload('k', completeSpool(join(scratch, randomBytes(8).toString('hex')), body), { signal, ...options }).catch(() => undefined);
     await upload({ alwaysReadable: true });
     expect(seen.some(({ call }) => call === 'Create')).toBe(true);
     expect(header('x-amz-storage-class')['Create']).toBeUndefined();
@@ -291,7 +291,7 @@ describe('reading with a limit', () => {
 
 describe('the location of the bucket', () => {
   test('a redirect to another region is followed and cached', async () => {
-    special = ({ headers }, response) => {
+    override = ({ headers }, response) => {
       if (headers.authorization?.includes('/eu-west-1/') === true) return false;
       response.writeHead(301, { 'x-amz-bucket-region': 'eu-west-1' });
       response.end('<Error><Code>PermanentRedirect</Code><Message>elsewhere</Message></Error>');
@@ -305,7 +305,7 @@ describe('the location of the bucket', () => {
   });
 
   test('the error for an endless redirect names the region', async () => {
-    special = (_, response) => {
+    override = (_, response) => {
       response.writeHead(301, { 'x-amz-bucket-region': 'eu-west-1' });
       response.end('<Error><Code>PermanentRedirect</Code><Message>elsewhere</Message></Error>');
       return true;
@@ -346,7 +346,7 @@ describe('the location of the bucket', () => {
 describe('a rejected deletion', () => {
   const denying = (status: number, code: string, message: string): void => {
     done = true;
-    special = (request, response) => {
+    override = (request, response) => {
       if (callOf(request) !== 'Delete') return false;
       response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`);
       return true;
@@ -368,14 +368,14 @@ describe('a rejected deletion', () => {
 
   test('without the permissions to see locks, the object is kept', async () => {
     done = true;
-    let rights = false;
-    special = ({ url = '' }, response) => {
+    let hasPermissions = false;
+    override = ({ url = '' }, response) => {
       if (url.includes('?object-lock'))
         response.end('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>');
       else if (/[?&](retention|legal-hold)/.test(url))
         response
-          .writeHead(rights ? 404 : 403)
-          .end(`<Error><Code>${rights ? 'NoSuchObjectLockConfiguration' : 'AccessDenied'}</Code><Message>no</Message></Error>`);
+          .writeHead(hasPermissions ? 404 : 403)
+          .end(`<Error><Code>${hasPermissions ? 'NoSuchObjectLockConfiguration' : 'AccessDenied'}</Code><Message>no</Message></Error>`);
       else return false;
       return true;
     };
@@ -385,7 +385,7 @@ describe('a rejected deletion', () => {
       reason: expect.stringContaining('s3:GetObjectRetention and s3:GetObjectLegalHold'),
     });
     expect(seen.filter(({ call }) => call === 'Delete')).toEqual([]);
-    rights = true;
+    hasPermissions = true;
     expect(await store.delete('k', { signal })).toEqual({ outcome: 'deleted' });
   });
 
@@ -418,7 +418,7 @@ test('an unreadable secret is an error without a retry', async () => {
 
 test('an abort interrupts the backoff between attempts', async () => {
   const stop = new AbortController();
-  special = (_, response) => {
+  override = (_, response) => {
     response.writeHead(503).end('<Error><Code>SlowDown</Code><Message>later</Message></Error>');
     setImmediate(() => stop.abort(new Error('stopped')));
     return true;
@@ -428,18 +428,18 @@ test('an abort interrupts the backoff between attempts', async () => {
 
 test('while a call is being retried, the store reports the fault', async () => {
   const store = open({ retries: 1 });
-  const troubles: unknown[] = [];
-  special = (_, response) => {
-    if (troubles.push(store.trouble?.()) > 1) return false;
+  const reasons: unknown[] = [];
+  override = (_, response) => {
+    if (reasons.push(store.retryReason?.()) > 1) return false;
     response.writeHead(503).end('<Error><Code>SlowDown</Code><Message>later</Message></Error>');
     return true;
   };
   await store.check(0, { signal });
-  expect([...troubles, store.trouble?.()]).toEqual([undefined, 'later', undefined]);
+  expect([...reasons, store.retryReason?.()]).toEqual([undefined, 'later', undefined]);
 });
 
 test('errors contain no secrets', async () => {
-  special = (_, response) => {
+  override = (_, response) => {
     response.writeHead(403).end('<Error><Code>SignatureDoesNotMatch</Code><Message>no</Message></Error>');
     return true;
   };

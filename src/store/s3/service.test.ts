@@ -15,7 +15,7 @@ const config = (changes: Partial<S3StoreConfig> = {}): S3StoreConfig =>
     ...changes,
   }) as S3StoreConfig;
 
-function refusal(code: string, message = '', status = 400): Diagnosis {
+function rejection(code: string, message = '', status = 400): Diagnosis {
   return diagnose(Object.assign(new Error(message), { name: code, $metadata: { httpStatusCode: status } }));
 }
 
@@ -34,19 +34,19 @@ describe('the features of a service', () => {
   test('each rejection reveals one missing feature', () => {
     const service = serviceOf(config(), 'https://s3.example.org');
     const put = { conditional: true, checksum: true, body: true };
-    expect(service.learn(refusal('AccessDenied', 'no', 403), put)).toBe(false);
+    expect(service.learn(rejection('AccessDenied', 'no', 403), put)).toBe(false);
     for (const left of [
       { conditional: false, checksum: 'crc32' },
       { conditional: false, checksum: 'md5' },
     ]) {
-      expect(service.learn(refusal('NotImplemented', '', 501), put)).toBe(true);
+      expect(service.learn(rejection('NotImplemented', '', 501), put)).toBe(true);
       expect(service).toMatchObject(left);
     }
-    expect(service.learn(refusal('NotImplemented', '', 501), put)).toBe(false);
-    expect(service.learn(refusal('InvalidDigest', 'UNSIGNED-PAYLOAD PUT is not allowed'), put)).toBe(true);
-    expect(service.learn(refusal('PathStyleDomainForbidden', '', 403), {})).toBe(true);
+    expect(service.learn(rejection('NotImplemented', '', 501), put)).toBe(false);
+    expect(service.learn(rejection('InvalidDigest', 'UNSIGNED-PAYLOAD PUT is not allowed'), put)).toBe(true);
+    expect(service.learn(rejection('PathStyleDomainForbidden', '', 403), {})).toBe(true);
     expect(service).toMatchObject({ unsigned: false, pathStyle: false });
-    expect(service.learn(refusal('PathStyleDomainForbidden', '', 403), {})).toBe(false);
+    expect(service.learn(rejection('PathStyleDomainForbidden', '', 403), {})).toBe(false);
   });
 });
 
@@ -55,58 +55,58 @@ describe('hints', () => {
     [
       'TLS to a plain port',
       { endpoint: 'https://10.0.0.9:9000' },
-      refusal('ERR_SSL_WRONG_VERSION_NUMBER'),
+      rejection('ERR_SSL_WRONG_VERSION_NUMBER'),
       /endpoint to http:\/\/10\.0\.0\.9:9000/,
     ],
     [
       'plain HTTP to a TLS port',
       { endpoint: 'http://10.0.0.9:9000' },
-      refusal('BadRequest', 'Client sent an HTTP request to an HTTPS server.'),
+      rejection('BadRequest', 'Client sent an HTTP request to an HTTPS server.'),
       /endpoint to https:\/\/10\.0\.0\.9:9000/,
     ],
     [
       'the bucket in the endpoint path',
       { endpoint: 'https://s3.example.org/etcd' },
-      refusal('NoSuchBucket', '', 404),
+      rejection('NoSuchBucket', '', 404),
       /alone: https:\/\/s3\.example\.org$/,
     ],
     [
       'the bucket in the host name',
       { endpoint: 'https://etcd.s3.example.org' },
-      refusal('NoSuchKey', '', 404),
+      rejection('NoSuchKey', '', 404),
       /alone: https:\/\/s3\.example\.org$/,
     ],
     [
       'a bucket in the path',
       { endpoint: 'https://10.0.0.9:9000' },
-      refusal('SecondLevelDomainForbidden', 'Please use virtual hosted style to access.', 403),
+      rejection('SecondLevelDomainForbidden', 'Please use virtual hosted style to access.', 403),
       /not possible with an IP address: set `endpoint` to the DNS name of the service, and `pathStyle: false`/,
     ],
     [
       'a bucket in the path, behind a custom domain',
       { endpoint: 'https://oss.example.org' },
-      refusal('AccessDenied', 'must be addressed using OSS third level domain', 403),
+      rejection('AccessDenied', 'must be addressed using OSS third level domain', 403),
       /--s3-path-style false\), so that requests go to etcd\.oss\.example\.org/,
     ],
     [
       'a bucket host name that does not exist',
       {},
-      refusal('ENOTFOUND', 'getaddrinfo ENOTFOUND etcd.s3.example.org'),
+      rejection('ENOTFOUND', 'getaddrinfo ENOTFOUND etcd.s3.example.org'),
       /rejects path-style requests, so requests go to etcd\.s3\.example\.org/,
     ],
     [
       'a bucket host name that the user chose',
       { pathStyle: false },
-      refusal('ERR_TLS_CERT_ALTNAME_INVALID', 'Host: etcd.s3.example.org. is not in the cert'),
+      rejection('ERR_TLS_CERT_ALTNAME_INVALID', 'Host: etcd.s3.example.org. is not in the cert'),
       /set `pathStyle: true`/,
     ],
-    ['a KMS key without permission', { encryption: 'sse-kms' }, refusal('AccessDenied', '', 403), /kms:GenerateDataKey and kms:Decrypt/],
-    ['SSE-C on AWS', { encryption: 'sse-c', endpoint: undefined }, refusal('AccessDenied', '', 403), /April 2026/],
-  ])('%s: the hint names what to change', (_, changes, diagnosis, told) => {
-    expect(hintFor(config(changes), diagnosis)).toMatch(told);
+    ['a KMS key without permission', { encryption: 'sse-kms' }, rejection('AccessDenied', '', 403), /kms:GenerateDataKey and kms:Decrypt/],
+    ['SSE-C on AWS', { encryption: 'sse-c', endpoint: undefined }, rejection('AccessDenied', '', 403), /April 2026/],
+  ])('%s: the hint names what to change', (_, changes, diagnosis, expected) => {
+    expect(hintFor(config(changes), diagnosis)).toMatch(expected);
   });
 
   test('there is no hint if no setting explains the error', () => {
-    expect(hintFor(config(), refusal('AccessDenied', '', 403))).toBeUndefined();
+    expect(hintFor(config(), rejection('AccessDenied', '', 403))).toBeUndefined();
   });
 });

@@ -15,7 +15,7 @@ export interface Service {
   /** The bucket is in the path instead of the host name. */
   readonly pathStyle: boolean;
   /** @returns true if the rejection reveals a missing feature, so that the same call may succeed without it */
-  learn(refusal: Diagnosis, used: Features): boolean;
+  learn(rejection: Diagnosis, used: Features): boolean;
 }
 
 /** Features that a request used. */
@@ -54,8 +54,8 @@ export function serviceOf({ checksum, pathStyle }: S3StoreConfig, endpoint: stri
     unsigned: true,
     pathStyle,
     ...known,
-    learn(refusal, used) {
-      const missing = missingFeature(service, refusal, used);
+    learn(rejection, used) {
+      const missing = missingFeature(service, rejection, used);
       Object.assign(service, missing);
       return missing !== undefined;
     },

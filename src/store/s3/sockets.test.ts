@@ -8,9 +8,9 @@ import { PlainAgent } from './sockets.ts';
 const body = Buffer.alloc(8 << 20);
 for (let at = 0; at < body.length; at += 4) body.writeUInt32LE(Math.imul(at, 2_654_435_761) >>> 0, at);
 
-let answer: (request: IncomingMessage, response: ServerResponse) => void;
+let respond: (request: IncomingMessage, response: ServerResponse) => void;
 let connections = 0;
-const server = createServer((request, response) => answer(request, response)).on('connection', () => connections++);
+const server = createServer((request, response) => respond(request, response)).on('connection', () => connections++);
 
 beforeAll(async () => {
   server.listen(0, '127.0.0.1');
@@ -21,7 +21,7 @@ afterAll(() => {
   server.close();
 });
 
-async function ask(agent: PlainAgent): Promise<IncomingMessage> {
+async function sendRequest(agent: PlainAgent): Promise<IncomingMessage> {
   const { port } = server.address() as AddressInfo;
   const [response] = (await once(get({ host: '127.0.0.1', port, agent }), 'response')) as [IncomingMessage];
   return response;
@@ -35,9 +35,9 @@ async function blocksOf(response: IncomingMessage): Promise<Buffer[]> {
 
 describe('a connection with one buffer', () => {
   test('returns large blocks, which do not change later', async () => {
-    answer = (_, response) => response.end(body);
+    respond = (_, response) => response.end(body);
     const agent = new PlainAgent();
-    const whole = await blocksOf(await ask(agent));
+    const whole = await blocksOf(await sendRequest(agent));
     expect(Buffer.concat(whole).equals(body)).toBe(true);
     // Without this agent, Node reads at most 64 KiB at a time.
     expect(Math.max(...whole.map(({ length }) => length))).toBeGreaterThan(64 << 10);
@@ -48,18 +48,18 @@ describe('a connection with one buffer', () => {
     connections = 0;
     const agent = new PlainAgent({ keepAlive: true });
     for (const text of ['one', 'two', 'three']) {
-      answer = (_, response) => response.end(text);
-      expect(Buffer.concat(await blocksOf(await ask(agent))).toString()).toBe(text);
+      respond = (_, response) => response.end(text);
+      expect(Buffer.concat(await blocksOf(await sendRequest(agent))).toString()).toBe(text);
     }
     expect(connections).toBe(1);
     agent.destroy();
   });
 
   test('frees its buffer when it is closed', async () => {
-    answer = (_, response) => response.end('one');
+    respond = (_, response) => response.end('one');
     const agent = new PlainAgent();
     const allocate = vi.spyOn(Buffer, 'allocUnsafeSlow');
-    const response = await ask(agent);
+    const response = await sendRequest(agent);
     const buffer = allocate.mock.results.map(({ value }) => value as Buffer).find(({ length }) => length === 1 << 20)!;
     expect(buffer.length).toBe(1 << 20);
     allocate.mockRestore();
@@ -70,12 +70,12 @@ describe('a connection with one buffer', () => {
 
   test('applies backpressure to the sender while nothing is read', async () => {
     let waiting = false;
-    answer = (_, response) => {
+    respond = (_, response) => {
       waiting = !response.write(body);
       response.end();
     };
     const agent = new PlainAgent();
-    const response = await ask(agent);
+    const response = await sendRequest(agent);
     await once(response, 'readable');
     expect(waiting).toBe(true);
     expect(response.readableLength).toBeLessThanOrEqual(2 << 20);
@@ -84,12 +84,12 @@ describe('a connection with one buffer', () => {
   });
 
   test('reports a broken connection', async () => {
-    answer = (_, response) => {
+    respond = (_, response) => {
       response.setHeader('content-length', body.length);
       response.write(body.subarray(0, 1 << 20), () => response.destroy());
     };
     const agent = new PlainAgent();
-    await expect(ask(agent).then(blocksOf)).rejects.toMatchObject({ code: 'ECONNRESET' });
+    await expect(sendRequest(agent).then(blocksOf)).rejects.toMatchObject({ code: 'ECONNRESET' });
     agent.destroy();
   });
 });

@@ -24,7 +24,7 @@ export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Log
     name: config.name,
     kind: 's3',
     location: bucket.location,
-    spoolFolder: undefined,
+    spoolDirectory: undefined,
     remarks: locks.remarks,
     check: (_neededBytes, { signal }) => bucket.probe(signal),
     put: (key, body, options) => putObject(bucket, key, body, false, options),
@@ -42,7 +42,7 @@ export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Log
     list: (prefix, options) => listObjects(bucket, prefix, options),
     delete: (key, options) => deleteObject(bucket, locks, key, options),
     sweep: (options) => sweepUploads(bucket, options),
-    trouble: () => bucket.trouble(),
+    retryReason: () => bucket.trouble(),
     close: async () => bucket.close(),
   };
 }

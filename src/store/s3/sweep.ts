@@ -11,10 +11,10 @@ import { CallFault } from '../calls.ts';
  * @param except the ID of an upload that continues
  */
 export async function abandonUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
-  const signal = AbortSignal.timeout(bucket.tuning.abandonMs);
+  const signal = AbortSignal.timeout(bucket.tuning.cleanupTimeoutMs);
   try {
     const { Key } = bucket.object(key);
-    for (const upload of await allUploads(bucket, Key, signal))
+    for (const upload of await listUploads(bucket, Key, signal))
       if (upload.key === Key && upload.id !== except) await abort(bucket, upload, signal);
   } catch {}
 }
@@ -22,7 +22,7 @@ export async function abandonUploads(bucket: Bucket, key: string, except: string
 /** Aborts old uploads of our objects. */
 export async function sweepUploads(bucket: Bucket, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
   const removed: { what: 'multipart-upload'; name: string }[] = [];
-  for (const upload of await allUploads(bucket, bucket.prefix, signal)) {
+  for (const upload of await listUploads(bucket, bucket.prefix, signal)) {
     const name = upload.key.slice(bucket.prefix.length);
     if (!upload.key.startsWith(bucket.prefix) || parseKey(name) === undefined) continue;
     if (upload.startedMs === undefined || now.getTime() - upload.startedMs <= olderThanMs) continue;
@@ -57,7 +57,7 @@ async function abort(bucket: Bucket, { key, id }: UnfinishedUpload, signal: Abor
 const MAX_PAGES = 100;
 
 /** Lists all uploads first, because an abort could shift the following pages. */
-async function allUploads(bucket: Bucket, prefix: string, signal: AbortSignal): Promise<UnfinishedUpload[]> {
+async function listUploads(bucket: Bucket, prefix: string, signal: AbortSignal): Promise<UnfinishedUpload[]> {
   const uploads: UnfinishedUpload[] = [];
   let marker: { KeyMarker?: string; UploadIdMarker?: string } = {};
   for (let pages = 1; ; pages++) {

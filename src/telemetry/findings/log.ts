@@ -1,6 +1,6 @@
 import type { FindingText } from './types.ts';
 
-const REPLACE = 'Replace the member: docs/replace.md. The replacement gets its data from the other members.';
+const REPLACE_REMEDY = 'Replace the member: docs/replace.md. The replacement gets its data from the other members.';
 
 /** The findings that `doctor --log` detects in an etcd log. */
 export const LOG_FINDINGS = {
@@ -8,37 +8,37 @@ export const LOG_FINDINGS = {
     verdict: 'bad',
     title: "a member's WAL is damaged",
     why: 'etcd can only repair a WAL that is truncated at the end. With any other damage, etcd does not start.',
-    act: REPLACE,
+    act: REPLACE_REMEDY,
   },
   'entries-lost': {
     verdict: 'bad',
     title: 'a member has lost raft entries that it had acknowledged',
     why: 'The other members rely on these entries, so etcd exits on this member. The cause is stale data, a truncated WAL or an emptied data directory.',
-    act: `${REPLACE} Never copy an old data directory back to a member.`,
+    act: `${REPLACE_REMEDY} Never copy an old data directory back to a member.`,
   },
   'snapshot-missing': {
     verdict: 'bad',
     title: "a member's database is missing or too old",
     why: 'The WAL continues from a snapshot whose file (snap.db) is missing, so etcd cannot rebuild its data and does not start.',
-    act: REPLACE,
+    act: REPLACE_REMEDY,
   },
   'database-damaged': {
     verdict: 'bad',
     title: "a member's database is damaged",
     why: 'etcd does not start without a readable database.',
-    act: REPLACE,
+    act: REPLACE_REMEDY,
   },
   'data-missing': {
     verdict: 'bad',
     title: 'a member has lost its data directory',
     why: 'The cluster knows this member, but its data directory is empty. etcd refuses to start it as a new member, because it has voted before.',
-    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, ${REPLACE.replace('R', 'r')}`,
+    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, ${REPLACE_REMEDY.replace('R', 'r')}`,
   },
   'other-cluster': {
     verdict: 'bad',
     title: 'members of two different clusters are contacting each other',
     why: 'A member was started as a new cluster, or its data is from a different cluster. The member adds no fault tolerance to this cluster.',
-    act: REPLACE,
+    act: REPLACE_REMEDY,
   },
   'leader-missing': {
     verdict: 'bad',

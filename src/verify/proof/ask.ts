@@ -4,75 +4,84 @@
  */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
-import { askHash, hashLimitMs } from '../../etcd/member-hash.ts';
+import { fetchMemberHash, hashTimeoutMs } from '../../etcd/member-hash.ts';
 import type { ClusterAccess, MemberHash } from '../../etcd/types.ts';
 import type { ProofPlan, Prover } from './policy.ts';
 
-export interface Answer {
+export interface HashResponse {
   readonly prover: Prover;
   readonly hash: MemberHash;
 }
 
-export interface AskFailure {
+export interface HashFailure {
   readonly prover: Prover;
   /** `lagging`, or the code of the error. */
   readonly code: string;
   readonly message: string;
 }
 
-export interface AskOptions {
+export interface HashRequestOptions {
   readonly access: ClusterAccess;
   /** The timeout for one response, in ms. */
   readonly timeoutMs: number;
   readonly context: Pick<JobContext, 'signal' | 'logger' | 'progress'>;
 }
 
-export interface Asked {
-  readonly answers: readonly Answer[];
-  readonly failures: readonly AskFailure[];
+export interface HashResults {
+  readonly responses: readonly HashResponse[];
+  readonly failures: readonly HashFailure[];
   /** Query no further member: one may still be hashing, or all would reject the request for the same reason. */
-  readonly ended: boolean;
+  readonly stopped: boolean;
 }
 
-export const NOT_ASKED: Asked = { answers: [], failures: [], ended: false };
+export const NO_HASH_RESULTS: HashResults = { responses: [], failures: [], stopped: false };
 
 /** Every member would reject the request with these errors. */
-const SAME_EVERYWHERE: ReadonlySet<string> = new Set(['revision-compacted', 'permission-denied', 'login-failed', 'login-needs-quorum']);
+const CLUSTER_WIDE_ERROR_CODES: ReadonlySet<string> = new Set([
+  'revision-compacted',
+  'permission-denied',
+  'login-failed',
+  'login-needs-quorum',
+]);
 
 /**
  * Queries members in plan order until one has responded. Members that are due are queried regardless.
  * @throws only when the signal aborts
  */
-export async function askByPlan(plan: Extract<ProofPlan, { kind: 'ask' }>, revision: bigint, options: AskOptions): Promise<Asked> {
-  let asked = NOT_ASKED;
+export async function requestHashesByPlan(
+  plan: Extract<ProofPlan, { kind: 'ask' }>,
+  revision: bigint,
+  options: HashRequestOptions,
+): Promise<HashResults> {
+  let results = NO_HASH_RESULTS;
   for (const prover of plan.order) {
-    if (asked.ended) break;
-    if (asked.answers.length > 0 && !plan.due.has(prover.label)) continue;
-    asked = joined(asked, await askOne(prover, revision, options));
+    if (results.stopped) break;
+    if (results.responses.length > 0 && !plan.due.has(prover.label)) continue;
+    results = mergeResults(results, await requestMemberHash(prover, revision, options));
   }
-  return asked;
+  return results;
 }
 
-export async function askOne(prover: Prover, revision: bigint, options: AskOptions): Promise<Asked> {
+export async function requestMemberHash(prover: Prover, revision: bigint, options: HashRequestOptions): Promise<HashResults> {
   const { signal, logger } = options.context;
   const { label, predictedMs, status } = prover;
-  const timeoutMs = Math.min(options.timeoutMs, hashLimitMs(predictedMs));
+  const timeoutMs = Math.min(options.timeoutMs, hashTimeoutMs(predictedMs));
   try {
-    const hash = await askHash(options.access, status, { label, revision, predictedMs, timeoutMs, step: 'prove' }, options.context);
+    const hash = await fetchMemberHash(options.access, status, { label, revision, predictedMs, timeoutMs, step: 'prove' }, options.context);
     logger.info(
       { member: label, role: status.role, revision: String(revision), tookMs: Math.round(hash.tookMs), predictedMs },
       'a member computed its hash',
     );
-    return { ...NOT_ASKED, answers: [{ prover, hash }] };
+    return { ...NO_HASH_RESULTS, responses: [{ prover, hash }] };
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = errorDetails(error);
     logger.warn({ member: label, code, err: asError(error) }, 'failed to get the hash of a member');
     const failure = { prover, code: code === 'revision-future' ? 'lagging' : code, message };
-    return { answers: [], failures: [failure], ended: code === 'timeout' || SAME_EVERYWHERE.has(code) };
+    return { responses: [], failures: [failure], stopped: code === 'timeout' || CLUSTER_WIDE_ERROR_CODES.has(code) };
   }
 }
 
-export function joined(a: Asked, b: Asked): Asked {
-  return { answers: [...a.answers, ...b.answers], failures: [...a.failures, ...b.failures], ended: a.ended || b.ended };
+export function mergeResults(a: HashResults, b: HashResults): HashResults {
+  return { responses: [...a.responses, ...b.responses], failures: [...a.failures, ...b.failures], stopped: a.stopped || b.stopped };
 }

@@ -3,16 +3,16 @@
  * follower responded, or a member was lagging. This works until the cluster compacts the backup's revision. The proof
  * is stored as a check next to the backup.
  */
-import { identityFor } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/identity.ts';
 import { createScratch } from '../../archive/scratch.ts';
-import { isWhole } from '../../catalog/copies.ts';
+import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { memberLabel } from '../../catalog/most-voters.ts';
 import { writeCheck } from '../../catalog/facts.ts';
 import { currentGeneration } from '../../catalog/generations.ts';
-import { loadCatalog, PATIENCE_MS } from '../../catalog/load.ts';
+import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { factContext } from '../../catalog/signing.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
-import { scratchFolder } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-folder.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
@@ -20,24 +20,24 @@ import { accessOf } from '../../etcd/access.ts';
 import { withClusterLock } from '../../etcd/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination.ts';
 import { hex } from '../../etcd/ids.ts';
-import { lookAtCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/look.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { statusesOf } from '../../etcd/view.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Store } from '../../store/types.ts';
-import { examineCopy } from '../reread.ts';
-import { askByPlan, type AskOptions } from './ask.ts';
-import { provable } from './history.ts';
+import { scanCopy } from '../reread.ts';
+import { requestHashesByPlan, type HashRequestOptions } from './ask.ts';
+import { provableBackups } from './history.ts';
 import { subjectOf } from './local.ts';
-import { planNow } from './plan-now.ts';
-import { judge, type Verdict } from './verdict.ts';
+import { prepareProofPlan } from './plan-now.ts';
+import { evaluateProof, type Verdict } from './verdict.ts';
 
 export interface ProveResult {
   readonly cluster: string;
-  readonly lines: readonly Line[];
+  readonly lines: readonly ProveLine[];
 }
 
-interface Line {
+interface ProveLine {
   readonly id: string;
   readonly outcome: 'proved' | 'suspect' | 'waiting';
   /** Why there is no proof yet. With `revision-compacted`, there will never be one. */
@@ -60,26 +60,26 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
     const options = { work: 'proof', purpose: `proof of ${name}`, keyPrefix, logger } as const;
     return await withClusterLock(coordination, options, context.signal, async (lock) => {
       const signal = AbortSignal.any([context.signal, lock.signal]);
-      const view = await lookAtCluster(access, { signal, logger });
+      const view = await probeCluster(access, { signal, logger });
       lock.requireCluster(view.clusterId);
-      const catalog = await loadCatalog(stores, name, { ...context, signal }, { patienceMs: PATIENCE_MS });
-      const run: Run = {
+      const catalog = await loadCatalog(stores, name, { ...context, signal }, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+      const run: ProveRun = {
         stores,
         cluster,
         access,
         catalog,
         view,
         lineage: currentGeneration(catalog.generations)?.lineage,
-        identities: await identityFor(cluster),
+        identities: await loadIdentities(cluster),
         context: { ...context, signal },
-        judging: {
+        hashOptions: {
           access,
           timeoutMs: proof.timeoutMs,
           context: { ...context, signal },
         },
       };
-      const lines: Line[] = [];
-      for (const backup of provable(catalog, run.lineage)) lines.push(await proveBackup(backup, run));
+      const lines: ProveLine[] = [];
+      for (const backup of provableBackups(catalog, run.lineage)) lines.push(await proveBackup(backup, run));
       return { cluster: name, lines };
     });
   } finally {
@@ -87,7 +87,7 @@ export async function proveCluster(stores: readonly Store[], cluster: ClusterCon
   }
 }
 
-interface Run {
+interface ProveRun {
   readonly stores: readonly Store[];
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
@@ -96,40 +96,40 @@ interface Run {
   readonly lineage: string | undefined;
   readonly identities: readonly string[] | undefined;
   readonly context: JobContext;
-  readonly judging: AskOptions;
+  readonly hashOptions: HashRequestOptions;
 }
 
-async function proveBackup(backup: Backup, run: Run): Promise<Line> {
+async function proveBackup(backup: Backup, run: ProveRun): Promise<ProveLine> {
   const { id, manifest } = backup;
-  const { view, identities, context, judging } = run;
-  const waits = (code: string, reason: string): Line => ({ id, outcome: 'waiting', code, reason });
+  const { view, identities, context, hashOptions } = run;
+  const waiting = (code: string, reason: string): ProveLine => ({ id, outcome: 'waiting', code, reason });
   const isEncrypted = manifest.stored.encryption === 'age';
   if (manifest.clusterId !== hex(view.clusterId))
-    return waits('refused', 'the backup belongs to a different cluster than the one that responds');
-  if (isEncrypted && identities === undefined) return waits('key-missing', 'the backup is encrypted, and no identity is configured');
-  const store = run.stores.find(({ name }) => isWhole(backup, name));
-  if (store === undefined) return waits('object-missing', 'no reachable store has the backup');
-  const plan = await planNow({ ...run, keys: manifest.keyCount ?? 0, source: manifest.member?.name });
-  if (plan.kind === 'refused') return waits(plan.code, plan.reason);
-  const asked = await askByPlan(plan, BigInt(manifest.revision), judging);
-  const failure = asked.failures[0];
-  if (asked.answers.length === 0) return waits(failure?.code ?? 'unreachable', failure?.message ?? 'no member responds');
+    return waiting('refused', 'the backup belongs to a different cluster than the one that responds');
+  if (isEncrypted && identities === undefined) return waiting('key-missing', 'the backup is encrypted, and no identity is configured');
+  const store = run.stores.find(({ name }) => hasCompleteCopy(backup, name));
+  if (store === undefined) return waiting('object-missing', 'no reachable store has the backup');
+  const plan = await prepareProofPlan({ ...run, keys: manifest.keyCount ?? 0, source: manifest.member?.name });
+  if (plan.kind === 'refused') return waiting(plan.code, plan.reason);
+  const results = await requestHashesByPlan(plan, BigInt(manifest.revision), hashOptions);
+  const failure = results.failures[0];
+  if (results.responses.length === 0) return waiting(failure?.code ?? 'unreachable', failure?.message ?? 'no member responds');
   try {
-    const scratch = createScratch(scratchFolder(context.config), { encrypted: isEncrypted });
+    const scratch = createScratch(scratchDirectory(context.config), { encrypted: isEncrypted });
     const isBalanced = statusesOf(view).some(({ balanced }) => balanced === true);
     const source = isBalanced ? undefined : manifest.member && memberLabel(manifest.member);
-    const verdict = await examineCopy(backup, store, identities, context, (examined, file) => {
-      const { revision } = examined.head;
+    const verdict = await scanCopy(backup, store, identities, context, (scanResult, file) => {
+      const { revision } = scanResult.head;
       if (String(revision) !== manifest.revision)
         throw new WardenError('verification-failed', `${id} has revision ${revision}, but its manifest records ${manifest.revision}`);
-      return judge(subjectOf(examined, file, scratch, view, source), plan, asked, judging);
+      return evaluateProof(subjectOf(scanResult, file, scratch, view, source), plan, results, hashOptions);
     });
     return await recordVerdict(id, store, verdict, run);
   } catch (error) {
     context.signal.throwIfAborted();
     const { code, message } = errorDetails(error);
     context.logger.error({ id, store: store.name, err: asError(error) }, 'failed to compare the backup with the cluster');
-    return waits(code, message);
+    return waiting(code, message);
   }
 }
 
@@ -137,8 +137,8 @@ async function recordVerdict(
   id: string,
   store: Store,
   { proof, unproved, suspect, disagreement }: Verdict,
-  { stores, cluster, context }: Run,
-): Promise<Line> {
+  { stores, cluster, context }: ProveRun,
+): Promise<ProveLine> {
   const facts = factContext(context, cluster.name);
   if (proof !== undefined) {
     await writeCheck([store], cluster.name, { kind: 'verify', id, store: store.name, level: 'proved', outcome: 'ok', proof }, facts);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Backup } from '../../catalog/types.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../../test/support/manifests.ts';
-import { expectedKeys, proofHistory, provable } from './history.ts';
+import { expectedKeys, proofHistory, provableBackups } from './history.ts';
 
 const proof: Proof = { revision: '41', compactRevision: '12', hash: 7, members: ['m2'], tookMs: 40, bytes: 1_000 };
 const disagreement = { members: ['m3'], reason: 'm3 has different data than m2' };
@@ -10,7 +10,7 @@ const disagreement = { members: ['m3'], reason: 'm3 has different data than m2' 
 /** The hour sets the time of the backup and is part of its ID. */
 function backup(hour: number, fields: Partial<Manifest> = {}, later: Partial<Backup> = {}): Backup {
   const manifest = sampleManifest({ time: `2026-11-22T${String(hour).padStart(2, '0')}:00:00.000Z`, ...fields });
-  const copy = { store: 'local', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true } as const;
+  const copy = { store: 'local', manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified: true } as const;
   return {
     id: `at-${hour}`,
     cluster: 'prod',
@@ -48,25 +48,25 @@ describe('the proof history', () => {
   });
 
   test('estimates the keys from the newest backup and later records, without those in free pages', () => {
-    const asked: bigint[] = [];
-    const keys = { since: (revision: bigint) => (asked.push(revision), 1_000), bytes: 4_000 };
+    const queried: bigint[] = [];
+    const keys = { since: (revision: bigint) => (queried.push(revision), 1_000), bytes: 4_000 };
     const backups = [backup(1, { keyCount: 30, revision: '900' }), backup(2, { revision: '950', keyCount: undefined } as never)];
     expect(expectedKeys({ backups }, LINEAGE_ONE, keys, 1_000)).toBe(280);
     expect(expectedKeys({ backups }, LINEAGE_TWO, keys, 4_000)).toBe(1_000);
-    expect(asked).toEqual([900n, 0n]);
+    expect(queried).toEqual([900n, 0n]);
   });
 
   test('keeps a disagreement until the next comparison', () => {
-    const told = backup(1, { proof, disagreement });
-    expect(proofHistory({ backups: [told] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
-    expect(proofHistory({ backups: [told, backup(2)] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
-    expect(proofHistory({ backups: [told, backup(2), backup(3, { proof })] }, LINEAGE_ONE).disagreement).toBeUndefined();
+    const withDisagreement = backup(1, { proof, disagreement });
+    expect(proofHistory({ backups: [withDisagreement] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
+    expect(proofHistory({ backups: [withDisagreement, backup(2)] }, LINEAGE_ONE).disagreement).toEqual(disagreement);
+    expect(proofHistory({ backups: [withDisagreement, backup(2), backup(3, { proof })] }, LINEAGE_ONE).disagreement).toBeUndefined();
   });
 });
 
 describe('backups that can still be proved', () => {
   const unproved = (code: string) => ({ unproved: { code, reason: 'why' } });
-  const ids = (...backups: Backup[]): string[] => provable({ backups }, LINEAGE_ONE).map(({ id }) => id);
+  const ids = (...backups: Backup[]): string[] => provableBackups({ backups }, LINEAGE_ONE).map(({ id }) => id);
 
   test('are the newest ones without a proof for a temporary reason, newest first', () => {
     expect(ids(backup(1, unproved('lagging')), backup(2, { proof }), backup(3, unproved('stall-too-long')))).toEqual(['at-3', 'at-1']);
@@ -86,7 +86,7 @@ describe('backups that can still be proved', () => {
   });
 
   test('exclude backups of a different lineage, suspect, proved or missing backups, and backups that predate proofs', () => {
-    const copy = { store: 'local', manifest: 'present', data: 'missing', check: undefined, soundMs: {}, verified: false } as const;
+    const copy = { store: 'local', manifest: 'present', data: 'missing', check: undefined, intactMs: {}, verified: false } as const;
     expect(
       ids(
         backup(1, { ...unproved('timeout'), lineage: LINEAGE_TWO }),

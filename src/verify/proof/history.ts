@@ -2,7 +2,7 @@
  * Derives the proof history from the stored backups: which members were queried, how long they took, which members
  * disagree, and which backups have no proof yet.
  */
-import { isWhole } from '../../catalog/copies.ts';
+import { hasCompleteCopy } from '../../catalog/copies.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { errorDetails } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -36,7 +36,7 @@ function pastProof({ timeMs, manifest, proof }: Backup): PastProof[] {
 }
 
 /** What is known about the keys of a snapshot before they are counted. */
-export interface Keys {
+export interface KeyEstimate {
   /** An upper bound on the number of keys written since a revision. Records in free pages count too. */
   since(revision: bigint): number;
   readonly bytes: number;
@@ -46,29 +46,29 @@ export interface Keys {
  * Estimates the number of keys: the count of the newest backup that has one, plus the keys written since.
  * @param inUse the size of the file without free pages
  */
-export function expectedKeys({ backups }: Pick<Catalog, 'backups'>, lineage: string | undefined, keys: Keys, inUse: number): number {
+export function expectedKeys({ backups }: Pick<Catalog, 'backups'>, lineage: string | undefined, keys: KeyEstimate, inUse: number): number {
   const last = backups.findLast(({ manifest }) => manifest.lineage === lineage && manifest.keyCount !== undefined)?.manifest;
   const since = keys.since(last === undefined ? 0n : BigInt(last.revision));
   return (last?.keyCount ?? 0) + Math.round(since * Math.min(1, inUse / Math.max(1, keys.bytes)));
 }
 
 /** A backup that is unproved for one of these reasons can never be proved. */
-const FINAL: ReadonlySet<string> = new Set(['disabled', 'damaged', 'differs', 'imported', 'revision-compacted']);
+const PERMANENT_UNPROVED_CODES: ReadonlySet<string> = new Set(['disabled', 'damaged', 'differs', 'imported', 'revision-compacted']);
 /** The revisions of older backups are probably compacted. */
-const NEWEST = 3;
+const MAX_PROVABLE_BACKUPS = 3;
 
 /** Backups of this lineage that members may still confirm, newest first. */
-export function provable(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): Backup[] {
+export function provableBackups(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): Backup[] {
   return catalog.backups
     .filter((backup) => {
       const { manifest, proof, suspect, copies } = backup;
       const { unproved } = manifest;
-      const isOpen = proof === undefined && suspect === undefined && unproved !== undefined && !FINAL.has(unproved.code);
+      const isOpen = proof === undefined && suspect === undefined && unproved !== undefined && !PERMANENT_UNPROVED_CODES.has(unproved.code);
       // Ignore the recorded code, because this version may know the schema.
       const isKnown = unprovableSchema(manifest) === undefined;
-      return manifest.lineage === lineage && isOpen && isKnown && copies.some(({ store }) => isWhole(backup, store));
+      return manifest.lineage === lineage && isOpen && isKnown && copies.some(({ store }) => hasCompleteCopy(backup, store));
     })
-    .slice(-NEWEST)
+    .slice(-MAX_PROVABLE_BACKUPS)
     .reverse();
 }
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { boltFile } from '../../../test/support/bolt-file.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
-import type { Examined } from '../../mvcc/examination/types.ts';
+import type { IntegrityScanResult } from '../../mvcc/examination/types.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
-import { recordsOf } from '../../mvcc/records.ts';
+import { openRecords } from '../../mvcc/records.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
-import { examinedHash } from './local.ts';
+import { localHashOf } from './local.ts';
 
 const signal = new AbortController().signal;
 const noScratch: Scratch = { create: () => Promise.reject(new Error('the test data needs no scratch file')) };
@@ -25,11 +25,11 @@ function fileWith(...revisions: readonly number[]): RandomAccess {
 
 test('a hash is computed once for each compact revision, and the second computation uses the records', async () => {
   let computed = 0;
-  const examined = { hashKv: async () => ++computed } as unknown as Examined;
+  const examined = { hashKv: async () => ++computed } as unknown as IntegrityScanResult;
   const file = fileWith(2, 3, 4);
-  const local = examinedHash(examined, file, noScratch);
+  const local = localHashOf(examined, file, noScratch);
   expect([await local.hash(2n, signal), await local.hash(2n, signal), await local.hash(3n, signal)]).toEqual([1, 1, 2]);
   const walked = await local.again(2n, signal);
-  expect(walked).toBe(await hashKv(await recordsOf(await openBolt(file, signal)), { revision: 4n, compactRevision: 2n, signal }));
+  expect(walked).toBe(await hashKv(await openRecords(await openBolt(file, signal)), { revision: 4n, compactRevision: 2n, signal }));
   expect(walked).not.toBe(await local.again(-1n, signal));
 });

@@ -6,25 +6,34 @@ import type { JobContext } from '../../context.ts';
 import { withMember } from '../../etcd/member.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
 import { statusesOf } from '../../etcd/view.ts';
-import { expectedKeys, proofHistory, type Keys } from './history.ts';
+import { expectedKeys, proofHistory, type KeyEstimate } from './history.ts';
 import { planProof, type ProofPlan } from './policy.ts';
 
-export interface PlanSetting {
+export interface PlanContext {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
   readonly view: ClusterView;
   readonly catalog: Catalog;
   readonly lineage: string | undefined;
   /** The number of keys, or the input for an estimate if they have not been counted yet. */
-  readonly keys: number | Keys;
+  readonly keys: number | KeyEstimate;
   /** The name of the member that streamed the snapshot. */
   readonly source?: string | undefined;
   readonly context: JobContext;
 }
 
 /** @throws only when the signal aborts */
-export async function planNow({ cluster, access, view, catalog, lineage, keys, source, context }: PlanSetting): Promise<ProofPlan> {
-  const statuses = await freshStatuses(access, view, context.signal);
+export async function prepareProofPlan({
+  cluster,
+  access,
+  view,
+  catalog,
+  lineage,
+  keys,
+  source,
+  context,
+}: PlanContext): Promise<ProofPlan> {
+  const statuses = await refreshStatuses(access, view, context.signal);
   const { proofs, sinceMs, disagreement } = proofHistory(catalog, lineage);
   const inUse = Math.max(0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse));
   const nowMs = context.now().getTime();
@@ -33,7 +42,7 @@ export async function planNow({ cluster, access, view, catalog, lineage, keys, s
     keyCount: typeof keys === 'number' ? keys : expectedKeys(catalog, lineage, keys, inUse),
     history: proofs,
     sinceMs,
-    doubted: disagreement?.members ?? [],
+    disagreeing: disagreement?.members ?? [],
     source,
     config: cluster.proof,
     nowMs,
@@ -45,12 +54,12 @@ export async function planNow({ cluster, access, view, catalog, lineage, keys, s
  * Queries the members again, because one may have gone down or become the leader since.
  * @throws only when the signal aborts
  */
-export async function freshStatuses(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<MemberStatus[]> {
-  const fresh = await Promise.all(statusesOf(view).map((status) => freshStatus(access, status, signal)));
+export async function refreshStatuses(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<MemberStatus[]> {
+  const fresh = await Promise.all(statusesOf(view).map((status) => refreshStatus(access, status, signal)));
   return fresh.flat();
 }
 
-async function freshStatus(access: ClusterAccess, known: MemberStatus, signal: AbortSignal): Promise<MemberStatus[]> {
+async function refreshStatus(access: ClusterAccess, known: MemberStatus, signal: AbortSignal): Promise<MemberStatus[]> {
   try {
     const status = await withMember(access, known.endpoint, (client) => client.status(signal));
     // Only the member list has the name.

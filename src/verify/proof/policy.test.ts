@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { ordinaryMs } from '../../etcd/member-hash.ts';
-import { learnedPace, planProof, type PastProof, type ProofCircumstances } from './policy.ts';
+import { predictHashStallMs } from '../../etcd/member-hash.ts';
+import { observedSlowdown, planProof, type PastProof, type ProofPlanInput } from './policy.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -35,19 +35,19 @@ const leader = member('m1', { role: 'leader' });
 const three = [leader, member('m2'), member('m3')];
 
 /** How long a typical member takes to hash 1 GB with few keys. */
-const GB_MS = ordinaryMs(GB, 0);
+const GB_MS = predictHashStallMs(GB, 0);
 
 function proved(hoursAgo: number, members: readonly string[], took?: { tookMs: number; bytes: number; keyCount?: number }): PastProof {
   return { timeMs: NOW - hoursAgo * HOUR, members, tookMs: took?.tookMs, bytes: took?.bytes, keyCount: took?.keyCount ?? 0 };
 }
 
-function plan(changes: Partial<ProofCircumstances> = {}): { order: string[]; due: string[]; predictedMs: number } {
+function plan(changes: Partial<ProofPlanInput> = {}): { order: string[]; due: string[]; predictedMs: number } {
   const made = planProof({
     statuses: three,
     keyCount: 0,
     history: [],
     sinceMs: undefined,
-    doubted: [],
+    disagreeing: [],
     config: { members: 'follower', allEveryMs: DAY, maxStallMs: 2_000 },
     nowMs: NOW,
     inWindow: false,
@@ -87,7 +87,7 @@ describe('the members to query', () => {
 
   test('all members are queried if configured, and members that disagreed are queried until they agree', () => {
     expect(plan({ config: { members: 'all', allEveryMs: 0, maxStallMs: 2_000 } }).due).toEqual(['m2', 'm3', 'm1']);
-    expect(plan({ doubted: ['m1'] })).toMatchObject({ order: ['m2', 'm3', 'm1'], due: ['m1'] });
+    expect(plan({ disagreeing: ['m1'] })).toMatchObject({ order: ['m2', 'm3', 'm1'], due: ['m1'] });
   });
 
   test('a member with a CORRUPT alarm comes after the others', () => {
@@ -104,7 +104,7 @@ describe('the members to query', () => {
 
 describe('the predicted write stall', () => {
   test('depends on the bytes in use, the number of keys, and the speed of earlier responses', () => {
-    expect(plan({ keyCount: 1_000_000 }).predictedMs).toBe(Math.round(ordinaryMs(GB, 1_000_000)));
+    expect(plan({ keyCount: 1_000_000 }).predictedMs).toBe(Math.round(predictHashStallMs(GB, 1_000_000)));
     expect(plan({ history: [proved(1, ['m3'], { tookMs: 3 * GB_MS, bytes: GB })] }).predictedMs).toBe(3 * GB_MS);
   });
 
@@ -118,7 +118,7 @@ describe('the predicted write stall', () => {
   test('is the longest of all members to query', () => {
     const statuses = [leader, member('m2'), member('m3', { dbSizeInUse: 3 * GB })];
     expect(plan({ statuses }).predictedMs).toBe(GB_MS);
-    expect(plan({ statuses, doubted: ['m3'] }).predictedMs).toBe(3 * GB_MS);
+    expect(plan({ statuses, disagreeing: ['m3'] }).predictedMs).toBe(3 * GB_MS);
   });
 
   test('prevents a proof above the limit, unless the window is open', () => {
@@ -130,7 +130,7 @@ describe('the predicted write stall', () => {
       keyCount: 0,
       history: [],
       sinceMs: undefined,
-      doubted: [],
+      disagreeing: [],
       config: { members: 'follower', allEveryMs: DAY, maxStallMs: 2_000 },
       nowMs: NOW,
       inWindow: false,
@@ -156,18 +156,18 @@ describe('the predicted write stall', () => {
   });
 
   test('ignores a single slow response, and samples that are small or old', () => {
-    const answers = [1, 1, 30, 1, 1].map((factor, index) => proved(5 - index, ['m2'], { tookMs: GB_MS * factor, bytes: GB }));
-    expect(learnedPace(answers, NOW)).toBe(1);
-    expect(learnedPace([proved(1, ['m2'], { tookMs: 10_000, bytes: 1_000 })], NOW)).toBe(1);
-    expect(learnedPace([proved(8 * 24, ['m2'], { tookMs: 10_000, bytes: GB })], NOW)).toBe(1);
-    const twoPaces = [proved(2, ['m2'], { tookMs: GB_MS, bytes: GB }), proved(1, ['m2'], { tookMs: 2 * GB_MS, bytes: GB })];
-    expect(learnedPace(twoPaces, NOW)).toBe(2);
+    const samples = [1, 1, 30, 1, 1].map((factor, index) => proved(5 - index, ['m2'], { tookMs: GB_MS * factor, bytes: GB }));
+    expect(observedSlowdown(samples, NOW)).toBe(1);
+    expect(observedSlowdown([proved(1, ['m2'], { tookMs: 10_000, bytes: 1_000 })], NOW)).toBe(1);
+    expect(observedSlowdown([proved(8 * 24, ['m2'], { tookMs: 10_000, bytes: GB })], NOW)).toBe(1);
+    const twoSamples = [proved(2, ['m2'], { tookMs: GB_MS, bytes: GB }), proved(1, ['m2'], { tookMs: 2 * GB_MS, bytes: GB })];
+    expect(observedSlowdown(twoSamples, NOW)).toBe(2);
   });
 
   test('is learned equally from few large and many small keys', () => {
-    const large = proved(2, ['m2'], { tookMs: 3 * ordinaryMs(GB, 1_000), bytes: GB, keyCount: 1_000 });
-    const small = proved(1, ['m2'], { tookMs: 3 * ordinaryMs(90e6, 1_000_000), bytes: 90e6, keyCount: 1_000_000 });
-    expect(learnedPace([large], NOW)).toBeCloseTo(3);
-    expect(learnedPace([small], NOW)).toBeCloseTo(3);
+    const large = proved(2, ['m2'], { tookMs: 3 * predictHashStallMs(GB, 1_000), bytes: GB, keyCount: 1_000 });
+    const small = proved(1, ['m2'], { tookMs: 3 * predictHashStallMs(90e6, 1_000_000), bytes: 90e6, keyCount: 1_000_000 });
+    expect(observedSlowdown([large], NOW)).toBeCloseTo(3);
+    expect(observedSlowdown([small], NOW)).toBeCloseTo(3);
   });
 });

@@ -7,15 +7,15 @@
 import type { ProofConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
 import { hex } from '../../etcd/ids.ts';
-import { ordinaryMs } from '../../etcd/member-hash.ts';
+import { predictHashStallMs } from '../../etcd/member-hash.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 
 /** The duration of a shorter hash mostly reflects network latency. */
-const SHORTEST_MS = 30;
+const MIN_SAMPLE_MS = 30;
 /** The median of this many proofs is used, so that one slow disk read does not prevent the next proof. */
-const NEWEST = 5;
+const MAX_SAMPLES = 5;
 /** Older proofs are ignored. Otherwise a slow proof could prevent all later proofs forever. */
-const REMEMBERED_MS = 7 * 24 * 3_600_000;
+const MAX_SAMPLE_AGE_MS = 7 * 24 * 3_600_000;
 
 export interface PastProof {
   readonly timeMs: number;
@@ -25,7 +25,7 @@ export interface PastProof {
   readonly keyCount: number;
 }
 
-export interface ProofCircumstances {
+export interface ProofPlanInput {
   readonly statuses: readonly MemberStatus[];
   /** The estimated number of keys on each member. */
   readonly keyCount: number;
@@ -34,7 +34,7 @@ export interface ProofCircumstances {
   /** Time of the oldest backup. A member that was not queried since then may be due. */
   readonly sinceMs: number | undefined;
   /** Members that disagreed last time. They are queried every time until they agree. */
-  readonly doubted: readonly string[];
+  readonly disagreeing: readonly string[];
   /** The member that streamed the snapshot. It comes last, because it would only confirm its own data. */
   readonly source?: string | undefined;
   readonly config: Pick<ProofConfig, 'members' | 'allEveryMs' | 'maxStallMs'>;
@@ -67,10 +67,10 @@ export function labelOf(status: Pick<MemberStatus, 'name' | 'memberId'>): string
 }
 
 /** How many times slower than usual the members of this cluster hash; 1 before the first proof. */
-export function learnedPace(history: readonly PastProof[], nowMs: number): number {
-  const paces = pacesOf(history, nowMs);
+export function observedSlowdown(history: readonly PastProof[], nowMs: number): number {
+  const slowdowns = slowdownsOf(history, nowMs);
   // For an even count, use the slower of the two middle values.
-  return paces[paces.length >> 1] ?? 1;
+  return slowdowns[slowdowns.length >> 1] ?? 1;
 }
 
 /**
@@ -78,46 +78,48 @@ export function learnedPace(history: readonly PastProof[], nowMs: number): numbe
  * that has just started reads its data from disk. A refused proof yields no new measurement, so the slow one would
  * count for a week.
  */
-function surePace(history: readonly PastProof[], nowMs: number): number {
-  const paces = pacesOf(history, nowMs);
-  return [1, ...paces].sort((a, b) => a - b)[paces.length >> 1]!;
+function confirmedSlowdown(history: readonly PastProof[], nowMs: number): number {
+  const slowdowns = slowdownsOf(history, nowMs);
+  return [1, ...slowdowns].sort((a, b) => a - b)[slowdowns.length >> 1]!;
 }
 
 /** Slowest last. */
-function pacesOf(history: readonly PastProof[], nowMs: number): number[] {
+function slowdownsOf(history: readonly PastProof[], nowMs: number): number[] {
   return history
-    .filter(({ timeMs, tookMs }) => nowMs - timeMs < REMEMBERED_MS && (tookMs ?? 0) > 0)
-    .map(({ tookMs, bytes = 0, keyCount }) => ({ tookMs: tookMs!, expectedMs: ordinaryMs(bytes, keyCount) }))
-    .filter(({ expectedMs }) => expectedMs >= SHORTEST_MS)
-    .slice(-NEWEST)
+    .filter(({ timeMs, tookMs }) => nowMs - timeMs < MAX_SAMPLE_AGE_MS && (tookMs ?? 0) > 0)
+    .map(({ tookMs, bytes = 0, keyCount }) => ({ tookMs: tookMs!, expectedMs: predictHashStallMs(bytes, keyCount) }))
+    .filter(({ expectedMs }) => expectedMs >= MIN_SAMPLE_MS)
+    .slice(-MAX_SAMPLES)
     .map(({ tookMs, expectedMs }) => tookMs / expectedMs)
     .sort((a, b) => a - b);
 }
 
-export function planProof(at: ProofCircumstances): ProofPlan {
-  const pace = learnedPace(at.history, at.nowMs);
-  const sure = surePace(at.history, at.nowMs) / pace; // at most 1
+export function planProof(input: ProofPlanInput): ProofPlan {
+  const slowdown = observedSlowdown(input.history, input.nowMs);
+  const confirmedRatio = confirmedSlowdown(input.history, input.nowMs) / slowdown; // at most 1
   // Learners reject HashKV ("rpc not supported for learner").
-  const voters = at.statuses
+  const voters = input.statuses
     .filter(({ role }) => role !== 'learner')
     .map((status): Prover => {
-      const predictedMs = Math.round(pace * ordinaryMs(status.dbSizeInUse, at.keyCount));
+      const predictedMs = Math.round(slowdown * predictHashStallMs(status.dbSizeInUse, input.keyCount));
       return { label: labelOf(status), status, predictedMs };
     });
   if (voters.length === 0) return { kind: 'refused', code: 'no-voter', reason: 'no voter of the cluster responds', predictedMs: 0 };
-  const allowed = voters.filter(({ predictedMs }) => at.inWindow || sure * predictedMs <= at.config.maxStallMs);
+  const allowed = voters.filter(({ predictedMs }) => input.inWindow || confirmedRatio * predictedMs <= input.config.maxStallMs);
   if (allowed.length === 0) {
     const predictedMs = Math.min(...voters.map((voter) => voter.predictedMs));
     return {
       kind: 'refused',
       code: 'stall-too-long',
-      reason: `HashKV would block writes on a member for about ${formatDurationShort(predictedMs)}, and proof.maxStall is ${formatDurationShort(at.config.maxStallMs)}`,
+      reason: `HashKV would block writes on a member for about ${formatDurationShort(predictedMs)}, and proof.maxStall is ${formatDurationShort(input.config.maxStallMs)}`,
       predictedMs,
     };
   }
-  const own = ({ label }: Prover): number => Number(label === at.source);
-  const order = allowed.toSorted((a, b) => own(a) - own(b) || weight(a) - weight(b) || lastAsked(a, at) - lastAsked(b, at));
-  const due = new Set(order.filter((prover) => isDue(prover, at)).map(({ label }) => label));
+  const sourceRank = ({ label }: Prover): number => Number(label === input.source);
+  const order = allowed.toSorted(
+    (a, b) => sourceRank(a) - sourceRank(b) || weight(a) - weight(b) || lastQueriedMs(a, input) - lastQueriedMs(b, input),
+  );
+  const due = new Set(order.filter((prover) => isDue(prover, input)).map(({ label }) => label));
   const expected = order.filter((prover, index) => index === 0 || due.has(prover.label));
   return { kind: 'ask', order, due, predictedMs: Math.max(...expected.map(({ predictedMs }) => predictedMs)) };
 }
@@ -128,13 +130,13 @@ function weight({ status }: Prover): number {
   return (status.role === 'leader' ? 2 : 0) + (corrupt ? 1 : 0);
 }
 
-function lastAsked({ label }: Prover, { history }: ProofCircumstances): number {
+function lastQueriedMs({ label }: Prover, { history }: ProofPlanInput): number {
   return history.findLast(({ members }) => members.includes(label))?.timeMs ?? 0;
 }
 
 /** On the first backup, no member is due. */
-function isDue(prover: Prover, at: ProofCircumstances): boolean {
-  if (at.config.members === 'all' || at.doubted.includes(prover.label)) return true;
-  if (at.config.allEveryMs === 0 || at.sinceMs === undefined) return false;
-  return at.nowMs - Math.max(lastAsked(prover, at), at.sinceMs) >= at.config.allEveryMs;
+function isDue(prover: Prover, input: ProofPlanInput): boolean {
+  if (input.config.members === 'all' || input.disagreeing.includes(prover.label)) return true;
+  if (input.config.allEveryMs === 0 || input.sinceMs === undefined) return false;
+  return input.nowMs - Math.max(lastQueriedMs(prover, input), input.sinceMs) >= input.config.allEveryMs;
 }

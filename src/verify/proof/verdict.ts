@@ -3,14 +3,14 @@
  * recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
  * comparison confirms it. The data of a majority of the voters is taken as correct.
  */
-import { differenceRemark } from '../../catalog/most-voters.ts';
+import { differenceNote } from '../../catalog/most-voters.ts';
 import { WardenError } from '../../errors.ts';
 import { compactedTo, compareHashes } from '../../etcd/hashes.ts';
 import { hex } from '../../etcd/ids.ts';
-import { hashLimitMs } from '../../etcd/member-hash.ts';
+import { hashTimeoutMs } from '../../etcd/member-hash.ts';
 import { bugAffecting } from '../../etcd-bugs.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { askOne, type Answer, type Asked, type AskFailure, type AskOptions } from './ask.ts';
+import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './ask.ts';
 import type { ProofPlan } from './policy.ts';
 
 /** HashKV of the file at its own revision, for a member with this compact revision. */
@@ -29,11 +29,11 @@ export interface Verdict {
   /** A difference confirmed at two revisions: either these members are corrupt, or those that agree with the file. */
   readonly disagreement?: NonNullable<Manifest['disagreement']>;
   /** Set if a majority of the voters, and at least two, have the same data as the file. */
-  readonly isOfMost?: true;
+  readonly matchesMajority?: true;
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
 }
 
-export interface Subject {
+export interface ProofSubject {
   readonly revision: bigint;
   /** The compact revision of the file. */
   readonly compactRevision: bigint;
@@ -47,20 +47,20 @@ export interface Subject {
 }
 
 /** @throws the error of reading the file, or when the signal aborts */
-export async function judge(
-  subject: Subject,
+export async function evaluateProof(
+  subject: ProofSubject,
   plan: Extract<ProofPlan, { kind: 'ask' }>,
-  asked: Asked,
-  options: AskOptions,
+  results: HashResults,
+  options: HashRequestOptions,
 ): Promise<Verdict> {
   const { signal } = options.context;
-  let found = await compare(subject, asked, signal);
-  if (found.agreeing.length === 0 && found.differing.length === 0) return { unproved: whyNone(found.failures), warnings: [] };
-  const spoken = new Set([...found.agreeing, ...found.differing, ...found.failures].map(({ prover }) => prover.label));
+  let found = await compare(subject, results, signal);
+  if (found.agreeing.length === 0 && found.differing.length === 0) return { unproved: unprovedReasonOf(found.failures), warnings: [] };
+  const queried = new Set([...found.agreeing, ...found.differing, ...found.failures].map(({ prover }) => prover.label));
   for (const prover of plan.order) {
     if (found.ended || isDecided(subject, found)) break;
-    if (spoken.has(prover.label)) continue;
-    const more = await compare(subject, await askOne(prover, subject.revision, options), signal);
+    if (queried.has(prover.label)) continue;
+    const more = await compare(subject, await requestMemberHash(prover, subject.revision, options), signal);
     found = {
       agreeing: [...found.agreeing, ...more.agreeing],
       differing: [...found.differing, ...more.differing],
@@ -68,32 +68,34 @@ export async function judge(
       ended: more.ended,
     };
   }
-  return found.agreeing.length === 0 ? allDiffer(subject, found) : withoutOwnProof(await withProof(subject, found, options), subject);
+  return found.agreeing.length === 0 ? allDiffer(subject, found) : withoutSelfProof(await withProof(subject, found, options), subject);
 }
 
 /** After a mismatch, the other voters decide which data is correct. */
-function isDecided(subject: Subject, { agreeing, differing }: Comparison): boolean {
+function isDecided(subject: ProofSubject, { agreeing, differing }: Comparison): boolean {
   if (agreeing.length === 0) return false;
-  return differing.length === 0 || isMost(subject, holdersOf(subject, agreeing)) || isMost(subject, sameData(differing));
+  return (
+    differing.length === 0 || isMajority(subject, holdersOf(subject, agreeing)) || isMajority(subject, largestMatchingGroup(differing))
+  );
 }
 
 /** The source counts as having the data, because the snapshot came from it. */
-function holdersOf({ source }: Subject, agreeing: readonly Answer[]): string[] {
+function holdersOf({ source }: ProofSubject, agreeing: readonly HashResponse[]): string[] {
   return [...new Set([...(source === undefined ? [] : [source]), ...agreeing.map(({ prover }) => prover.label)])];
 }
 
-function isMost({ allVoters }: Subject, members: readonly unknown[]): boolean {
+function isMajority({ allVoters }: ProofSubject, members: readonly unknown[]): boolean {
   return members.length * 2 > allVoters;
 }
 
 /** The largest group with equal hashes. */
-function sameData(answers: readonly Answer[]): readonly Answer[] {
-  const groups = Map.groupBy(answers, ({ hash }) => `${hash.hash} ${compactedTo(hash)}`);
+function largestMatchingGroup(responses: readonly HashResponse[]): readonly HashResponse[] {
+  const groups = Map.groupBy(responses, ({ hash }) => `${hash.hash} ${compactedTo(hash)}`);
   return [...groups.values()].toSorted((a, b) => b.length - a.length)[0] ?? [];
 }
 
 /** The source's own hash is not a proof: the stale data of a lagging member would count as proved. */
-function withoutOwnProof(verdict: Verdict, { source, allVoters }: Subject): Verdict {
+function withoutSelfProof(verdict: Verdict, { source, allVoters }: ProofSubject): Verdict {
   const { proof, disagreement, suspect, ...rest } = verdict;
   if (allVoters < 2 || source === undefined || disagreement !== undefined || suspect !== undefined) return verdict;
   if (proof === undefined || proof.members.some((member) => member !== source)) return verdict;
@@ -104,18 +106,18 @@ function withoutOwnProof(verdict: Verdict, { source, allVoters }: Subject): Verd
 }
 
 interface Comparison {
-  readonly agreeing: readonly Answer[];
-  readonly differing: readonly Answer[];
-  readonly failures: readonly AskFailure[];
+  readonly agreeing: readonly HashResponse[];
+  readonly differing: readonly HashResponse[];
+  readonly failures: readonly HashFailure[];
   readonly ended: boolean;
 }
 
-async function compare(subject: Subject, { answers, failures, ended }: Asked, signal: AbortSignal): Promise<Comparison> {
-  const found = { agreeing: [] as Answer[], differing: [] as Answer[], failures: [...failures], ended };
-  for (const answer of answers) {
-    const message = whyUseless(subject, answer);
-    if (message !== undefined) found.failures.push({ prover: answer.prover, code: 'revision-compacted', message });
-    else ((await equals(subject, answer, signal)) ? found.agreeing : found.differing).push(answer);
+async function compare(subject: ProofSubject, { responses, failures, stopped }: HashResults, signal: AbortSignal): Promise<Comparison> {
+  const found = { agreeing: [] as HashResponse[], differing: [] as HashResponse[], failures: [...failures], ended: stopped };
+  for (const response of responses) {
+    const message = incomparableReason(subject, response);
+    if (message !== undefined) found.failures.push({ prover: response.prover, code: 'revision-compacted', message });
+    else ((await equals(subject, response, signal)) ? found.agreeing : found.differing).push(response);
   }
   return found;
 }
@@ -124,7 +126,7 @@ async function compare(subject: Subject, { answers, failures, ended }: Asked, si
  * Since 3.5.5, members cache the hashes of compactions. For such a revision they respond with an old compact revision,
  * which the file may have passed.
  */
-function whyUseless({ revision, compactRevision }: Subject, { prover: { label }, hash }: Answer): string | undefined {
+function incomparableReason({ revision, compactRevision }: ProofSubject, { prover: { label }, hash }: HashResponse): string | undefined {
   const theirs = hash.compactRevision > 0n ? hash.compactRevision : 0n;
   if (hash.hashRevision !== undefined && hash.hashRevision !== revision)
     return `${label} returned a hash for revision ${hash.hashRevision} instead of ${revision}`;
@@ -134,24 +136,28 @@ function whyUseless({ revision, compactRevision }: Subject, { prover: { label },
 }
 
 /** Keys are compared by seeded digests. Keys that collide with one seed do not collide with a different seed. */
-async function equals({ local }: Subject, { hash }: Answer, signal: AbortSignal): Promise<boolean> {
+async function equals({ local }: ProofSubject, { hash }: HashResponse, signal: AbortSignal): Promise<boolean> {
   const { compactRevision } = hash;
   return (await local.hash(compactRevision, signal)) === hash.hash || (await local.again(compactRevision, signal)) === hash.hash;
 }
 
-function allDiffer({ revision, voters }: Subject, { differing, failures }: Comparison): Verdict {
+function allDiffer({ revision, voters }: ProofSubject, { differing, failures }: Comparison): Verdict {
   const different = `at revision ${revision} the file differs from ${differing.map(({ prover }) => prover.label).join(', ')}`;
   const bugs = differing.map(({ prover }) => bugAffecting('hash', prover.status.version));
-  const doubt = bugs.every((bug) => bug !== undefined)
+  const uncertainty = bugs.every((bug) => bug !== undefined)
     ? bugs[0]
     : voters > 1 && differing.length === 1
       ? `no other member could be queried: ${failures[0]?.message ?? 'none responds'}`
       : undefined;
-  if (doubt !== undefined) return { unproved: { code: 'inconclusive', reason: `${different}, but ${doubt}` }, warnings: [] };
+  if (uncertainty !== undefined) return { unproved: { code: 'inconclusive', reason: `${different}, but ${uncertainty}` }, warnings: [] };
   return { unproved: { code: 'differs', reason: different }, suspect: `${different}: the cluster has different data`, warnings: [] };
 }
 
-async function withProof(subject: Subject, { agreeing, differing, failures }: Comparison, options: AskOptions): Promise<Verdict> {
+async function withProof(
+  subject: ProofSubject,
+  { agreeing, differing, failures }: Comparison,
+  options: HashRequestOptions,
+): Promise<Verdict> {
   const proof = proofOf(subject, agreeing);
   const warnings = failures.map(({ prover, message }) => ({
     code: 'proof-member-failed',
@@ -160,16 +166,16 @@ async function withProof(subject: Subject, { agreeing, differing, failures }: Co
   const { confirmed, reason } = await confirm(subject, agreeing[0]!, differing, options);
   if (confirmed.length === 0 && reason !== undefined) warnings.push({ code: 'members-differ-unclear', message: reason });
   const holders = holdersOf(subject, agreeing);
-  const isOfMost = isMost(subject, holders) && holders.length > 1 ? ({ isOfMost: true } as const) : {};
+  const isOfMost = isMajority(subject, holders) && holders.length > 1 ? ({ matchesMajority: true } as const) : {};
   if (confirmed.length === 0) return { proof, ...isOfMost, warnings };
   const members = confirmed.map(({ prover }) => prover.label);
   const disagreement = { members, reason: reason ?? '' };
-  if (isMost(subject, holders)) {
+  if (isMajority(subject, holders)) {
     const wrong = confirmed.map(({ prover: { label, status } }) => ({ id: hex(status.memberId), name: label }));
-    warnings.push({ code: 'members-disagree', message: differenceRemark(members, holders) });
+    warnings.push({ code: 'members-disagree', message: differenceNote(members, holders) });
     return { proof, ...isOfMost, disagreement: { ...disagreement, wrong }, warnings };
   }
-  if (!isMost(subject, sameData(confirmed))) {
+  if (!isMajority(subject, largestMatchingGroup(confirmed))) {
     const suspect = `members disagree, and no data has a majority: ${disagreement.reason}; this backup has the data of ${holders.join(', ')}`;
     return { proof, disagreement, suspect, warnings };
   }
@@ -180,23 +186,23 @@ async function withProof(subject: Subject, { agreeing, differing, failures }: Co
 
 /** A single mismatch proves nothing, so the members are compared with each other again. */
 async function confirm(
-  { revision: before }: Subject,
-  agreeing: Answer,
-  differing: readonly Answer[],
-  { access, context, ...limits }: AskOptions,
-): Promise<{ readonly confirmed: readonly Answer[]; readonly reason?: string }> {
+  { revision: before }: ProofSubject,
+  agreeing: HashResponse,
+  differing: readonly HashResponse[],
+  { access, context, ...limits }: HashRequestOptions,
+): Promise<{ readonly confirmed: readonly HashResponse[]; readonly reason?: string }> {
   if (differing.length === 0) return { confirmed: [] };
   const provers = [agreeing, ...differing].map(({ prover }) => prover);
   const members = provers.map(({ label: name, status }) => {
     return { id: status.memberId, name, learner: false, endpoint: status.endpoint, status, reachable: true, error: undefined };
   });
   const leader = provers.find(({ status }) => status.role === 'leader')?.status.memberId;
-  const timeoutMs = Math.min(limits.timeoutMs, hashLimitMs(Math.max(...provers.map(({ predictedMs }) => predictedMs))));
+  const timeoutMs = Math.min(limits.timeoutMs, hashTimeoutMs(Math.max(...provers.map(({ predictedMs }) => predictedMs))));
   const { verdict, revision, message, ...found } = await compareHashes({ members, leader }, { access, context, timeoutMs, byKey: false });
-  const hashOf = ({ prover }: Answer): number | undefined => found.members.find(({ id }) => id === prover.status.memberId)?.hash;
+  const hashOf = ({ prover }: HashResponse): number | undefined => found.members.find(({ id }) => id === prover.status.memberId)?.hash;
   const right = verdict === 'differ' ? hashOf(agreeing) : undefined;
-  const confirmed = right === undefined ? [] : differing.filter((answer) => ![right, undefined].includes(hashOf(answer)));
-  const labels = (answers: readonly Answer[]): string => answers.map(({ prover }) => prover.label).join(', ');
+  const confirmed = right === undefined ? [] : differing.filter((response) => ![right, undefined].includes(hashOf(response)));
+  const labels = (responses: readonly HashResponse[]): string => responses.map(({ prover }) => prover.label).join(', ');
   const than = `different data than ${agreeing.prover.label}`;
   if (confirmed.length === 0)
     return { confirmed, reason: `${labels(differing)} seemed to have ${than} at revision ${before}, but ${message}` };
@@ -204,7 +210,7 @@ async function confirm(
   return { confirmed, reason: `${labels(confirmed)} ${confirmed.length === 1 ? 'has' : 'have'} ${than} at ${at}` };
 }
 
-function proofOf({ revision }: Subject, agreeing: readonly Answer[]): Proof {
+function proofOf({ revision }: ProofSubject, agreeing: readonly HashResponse[]): Proof {
   const slowest = agreeing.reduce((a, b) => (b.hash.tookMs > a.hash.tookMs ? b : a));
   const { hash, compactRevision } = agreeing[0]!.hash;
   return {
@@ -218,7 +224,7 @@ function proofOf({ revision }: Subject, agreeing: readonly Answer[]): Proof {
 }
 
 /** Prefers a reason that applies to all members, and otherwise returns the reason of the last member. */
-function whyNone(failures: readonly AskFailure[]): NonNullable<Verdict['unproved']> {
+function unprovedReasonOf(failures: readonly HashFailure[]): NonNullable<Verdict['unproved']> {
   const failure = failures.find(({ code }) => code === 'revision-compacted' || code === 'permission-denied') ?? failures.at(-1);
   if (failure === undefined) throw new WardenError('failed', 'no member was queried and none has failed');
   return { code: failure.code, reason: failure.message };

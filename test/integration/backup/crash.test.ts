@@ -16,11 +16,11 @@ import { product, type Product } from '../../support/product.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
 /** Crash points that a backup without retention never reaches. */
-const OF_PRUNING: ReadonlySet<CrashPoint> = new Set(['before-retention', 'manifest-gone', 'mid-prune']);
+const PRUNE_CRASH_POINTS: ReadonlySet<CrashPoint> = new Set(['before-retention', 'manifest-gone', 'mid-prune']);
 
 let cluster: Cluster;
 let gateway: Gateway;
-let folder: string;
+let directory: string;
 let subject: Product;
 let bucket = 0;
 
@@ -35,11 +35,11 @@ afterAll(async () => {
   await gateway?.stop();
 });
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'warden-crash-'));
+  directory = mkdtempSync(join(tmpdir(), 'warden-crash-'));
   const name = `crash-${++bucket}`;
   await gateway.createBucket(name);
   subject = product({
-    folder,
+    directory,
     cluster,
     s3: { gateway, bucket: name },
     // Backups run without the lock. A crashed holder keeps the lock until its lease expires, which is correct but would
@@ -47,33 +47,33 @@ beforeEach(async () => {
     clusterOptions: { coordinate: false, retention: { keepLast: 1 } },
     options: { daemon: { sweepAge: '1s' } },
   });
-  return () => rmSync(folder, { recursive: true, force: true });
+  return () => rmSync(directory, { recursive: true, force: true });
 });
 
 describe('kill -9', () => {
   // All crashes use the same stores in sequence, so their leftovers accumulate until the end.
   test('at any step of a backup leaves either a complete backup or nothing visible, and the next start sweeps the leftovers', async () => {
     let left = 0;
-    for (const point of CRASH_POINTS.filter((each) => !OF_PRUNING.has(each))) {
+    for (const point of CRASH_POINTS.filter((each) => !PRUNE_CRASH_POINTS.has(each))) {
       const crashed = await runWarden(['backup', '--config', subject.configPath], {
         env: { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: point },
       });
       expect(crashed, `${point}: ${crashed.stderr}${crashed.stdout}`).toMatchObject({ signal: 'SIGKILL' });
-      await expectWholeOrNothing(point);
-      left += await uploads();
+      await expectCompleteOrNothing(point);
+      left += await countUploads();
     }
     expect(left).toBeGreaterThan(0);
 
     const next = await subject.backup();
     await sweepUntilClean();
-    const listed = await expectWholeOrNothing('after the sweep');
+    const listed = await expectCompleteOrNothing('after the sweep');
     expect(listed.backups.at(-1)).toMatchObject({ id: next.id, state: 'complete' });
     expect(listed.oddities).toEqual([]);
     expect(readdirSync(join(subject.disk, '.tmp'))).toEqual([]);
-    expect(await uploads()).toBe(0);
+    expect(await countUploads()).toBe(0);
   });
 
-  test.each([...OF_PRUNING])('at %s removes a backup completely or not at all', async (point) => {
+  test.each([...PRUNE_CRASH_POINTS])('at %s removes a backup completely or not at all', async (point) => {
     await subject.backup();
     const second = await subject.backup();
     const crashed = await runWarden(['prune', '--config', subject.configPath], {
@@ -110,8 +110,8 @@ test('a sweep never touches files that etcd-warden did not create, however old t
 });
 
 /** Asserts that every backup that a store lists is complete and intact there. */
-async function expectWholeOrNothing(when: string): Promise<Catalog> {
-  const catalog = await read();
+async function expectCompleteOrNothing(when: string): Promise<Catalog> {
+  const catalog = await readStores();
   for (const backup of catalog.backups) {
     for (const copy of backup.copies.filter((each) => each.manifest === 'present')) expect(copy, when).toMatchObject({ data: 'present' });
   }
@@ -124,12 +124,12 @@ async function expectWholeOrNothing(when: string): Promise<Catalog> {
 }
 
 async function expectNothingDamaged(): Promise<Catalog> {
-  const catalog = await read();
+  const catalog = await readStores();
   for (const backup of catalog.backups) expect(backup.state).not.toBe('damaged');
   return catalog;
 }
 
-async function read(): Promise<Catalog> {
+async function readStores(): Promise<Catalog> {
   const { signal, logger } = subject.context();
   return withStores(subject.config, ['disk', 's3'], logger, (stores) => readCatalog(stores, 'main', { signal }));
 }
@@ -139,7 +139,7 @@ async function sweepUntilClean(): Promise<void> {
   await runJob({ verb: 'sweep', request: { cluster: 'main' } }, subject.context({ now: () => new Date(Date.now() + 60_000) }));
 }
 
-async function uploads(): Promise<number> {
+async function countUploads(): Promise<number> {
   const listed = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: `crash-${bucket}` }));
   return listed.Uploads?.length ?? 0;
 }

@@ -3,13 +3,13 @@ import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { runJob } from '../../../src/daemon/jobs.ts';
-import { called, type Called } from '../../support/called.ts';
+import { runInProcess, type CliResult } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
 import { readManifest } from '../../support/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Listed {
   readonly backups: readonly {
@@ -19,19 +19,19 @@ interface Listed {
   readonly generations: readonly { readonly lineage: string; readonly clusterId: string; readonly accepted: boolean }[];
 }
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('history');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('history');
+  return () => removeDirectory(directory);
 });
 
 /** Uses the same store and cluster name, whichever etcd cluster is behind them. */
 function subjectOf(cluster: ProductOptions['cluster'], clusterOptions: Readonly<Record<string, unknown>> = {}): Product {
-  return product({ folder, cluster, clusterOptions: { coordinate: false, retention: { keepLast: 1 }, ...clusterOptions } });
+  return product({ directory, cluster, clusterOptions: { coordinate: false, retention: { keepLast: 1 }, ...clusterOptions } });
 }
 
-function warden(subject: Product, ...args: string[]): Promise<Called> {
-  return called([...args, '--config', subject.configPath, '--json']);
+function warden(subject: Product, ...args: string[]): Promise<CliResult> {
+  return runInProcess([...args, '--config', subject.configPath, '--json']);
 }
 
 async function list(subject: Product): Promise<Listed> {
@@ -62,13 +62,13 @@ describe('two clusters behind one name', () => {
     await after?.stop();
   });
 
-  async function twoOfTheFirst(): Promise<[string, string]> {
+  async function backUpFirstClusterTwice(): Promise<[string, string]> {
     const first = subjectOf(before);
     return [(await first.backup()).id, (await first.backup()).id];
   }
 
   test('the one-shot command refuses a different cluster ID with a hint, and proceeds with --accept-cluster', async () => {
-    const [older, newer] = await twoOfTheFirst();
+    const [older, newer] = await backUpFirstClusterTwice();
     const subject = subjectOf(after);
     const refused = await warden(subject, 'backup');
     expect(refused.code, refused.stderr + refused.stdout).toBe(14);
@@ -100,8 +100,8 @@ describe('two clusters behind one name', () => {
 
   test.each(['accept-cluster', 'backup'] as const)(
     'a generation that a daemon opened is shown, and nothing is pruned across it until `%s` accepts it',
-    async (verb) => {
-      const [older, newer] = await twoOfTheFirst();
+    async (command) => {
+      const [older, newer] = await backUpFirstClusterTwice();
       const subject = subjectOf(after);
       const opened = await subject.backup({ onNewGeneration: 'open' });
       expect(opened.newGeneration).toMatchObject({ reason: expect.stringContaining('the cluster ID is') as string });
@@ -118,7 +118,7 @@ describe('two clusters behind one name', () => {
       await prune(subject);
       expect(ids(subject)).toEqual(expect.arrayContaining([older, newer]));
 
-      const accepted = await warden(subject, verb, ...(verb === 'backup' ? ['--accept-cluster'] : []));
+      const accepted = await warden(subject, command, ...(command === 'backup' ? ['--accept-cluster'] : []));
       expect(accepted.code, accepted.stderr + accepted.stdout).toBe(0);
       expect((await list(subject)).generations.map((generation) => generation.accepted)).toEqual([true, true]);
       await prune(subject);
@@ -130,7 +130,7 @@ describe('two clusters behind one name', () => {
   );
 
   test('a daemon continues in a new generation, reports why it is not ready, and becomes ready when the generation is accepted', async () => {
-    const [older, newer] = await twoOfTheFirst();
+    const [older, newer] = await backUpFirstClusterTwice();
     const schedule = { backup: { schedule: '*/2 * * * * *' } };
     const subject = subjectOf(after, schedule);
     await using daemon = await startDaemon({
@@ -153,8 +153,8 @@ describe('two clusters behind one name', () => {
 });
 
 test('after a rollback to an older revision, the newest backup by time is chosen, and prune spares the previous generation', async () => {
-  const dataDir = join(folder, 'data');
-  const rolledBack = join(folder, 'rolled-back');
+  const dataDir = join(directory, 'data');
+  const rolledBack = join(directory, 'rolled-back');
   const older: string[] = [];
   let clusterId = 0n;
   {

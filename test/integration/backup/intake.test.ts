@@ -13,22 +13,22 @@ import { product, type Product, type ProductOptions } from '../../support/produc
 import { readManifest, recoverFile, snapshotStatus, startRestored, type Published } from '../../support/recover.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { decode, encode, messages } from '../../support/wire.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('intake');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('intake');
+  return () => removeDirectory(directory);
 });
 
 /** Disables the lock unless a test overrides that, because these clusters lose members on purpose. */
 function subjectOf(cluster: ProductOptions['cluster'], clusterOptions: Readonly<Record<string, unknown>> = {}): Product {
-  return product({ folder, cluster, clusterOptions: { coordinate: false, requestTimeout: '5s', ...clusterOptions } });
+  return product({ directory, cluster, clusterOptions: { coordinate: false, requestTimeout: '5s', ...clusterOptions } });
 }
 
 /** Calls `act` once, when the first bytes of the stream have arrived. */
-function inTheStream(act: () => void): { progress: (event: ProgressEvent) => void } {
+function duringStream(act: () => void): { progress: (event: ProgressEvent) => void } {
   let done = false;
   return {
     progress: (event) => {
@@ -43,7 +43,7 @@ function inTheStream(act: () => void): { progress: (event: ProgressEvent) => voi
  * Lists everything in the store: `main/ID.db.zst`, `main/ID.index.zst`, `main/ID.rREV.json` and the contents of its
  * temporary directory.
  */
-function stored(subject: Product): string[] {
+function listStoredFiles(subject: Product): string[] {
   return existsSync(subject.disk)
     ? readdirSync(subject.disk, { recursive: true })
         .map(String)
@@ -53,11 +53,11 @@ function stored(subject: Product): string[] {
 }
 
 function expectOnly(subject: Product, { id, revision }: Published): void {
-  expect(stored(subject)).toEqual([`main/${id}.db.zst`, `main/${id}.index.zst`, `main/${id}.r${revision}.json`]);
+  expect(listStoredFiles(subject)).toEqual([`main/${id}.db.zst`, `main/${id}.index.zst`, `main/${id}.r${revision}.json`]);
 }
 
 /** Returns the manifest's warnings, except the one about an etcd on the same disk, which depends on the host. */
-function warningsOf(subject: Product, published: Published): { code: string; message: string }[] {
+function readWarnings(subject: Product, published: Published): { code: string; message: string }[] {
   return readManifest(subject.disk, published).warnings.filter((warning) => warning.code !== 'shared-device');
 }
 
@@ -81,8 +81,8 @@ describe('a cluster of three with a learner', () => {
     let seen: string[] | undefined;
     const result = await subject.backup(
       {},
-      inTheStream(() => {
-        seen = stored(subject).filter((name) => name.startsWith('main/'));
+      duringStream(() => {
+        seen = listStoredFiles(subject).filter((name) => name.startsWith('main/'));
         void victim.kill('SIGKILL');
       }),
     );
@@ -106,10 +106,10 @@ describe('a cluster of three with a learner', () => {
     await expect(
       subject.backup(
         {},
-        inTheStream(() => void victim.kill('SIGKILL')),
+        duringStream(() => void victim.kill('SIGKILL')),
       ),
     ).rejects.toMatchObject({ code: 'snapshot-cut', message: expect.stringContaining(victim.endpoint) as string });
-    expect(stored(subject)).toEqual([]);
+    expect(listStoredFiles(subject)).toEqual([]);
     await victim.restart();
   });
 
@@ -121,7 +121,7 @@ describe('a cluster of three with a learner', () => {
     let moved: Promise<unknown> | undefined;
     const result = await subject.backup(
       {},
-      inTheStream(() => {
+      duringStream(() => {
         moved = leader.rpc.call('etcdserverpb.Maintenance/MoveLeader', encode([1, memberId]));
       }),
     );
@@ -140,7 +140,7 @@ describe('a cluster of three with a learner', () => {
       const subject = subjectOf({ endpoints: ['http://127.0.0.1:1', named('m4').endpoint, leader.endpoint] }, { member: wanted });
       const result = await subject.backup();
       expect(result).toMatchObject({ outcome: 'complete', role: wanted, member: wanted === 'learner' ? 'm4' : leader.name });
-      expect(warningsOf(subject, result)).toEqual([{ code: 'cluster', message: expect.stringContaining('127.0.0.1:1') as string }]);
+      expect(readWarnings(subject, result)).toEqual([{ code: 'cluster', message: expect.stringContaining('127.0.0.1:1') as string }]);
     },
   );
 
@@ -150,7 +150,7 @@ describe('a cluster of three with a learner', () => {
     try {
       const result = await subject.backup(
         {},
-        inTheStream(() => victim.pause()),
+        duringStream(() => victim.pause()),
       );
       expect(result).toMatchObject({ outcome: 'complete', member: expect.not.stringMatching(victim.name) as string });
       expect(result.warnings).toContainEqual({
@@ -171,7 +171,7 @@ describe('a cluster of three with a learner', () => {
         const before = writer.counters();
         const result = await subject.backup();
         expect(writer.counters().written).toBeGreaterThan(before.written);
-        const path = join(folder, 'recovered.db');
+        const path = join(directory, 'recovered.db');
         await recoverFile(subject.disk, result, path);
         expect(await snapshotStatus(path)).toMatchObject({ revision: Number(result.revision) });
         const [first, last] = readManifest(subject.disk, result).marks;
@@ -193,7 +193,7 @@ describe('a cluster of three with a learner', () => {
       const result = await subject.backup();
       expect(result).toMatchObject({ outcome: 'complete', member: leader.name });
       expect(result.suspect).toBeUndefined();
-      const codes = warningsOf(subject, result).map((warning) => warning.code);
+      const codes = readWarnings(subject, result).map((warning) => warning.code);
       expect(codes.sort()).toEqual(['no-lock', 'nospace-armed']);
     });
 
@@ -215,9 +215,9 @@ describe('a cluster of three with a learner', () => {
       const leader = await cluster.leader();
       await cluster.raiseAlarm('CORRUPT', leader);
       const subject = subjectOf({ endpoints: [leader.endpoint] }, { discover: false });
-      const taken = await runWarden(['backup', '--config', subject.configPath, '--json']);
-      expect(taken.code, taken.stderr + taken.stdout).toBe(13);
-      const result = taken.json<{ id: string; revision: string; suspect: string }>();
+      const backupRun = await runWarden(['backup', '--config', subject.configPath, '--json']);
+      expect(backupRun.code, backupRun.stderr + backupRun.stdout).toBe(13);
+      const result = backupRun.json<{ id: string; revision: string; suspect: string }>();
       expect(result.suspect).toContain('CORRUPT');
       expect(readManifest(subject.disk, result).suspect).toBe(result.suspect);
     });
@@ -231,7 +231,7 @@ describe('a cluster of three with a learner', () => {
     const subject = subjectOf(cluster, { coordinate: true, requestTimeout: '3s' });
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', member: survivor.name });
-    const warnings = warningsOf(subject, result);
+    const warnings = readWarnings(subject, result);
     expect(warnings.map((warning) => warning.code)).toContain('no-lock');
     expect(warnings).toContainEqual({ code: 'second-rate-member', message: expect.stringContaining('no quorum') as string });
   });
@@ -262,7 +262,7 @@ describe('a fake member with an injected fault', () => {
     ['a file with the correct SHA-256 that is not a database', 'not-bolt', { database: large }, /./],
   ];
   /** The timeout is short only for a stalling member, because a healthy member can also stall briefly on a busy host. */
-  const patience = ({ stallAt }: SnapshotScript): string => (stallAt === undefined ? '30s' : '2s');
+  const idleTimeoutFor = ({ stallAt }: SnapshotScript): string => (stallAt === undefined ? '30s' : '2s');
   let first: FakeMember;
   let second: FakeMember;
   beforeEach(async () => {
@@ -275,19 +275,22 @@ describe('a fake member with an injected fault', () => {
     };
   });
 
-  test.each(FAULTS)('%s is rejected as %s, and nothing is left behind', async (_title, code, script, words) => {
+  test.each(FAULTS)('%s is rejected as %s, and nothing is left behind', async (_title, code, script, pattern) => {
     first.snapshot = script;
-    const subject = subjectOf({ endpoints: [first.endpoint] }, { discover: false, streamIdleTimeout: patience(script) });
-    await expect(subject.backup()).rejects.toMatchObject({ code, message: expect.stringMatching(words) as string });
-    expect(stored(subject)).toEqual([]);
+    const subject = subjectOf({ endpoints: [first.endpoint] }, { discover: false, streamIdleTimeout: idleTimeoutFor(script) });
+    await expect(subject.backup()).rejects.toMatchObject({ code, message: expect.stringMatching(pattern) as string });
+    expect(listStoredFiles(subject)).toEqual([]);
   });
 
-  test.each(FAULTS)('%s (%s) makes the run fail over to the next member', async (_title, _code, script, words) => {
+  test.each(FAULTS)('%s (%s) makes the run fail over to the next member', async (_title, _code, script, pattern) => {
     first.snapshot = script;
-    const subject = subjectOf({ endpoints: [first.endpoint, second.endpoint] }, { discover: false, streamIdleTimeout: patience(script) });
+    const subject = subjectOf(
+      { endpoints: [first.endpoint, second.endpoint] },
+      { discover: false, streamIdleTimeout: idleTimeoutFor(script) },
+    );
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', member: second.name, revision: '1' });
-    expect(result.warnings).toContainEqual({ code: 'member-failed', message: expect.stringMatching(words) as string });
+    expect(result.warnings).toContainEqual({ code: 'member-failed', message: expect.stringMatching(pattern) as string });
     expectOnly(subject, result);
   });
 
@@ -299,7 +302,7 @@ describe('a fake member with an injected fault', () => {
       code: 'verification-failed',
       message: expect.stringContaining('has revision 1, but the member was already at revision 7') as string,
     });
-    expect(stored(alone)).toEqual([]);
+    expect(listStoredFiles(alone)).toEqual([]);
     const result = await subjectOf({ endpoints: [first.endpoint, second.endpoint] }, { discover: false }).backup();
     expect(result).toMatchObject({ outcome: 'complete', member: second.name });
     expect(result.warnings.map((warning) => warning.code)).toContain('lagging-member');
@@ -327,7 +330,7 @@ describe('a cluster with authentication', () => {
       },
     });
     expect(failed.stderr + failed.stdout).not.toContain('secret');
-    expect(stored(subject)).toEqual([]);
+    expect(listStoredFiles(subject)).toEqual([]);
   });
 
   test('a token that expires during a slow stream is harmless: the status, lock and slot requests use a new token', async () => {
@@ -340,7 +343,7 @@ describe('a cluster with authentication', () => {
     const result = await subject.backup({ slot });
     expect(performance.now() - started).toBeGreaterThan(3_500);
     expect(result.outcome).toBe('complete');
-    expect(warningsOf(subject, result)).toEqual([]);
+    expect(readWarnings(subject, result)).toEqual([]);
     expectOnly(subject, result);
     expect(JSON.parse(await cluster.etcdctl(['get', '/etcd-warden/slots/main', '--print-value-only']))).toMatchObject({
       slot,
@@ -355,7 +358,7 @@ describe('without quorum', () => {
   let certificates: string;
   let survivor: Member;
   beforeAll(async () => {
-    certificates = temporaryFolder('certificates');
+    certificates = temporaryDirectory('certificates');
     cluster = await startCluster({
       minor: '3.6',
       members: 3,
@@ -368,7 +371,7 @@ describe('without quorum', () => {
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(certificates);
+    removeDirectory(certificates);
   });
 
   function secured(changes: Readonly<Record<string, unknown>>): Product {
@@ -394,7 +397,7 @@ describe('without quorum', () => {
       code: 'login-needs-quorum',
       hint: expect.stringContaining('client certificate') as string,
     });
-    expect(stored(subject)).toEqual([]);
+    expect(listStoredFiles(subject)).toEqual([]);
   });
 });
 
@@ -404,10 +407,10 @@ describe('unusual database contents', () => {
     const subject = subjectOf(cluster);
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', revision: '1', compactRevision: '0' });
-    const path = join(folder, 'recovered.db');
+    const path = join(directory, 'recovered.db');
     await recoverFile(subject.disk, result, path);
-    await using restored = await startRestored(path, join(folder, 'restored'));
-    expect(await records(restored.members[0]!)).toEqual([]);
+    await using restored = await startRestored(path, join(directory, 'restored'));
+    expect(await readRecords(restored.members[0]!)).toEqual([]);
   });
 
   test('non-UTF-8 keys, empty values and a 1.5 MiB value are restored byte for byte', async () => {
@@ -425,17 +428,17 @@ describe('unusual database contents', () => {
     const subject = subjectOf(cluster);
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', revision: String(1 + pairs.length) });
-    const path = join(folder, 'recovered.db');
+    const path = join(directory, 'recovered.db');
     await recoverFile(subject.disk, result, path);
-    await using restored = await startRestored(path, join(folder, 'restored'));
-    const found = await records(restored.members[0]!);
+    await using restored = await startRestored(path, join(directory, 'restored'));
+    const found = await readRecords(restored.members[0]!);
     expect(found.length).toBe(pairs.length);
     for (const [key, value] of pairs) expect(found.some((pair) => pair[0].equals(key) && pair[1].equals(value))).toBe(true);
   });
 });
 
 /** Reads all keys and values as bytes. */
-async function records(member: Member): Promise<(readonly [Buffer, Buffer])[]> {
+async function readRecords(member: Member): Promise<(readonly [Buffer, Buffer])[]> {
   const reply = await member.rpc.call('etcdserverpb.KV/Range', encode([1, Buffer.of(0)], [2, Buffer.of(0)]));
   return messages(reply, 2).map((kv) => [bytesOf(kv, 1), bytesOf(kv, 5)] as const);
 }

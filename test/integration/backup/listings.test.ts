@@ -7,22 +7,22 @@ import { backUpTo, type BackupAndPruning } from '../../../src/backup/without-dae
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { memoryStore, type MemoryStore } from '../../support/memory-store.ts';
 import { product, type Product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 let subject: Product;
 let store: MemoryStore;
 
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
-  folder = temporaryFolder('listings');
-  subject = product({ folder, cluster, clusterOptions: { retention: { keepLast: 1 } } });
+  directory = temporaryDirectory('listings');
+  subject = product({ directory, cluster, clusterOptions: { retention: { keepLast: 1 } } });
   store = memoryStore('disk');
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Places a hold, as an operator does with `etcd-warden hold`. */
@@ -36,8 +36,8 @@ async function backUp(duringStream = (): void => {}): Promise<BackupAndPruning &
   store.calls.length = 0;
   const request = { cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
   const context = subject.context({ progress: ({ step }) => (step === 'publish' ? duringStream() : undefined) });
-  const taken = await backUpTo([store], request, { prune: true }, context);
-  return { ...taken, lists: store.calls.filter((call) => call.startsWith('list')) };
+  const outcome = await backUpTo([store], request, { prune: true }, context);
+  return { ...outcome, lists: store.calls.filter((call) => call.startsWith('list')) };
 }
 
 test('a backup that removes an old one lists the whole store once, and after that only the objects of individual backups', async () => {
@@ -50,8 +50,8 @@ test('a backup that removes an old one lists the whole store once, and after tha
       { id: second.result.id, outcome: 'kept' },
     ],
   });
-  const ofOne = [first, second].map(({ result }) => result.id);
-  expect(second.lists.filter((call) => !ofOne.some((id) => call.includes(id)))).toEqual(['list main/']);
+  const backupIds = [first, second].map(({ result }) => result.id);
+  expect(second.lists.filter((call) => !backupIds.some((id) => call.includes(id)))).toEqual(['list main/']);
 
   const third = await backUp(() => hold(second.result.id));
   expect(third.prune).toMatchObject({

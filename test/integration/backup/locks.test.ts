@@ -6,23 +6,23 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { Manifest } from '../../../src/format/types.ts';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { endLease, LEADER, leaseOf, LOCK, shortenLease } from '../../support/leases.ts';
+import { expireLease, LEADER, readLease, LOCK, shortenLease } from '../../support/leases.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden, startDaemon, startWarden, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode, messages, text } from '../../support/wire.ts';
 
 /** The database size that the fill below produces. Rates are derived from it so that a stream lasts as long as a test needs. */
-const MIB = 3;
+const DATABASE_MIB = 3;
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  const own = (folder = temporaryFolder('locks'));
-  return () => removeFolder(own);
+  const own = (directory = temporaryDirectory('locks'));
+  return () => removeDirectory(own);
 });
 
-async function filled(): Promise<Cluster> {
+async function startFilledCluster(): Promise<Cluster> {
   const cluster = await startCluster({ minor: '3.6' });
   await cluster.fill({ keys: 300, valueBytes: 10_000, seed: 9, compressible: false });
   return cluster;
@@ -30,11 +30,11 @@ async function filled(): Promise<Cluster> {
 
 /** @param seconds the minimum duration of a stream */
 function subjectOf(cluster: Cluster, seconds: number, name = 'product'): Product {
-  return product({ folder: join(folder, name), cluster, clusterOptions: { backup: { maxRate: rate(seconds) } } });
+  return product({ directory: join(directory, name), cluster, clusterOptions: { backup: { maxRate: rate(seconds) } } });
 }
 
 function rate(seconds: number): string {
-  return seconds === 0 ? '0' : `${Math.ceil((MIB * 1024) / seconds)}KiB`;
+  return seconds === 0 ? '0' : `${Math.ceil((DATABASE_MIB * 1024) / seconds)}KiB`;
 }
 
 function published(disk: string): Manifest[] {
@@ -48,7 +48,7 @@ function leftOver(disk: string): string[] {
 }
 
 /** Avoids etcdctl, which may take longer to start than the lock is held. */
-async function lockHolder(cluster: Cluster): Promise<string> {
+async function readLockHolder(cluster: Cluster): Promise<string> {
   const reply = await cluster.members[0]!.rpc.call('etcdserverpb.KV/Range', encode([1, LOCK]));
   return messages(reply, 2)
     .map((found) => text(found, 5))
@@ -67,36 +67,36 @@ describe('one cluster', () => {
   let cluster: Cluster;
   /** A cluster in which a process was killed while it held the lock. */
   let orphaned: Cluster;
-  let orphan: { pid: number; folder: string };
+  let orphan: { pid: number; directory: string };
   beforeAll(async () => {
-    [cluster, orphaned] = await Promise.all([filled(), filled()]);
-    const home = temporaryFolder('orphan');
-    const subject = product({ folder: home, cluster: orphaned, clusterOptions: { backup: { maxRate: rate(60) } } });
+    [cluster, orphaned] = await Promise.all([startFilledCluster(), startFilledCluster()]);
+    const home = temporaryDirectory('orphan');
+    const subject = product({ directory: home, cluster: orphaned, clusterOptions: { backup: { maxRate: rate(60) } } });
     const killed = startWarden(['backup', '--config', subject.configPath]);
     await until(
-      async () => (await lockHolder(orphaned)) !== '',
+      async () => (await readLockHolder(orphaned)) !== '',
       () => `the lock was not acquired:\n${killed.stderr()}`,
     );
     killed.kill('SIGKILL');
     await killed.done;
-    orphan = { pid: killed.pid, folder: home };
+    orphan = { pid: killed.pid, directory: home };
   });
   afterAll(async () => {
     await cluster?.stop();
     await orphaned?.stop();
-    if (orphan !== undefined) removeFolder(orphan.folder);
+    if (orphan !== undefined) removeDirectory(orphan.directory);
   });
 
   test('a backup waits for the lock of a killed process, and is taken when the lease has expired', async () => {
-    expect(await lockHolder(orphaned)).toContain(`pid ${orphan.pid} `);
-    expect(await orphaned.etcdctl(['lease', 'timetolive', (await leaseOf(orphaned, LOCK))!])).toContain('granted with TTL(30s)');
+    expect(await readLockHolder(orphaned)).toContain(`pid ${orphan.pid} `);
+    expect(await orphaned.etcdctl(['lease', 'timetolive', (await readLease(orphaned, LOCK))!])).toContain('granted with TTL(30s)');
     // The lease must expire naturally. A lock that disappears earlier looks as if a running process had released it.
     await shortenLease(orphaned, LOCK, 8);
     const subject = subjectOf(orphaned, 0);
     const waiting = runWarden(['backup', '--config', subject.configPath]);
     for (let locked = true; locked;) {
       const early = published(subject.disk);
-      locked = (await lockHolder(orphaned)).includes(`pid ${orphan.pid} `);
+      locked = (await readLockHolder(orphaned)).includes(`pid ${orphan.pid} `);
       if (locked) expect(early).toEqual([]);
       await delay(25);
     }
@@ -118,7 +118,7 @@ describe('one cluster', () => {
   test('the lock is released before the index is built, because the members are no longer involved', async () => {
     const holders = new Map<string, Promise<string>>();
     const progress = ({ step }: { readonly step: string }): void => {
-      if (!holders.has(step)) holders.set(step, lockHolder(cluster));
+      if (!holders.has(step)) holders.set(step, readLockHolder(cluster));
     };
     expect(await subjectOf(cluster, 1).backup({}, { progress })).toMatchObject({ outcome: 'complete' });
     expect(await holders.get('stream')).toContain(`${process.pid}`);
@@ -142,7 +142,7 @@ describe('one cluster', () => {
   test('a command that waited takes its own backup if the other backup lacks newer data', async () => {
     const { configPath, disk } = subjectOf(cluster, 4);
     const first = startWarden(['backup', '--config', configPath]);
-    await until(async () => (await lockHolder(cluster)).includes(`pid ${first.pid} `), first.stderr);
+    await until(async () => (await readLockHolder(cluster)).includes(`pid ${first.pid} `), first.stderr);
     // Once the first bytes arrive, the content of the snapshot is fixed.
     await until(
       () => leftOver(disk).some((name) => (statSync(join(disk, '.tmp', name), { throwIfNoEntry: false })?.size ?? 0) > 0),
@@ -171,7 +171,7 @@ describe('one cluster', () => {
     await expect(subject.backup()).rejects.toMatchObject(locked('another process holds the cluster lock'));
     await cluster.etcdctl(['put', LOCK, 'maintenance, ask Ada']);
     await expect(subject.backup()).rejects.toMatchObject(locked('maintenance, ask Ada'));
-    expect(await workOn({ configFile: subject.configPath })).toMatchObject({ lock: 'maintenance, ask Ada' });
+    expect(await readWorkStatus({ configFile: subject.configPath })).toMatchObject({ lock: 'maintenance, ask Ada' });
     await cluster.etcdctl(['del', LOCK]);
     expect(await subject.backup()).toMatchObject({ outcome: 'complete' });
   });
@@ -179,12 +179,12 @@ describe('one cluster', () => {
   test('under NOSPACE, a lock acquired earlier still excludes others and is released, and the next backup runs without the lock and warns', async () => {
     const subject = subjectOf(cluster, 3);
     const running = subject.backup({ slot: new Date().toISOString() });
-    await until(async () => (await lockHolder(cluster)) !== '', 'the lock was not acquired');
+    await until(async () => (await readLockHolder(cluster)) !== '', 'the lock was not acquired');
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     try {
       await expect(subject.backup()).rejects.toMatchObject(locked('(backup of main)'));
       expect(await running).toMatchObject({ outcome: 'complete' });
-      expect(await lockHolder(cluster)).toBe('');
+      expect(await readLockHolder(cluster)).toBe('');
       const without = await subjectOf(cluster, 0).backup();
       expect(without.outcome).toBe('complete');
       expect(without.warnings).toContainEqual({ code: 'no-lock', message: expect.stringContaining('NOSPACE is active') as string });
@@ -198,33 +198,33 @@ describe('one cluster', () => {
 // These tests mostly wait, so they run concurrently, each with its own cluster and directory.
 describe.concurrent('two at a time', () => {
   test('a running snapshot is aborted when another process holds the lock, but not when the lock was merely lost', async () => {
-    const own = temporaryFolder('running');
-    const [one, other] = await Promise.all([filled(), filled()]);
+    const own = temporaryDirectory('running');
+    const [one, other] = await Promise.all([startFilledCluster(), startFilledCluster()]);
     await using _one = one;
     await using _other = other;
     // A lock is renewed after ten seconds, which is when its loss is detected.
     const subjectIn = (cluster: Cluster, name: string): Product =>
-      product({ folder: join(own, name), cluster, clusterOptions: { backup: { maxRate: rate(15) } } });
+      product({ directory: join(own, name), cluster, clusterOptions: { backup: { maxRate: rate(15) } } });
     const [lost, taken] = [subjectIn(one, 'lost'), subjectIn(other, 'taken')];
     const results = Promise.allSettled([lost.backup(), taken.backup()]);
     for (const each of [one, other]) {
-      await until(async () => (await lockHolder(each)).includes(`pid ${process.pid} `), 'the lock was not acquired');
-      await endLease(each, LOCK);
+      await until(async () => (await readLockHolder(each)).includes(`pid ${process.pid} `), 'the lock was not acquired');
+      await expireLease(each, LOCK);
     }
     await other.etcdctl(['put', LOCK, 'somebody else']);
-    await until(async () => (await lockHolder(one)).includes(`pid ${process.pid} `), 'the lock was not reacquired');
-    const [kept, cut] = await results;
+    await until(async () => (await readLockHolder(one)).includes(`pid ${process.pid} `), 'the lock was not reacquired');
+    const [kept, aborted] = await results;
     expect(kept).toMatchObject({ status: 'fulfilled', value: { outcome: 'complete' } });
-    expect(cut).toMatchObject({
+    expect(aborted).toMatchObject({
       status: 'rejected',
       reason: { code: 'locked', message: expect.stringContaining('is now held by somebody else') as string },
     });
     expect(published(taken.disk)).toEqual([]);
     expect(leftOver(taken.disk)).toEqual([]);
-    removeFolder(own);
+    removeDirectory(own);
   });
 
-  function pair(cluster: Cluster, disk: string, options: { schedule: string; seconds: number }): Promise<Daemon[]> {
+  function startDaemonPair(cluster: Cluster, disk: string, options: { schedule: string; seconds: number }): Promise<Daemon[]> {
     const config = {
       clusters: {
         main: {
@@ -238,7 +238,7 @@ describe.concurrent('two at a time', () => {
     return Promise.all([startDaemon(config), startDaemon(config)]);
   }
 
-  async function rolesOf(daemons: readonly Daemon[]): Promise<{ leader: Daemon; standby: Daemon }> {
+  async function waitForRoles(daemons: readonly Daemon[]): Promise<{ leader: Daemon; standby: Daemon }> {
     const leading = async (daemon: Daemon): Promise<boolean> => (await daemon.metric('etcd_warden_leader', { cluster: 'main' })) === 1;
     let leader: Daemon | undefined;
     await until(
@@ -253,24 +253,27 @@ describe.concurrent('two at a time', () => {
   }
 
   test('with two daemons, no slot is backed up twice, and the standby logs its role and takes over when the active daemon is killed', async () => {
-    await using cluster = await filled();
-    const disk = temporaryFolder('shared');
-    const daemons = await pair(cluster, disk, { schedule: '*/3 * * * * *', seconds: 0 });
+    await using cluster = await startFilledCluster();
+    const disk = temporaryDirectory('shared');
+    const daemons = await startDaemonPair(cluster, disk, { schedule: '*/3 * * * * *', seconds: 0 });
     try {
-      const { leader, standby } = await rolesOf(daemons);
+      const { leader, standby } = await waitForRoles(daemons);
       // Each backup starts a process, and slots that fall due in the meantime are skipped.
       await until(() => published(disk).length >= 3, leader.output, { timeoutMs: 150_000 });
       expect(await Promise.all(daemons.map(async (daemon) => (await daemon.get('/healthz')).status))).toEqual([200, 200]);
       expect(standby.output()).toContain('standby: another daemon takes the backups');
       expect(standby.output()).not.toContain('backup complete');
       expectOncePerSlot(disk, 3_000);
-      expect(await workOn(standby)).toMatchObject({ elected: expect.stringContaining(` pid ${leader.pid} `) as string, error: null });
+      expect(await readWorkStatus(standby)).toMatchObject({
+        elected: expect.stringContaining(` pid ${leader.pid} `) as string,
+        error: null,
+      });
 
       leader.kill('SIGKILL');
       await leader.done;
-      await endLease(cluster, LEADER, LOCK);
+      await expireLease(cluster, LEADER, LOCK);
       await until(() => standby.output().includes('backup complete'), standby.output, { timeoutMs: 120_000, everyMs: 100 });
-      expect((await rolesOf([standby])).leader).toBe(standby);
+      expect((await waitForRoles([standby])).leader).toBe(standby);
       expectOncePerSlot(disk, 3_000);
       const configFile = join(disk, 'config.yaml');
       copyFileSync(standby.configFile, configFile);
@@ -280,37 +283,37 @@ describe.concurrent('two at a time', () => {
       );
     } finally {
       await Promise.all(daemons.map((daemon) => daemon[Symbol.asyncDispose]()));
-      removeFolder(disk);
+      removeDirectory(disk);
     }
   });
 
   test('with two daemons, SIGTERM stops the active one within its 5 s grace period, its run leaves nothing behind, and the other takes over', async () => {
-    await using cluster = await filled();
-    const disk = temporaryFolder('shared');
-    const daemons = await pair(cluster, disk, { schedule: '*/2 * * * * *', seconds: 60 });
+    await using cluster = await startFilledCluster();
+    const disk = temporaryDirectory('shared');
+    const daemons = await startDaemonPair(cluster, disk, { schedule: '*/2 * * * * *', seconds: 60 });
     try {
-      const { leader, standby } = await rolesOf(daemons);
+      const { leader, standby } = await waitForRoles(daemons);
       await until(() => leader.output().includes('member chosen'), leader.output);
-      const asked = performance.now();
-      const ended = await leader.stop();
+      const stopRequestedAt = performance.now();
+      const exit = await leader.stop();
       // The stream would last a minute. The margin beyond the grace period lets processes exit on a busy host.
-      expect(performance.now() - asked).toBeLessThan(15_000);
-      expect(ended.code, leader.output()).toBe(0);
+      expect(performance.now() - stopRequestedAt).toBeLessThan(15_000);
+      expect(exit.code, leader.output()).toBe(0);
       await until(() => standby.output().includes('member chosen'), standby.output);
       expect(standby.output()).not.toContain('another process holds the cluster lock');
       expect((await standby.stop()).code).toBe(0);
       expect(published(disk)).toEqual([]);
       expect(leftOver(disk)).toEqual([]);
-      expect(await lockHolder(cluster)).toBe('');
+      expect(await readLockHolder(cluster)).toBe('');
     } finally {
       await Promise.all(daemons.map((daemon) => daemon[Symbol.asyncDispose]()));
-      removeFolder(disk);
+      removeDirectory(disk);
     }
   });
 });
 
 /** Returns what `status` reports about other processes. */
-async function workOn({ configFile }: Pick<Daemon, 'configFile'>): Promise<unknown> {
+async function readWorkStatus({ configFile }: Pick<Daemon, 'configFile'>): Promise<unknown> {
   const result = await runWarden(['status', '--config', configFile, '--json']);
   return result.json<{ work: unknown }>().work;
 }

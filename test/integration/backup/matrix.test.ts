@@ -10,7 +10,7 @@ import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { product } from '../../support/product.ts';
 
 /** The commands from the documentation that operators will type in an emergency. They are executed here verbatim. */
-const RECOVERY =
+const MANUAL_RECOVERY_SCRIPT =
   /```sh recover-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
 
 let gateway: Gateway;
@@ -22,8 +22,8 @@ afterAll(() => gateway?.stop());
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
   let cluster: Cluster;
-  const folder = mkdtempSync(join(tmpdir(), 'warden-matrix-'));
-  const identity = join(folder, 'identity.txt');
+  const directory = mkdtempSync(join(tmpdir(), 'warden-matrix-'));
+  const identity = join(directory, 'identity.txt');
   beforeAll(async () => {
     cluster = await startCluster({ minor, members: 1 });
     await cluster.fill({ keys: 500, valueBytes: 3000, seed: 7, compressible: true });
@@ -34,7 +34,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
   afterAll(async () => {
     await cluster?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   test.each(['plain', 'encrypted'] as const)(
@@ -42,7 +42,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     async (kind) => {
       const recipient = /public key: (\S+)/.exec(readFileSync(identity, 'utf8'))?.[1] ?? '';
       const subject = product({
-        folder: join(folder, kind),
+        directory: join(directory, kind),
         cluster,
         s3: { gateway, bucket: 'backups', prefix: `${kind}-${minor}` },
         clusterOptions: { encryption: kind === 'encrypted' ? { recipients: [recipient] } : {}, coordinate: false },
@@ -61,8 +61,8 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
       );
       expect(fromS3.equals(readFileSync(data))).toBe(true);
 
-      const out = join(folder, `out-${kind}`);
-      recoverByHand(minor, {
+      const out = join(directory, `out-${kind}`);
+      recoverManually(minor, {
         DATA: data,
         IDENTITY: identity,
         OUT: out,
@@ -82,10 +82,10 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
 });
 
 /** Only the documented tools are on PATH. etcd 3.4 has no etcdutl, so its etcdctl is used instead. */
-function recoverByHand(minor: EtcdMinor, variables: Readonly<Record<string, string>>): void {
+function recoverManually(minor: EtcdMinor, variables: Readonly<Record<string, string>>): void {
   mkdirSync(variables['OUT']!, { recursive: true });
   const script = join(variables['OUT']!, 'recover.sh');
-  writeFileSync(script, RECOVERY);
+  writeFileSync(script, MANUAL_RECOVERY_SCRIPT);
   const etcdutl = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
   const path = [dirname(program('age')), dirname(program('zstd')), '/usr/bin', '/bin'].join(':');
   execFileSync('/bin/sh', [script], { env: { ...variables, PATH: path, ETCDUTL: etcdutl, ETCDCTL_API: '3' }, stdio: 'pipe' });

@@ -7,26 +7,26 @@ import { runJob } from '../../../src/daemon/jobs.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import type { JobContext, ProgressEvent } from '../../../src/context.ts';
 import type { ProveResult } from '../../../src/verify/proof/deferred.ts';
-import { surveyOf } from '../../../src/backup/survey.ts';
+import { inventoryOf } from '../../../src/backup/survey.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { LASTING_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
 import { startFakeMember, type FakeMember } from '../../support/fake-member.ts';
 import type { Member } from '../../support/member.ts';
 import { product, type Product } from '../../support/product.ts';
 import { readManifest, recoverFile } from '../../support/recover.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('proof');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('proof');
+  return () => removeDirectory(directory);
 });
 
 function subjectOf(cluster: Pick<Cluster, 'endpoints'>, clusterOptions: Readonly<Record<string, unknown>> = {}): Product {
-  return product({ folder, cluster, clusterOptions: { requestTimeout: '5s', ...clusterOptions } });
+  return product({ directory, cluster, clusterOptions: { requestTimeout: '5s', ...clusterOptions } });
 }
 
 const HOUR = 3_600_000;
@@ -38,7 +38,7 @@ function inHours(hours: number): { now: () => Date } {
 }
 
 /** Starts `act` when the first bytes of the stream have arrived. A rate limit lets it finish before the stream does. */
-function inTheStream(act: () => Promise<unknown>): { changes: Partial<JobContext>; done: () => Promise<unknown> } {
+function duringStream(act: () => Promise<unknown>): { changes: Partial<JobContext>; done: () => Promise<unknown> } {
   let acted: Promise<unknown> | undefined;
   const progress = (event: ProgressEvent): void => {
     if (event.step === 'stream') acted ??= act();
@@ -51,11 +51,11 @@ async function compact(cluster: Cluster, revision: bigint): Promise<void> {
   await cluster.members[0]!.rpc.call('etcdserverpb.KV/Compact', encode([1, revision]));
 }
 
-function survey(subject: Product): Promise<ReturnType<typeof surveyOf>> {
+function takeInventory(subject: Product): Promise<ReturnType<typeof inventoryOf>> {
   const { config } = subject;
   return withStores(config, ['disk'], silentLogger, async (stores) => {
     const catalog = await loadCatalog(stores, 'main', { config, signal: new AbortController().signal });
-    return surveyOf(catalog, ['disk'], { policy: config.clusters['main']!.retention, now: new Date() });
+    return inventoryOf(catalog, ['disk'], { policy: config.clusters['main']!.retention, now: new Date() });
   });
 }
 
@@ -76,7 +76,7 @@ test('the predicted stall accounts for many small keys, on the first backup and 
 describe('three members of 3.6', () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    cluster = await startCluster({ minor: '3.6', members: 3, flags: LASTING_LEADER });
+    cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
     await cluster.fill({ keys: 2_000, valueBytes: 1_000 });
   });
   afterAll(() => cluster?.stop());
@@ -121,7 +121,7 @@ describe('three members of 3.6', () => {
   test('the proof succeeds at the new compact revision after a compaction between the snapshot and the hash request', async () => {
     const subject = subjectOf(cluster, { backup: { maxRate: '1MiB' } });
     const revision = await cluster.revision();
-    const compacting = inTheStream(() => compact(cluster, revision - 5n));
+    const compacting = duringStream(() => compact(cluster, revision - 5n));
     const result = await subject.backup({}, compacting.changes);
     await compacting.done();
     expect(result).toMatchObject({ outcome: 'complete', proof: { compactRevision: String(revision - 5n) } });
@@ -130,7 +130,7 @@ describe('three members of 3.6', () => {
 
   test('after a compaction past the revision of the backup, no proof is possible: the backup is kept and records the reason', async () => {
     const subject = subjectOf(cluster, { backup: { maxRate: '1MiB' } });
-    const passing = inTheStream(async () => {
+    const passing = duringStream(async () => {
       await cluster.fill({ keys: 10, valueBytes: 10, prefix: '/later/' });
       await compact(cluster, await cluster.revision());
     });
@@ -140,7 +140,7 @@ describe('three members of 3.6', () => {
     expect(result).not.toHaveProperty('proof');
     expect(result).not.toHaveProperty('suspect');
     expect(result.warnings).toContainEqual({ code: 'unproved', message: expect.stringContaining('compacted') as string });
-    expect((await survey(subject)).proof).toMatchObject({ newestProvedMs: undefined, wanting: [] });
+    expect((await takeInventory(subject)).proof).toMatchObject({ newestProvedMs: undefined, wanting: [] });
   });
 
   test('if the stall would be too long, no hash is requested: the backup is published immediately and proved later', async () => {
@@ -148,14 +148,14 @@ describe('three members of 3.6', () => {
     const subject = subjectOf(cluster, { proof: { maxStall: '1ms' } });
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', unproved: { code: 'stall-too-long' }, keyCount: expect.any(Number) as number });
-    expect((await survey(subject)).proof.wanting).toEqual([{ id: result.id, code: 'stall-too-long' }]);
+    expect((await takeInventory(subject)).proof.wanting).toEqual([{ id: result.id, code: 'stall-too-long' }]);
     const waiting = (await runJob({ verb: 'prove', request: { cluster: 'main' } }, subject.context())) as ProveResult;
     expect(waiting.lines).toMatchObject([{ id: result.id, outcome: 'waiting', code: 'stall-too-long' }]);
 
     const inWindow = subjectOf(cluster, { proof: { maxStall: '1ms', window: '* * * * *' } });
     const { lines } = (await runJob({ verb: 'prove', request: { cluster: 'main' } }, inWindow.context())) as ProveResult;
     expect(lines).toMatchObject([{ id: result.id, outcome: 'proved', proof: { revision: result.revision } }]);
-    expect((await survey(subject)).proof).toMatchObject({ newestProvedMs: expect.any(Number) as number, wanting: [] });
+    expect((await takeInventory(subject)).proof).toMatchObject({ newestProvedMs: expect.any(Number) as number, wanting: [] });
   });
 
   test('with proofs disabled, no member is queried', async () => {
@@ -181,13 +181,13 @@ describe('three members of 3.6', () => {
 describe('a member whose database is corrupted', () => {
   let cluster: Cluster;
   let corrupt: Member;
-  let sound: string[];
+  let healthyNames: string[];
   beforeAll(async () => {
-    cluster = await startCluster({ minor: '3.6', members: 3, flags: LASTING_LEADER });
+    cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
     await cluster.fill({ keys: 500, valueBytes: 500 });
     await cluster.etcdctl(['put', 'marker', 'the value as it was written']);
     corrupt = (await cluster.followers())[1]!;
-    sound = cluster.members.map(({ name }) => name).filter((name) => name !== corrupt.name);
+    healthyNames = cluster.members.map(({ name }) => name).filter((name) => name !== corrupt.name);
     await corrupt.stop();
     const path = join(corrupt.dataDir, 'member/snap/db');
     const file = readFileSync(path);
@@ -209,9 +209,9 @@ describe('a member whose database is corrupted', () => {
       code: 'members-disagree',
       message: expect.stringMatching(new RegExp(`^${corrupt.name} had other data; this backup has the data of most members`)) as string,
     });
-    expect(new Set(result.proof?.members)).toEqual(new Set(sound));
+    expect(new Set(result.proof?.members)).toEqual(new Set(healthyNames));
     expect(readManifest(subject.disk, result)).toMatchObject({ disagreement: result.disagreement });
-    expect((await survey(subject)).proof.disagreement).toEqual(result.disagreement);
+    expect((await takeInventory(subject)).proof.disagreement).toEqual(result.disagreement);
     // Members under suspicion are queried every time, regardless of the rotation.
     const next = await subjectOf(cluster).backup();
     expect(next.disagreement?.members).toEqual([corrupt.name]);
@@ -225,17 +225,17 @@ describe('a member whose database is corrupted', () => {
     expect(result).toMatchObject({ member: corrupt.name, proof: { members: [corrupt.name] } });
     expect(result.suspect).toContain('a majority has different data than this backup');
     expect(result.disagreement?.wrong?.map(({ name }) => name)).toEqual([corrupt.name]);
-    expect(sound).toEqual(expect.arrayContaining([...result.disagreement!.members]));
+    expect(healthyNames).toEqual(expect.arrayContaining([...result.disagreement!.members]));
   });
 });
 
 describe('a member whose database file is internally damaged', () => {
   /** Starts a member that streams a real database with a valid trailer, in which one leaf page declares more records than fit. */
-  async function damagedMember(): Promise<FakeMember> {
+  async function startDamagedMember(): Promise<FakeMember> {
     await using cluster = await startCluster({ minor: '3.6' });
     await cluster.fill({ keys: 500, valueBytes: 100 });
-    const subject = product({ folder: join(folder, 'sound'), cluster, clusterOptions: { coordinate: false } });
-    const path = join(folder, 'sound.db');
+    const subject = product({ directory: join(directory, 'sound'), cluster, clusterOptions: { coordinate: false } });
+    const path = join(directory, 'sound.db');
     await recoverFile(subject.disk, await subject.backup(), path);
     const database = readFileSync(path).subarray(0, -32);
     const marker = database.indexOf('/fill/00000100');
@@ -247,7 +247,7 @@ describe('a member whose database file is internally damaged', () => {
   }
 
   test('a corrupt file with a valid SHA-256 from the only member is kept, marked suspect with the damaged page, and never counted as verified', async () => {
-    await using member = await damagedMember();
+    await using member = await startDamagedMember();
     const subject = subjectOf({ endpoints: [member.endpoint] }, { coordinate: false, discover: false });
     const result = await subject.backup();
     expect(result).toMatchObject({
@@ -257,7 +257,7 @@ describe('a member whose database file is internally damaged', () => {
     });
     expect(result).not.toHaveProperty('keyCount');
     expect(result).not.toHaveProperty('proof');
-    const { newestComplete, newest, proof } = await survey(subject);
+    const { newestComplete, newest, proof } = await takeInventory(subject);
     expect(newest).toMatchObject({ id: result.id, suspect: result.suspect });
     expect(newestComplete).toBeUndefined();
     expect(proof.wanting).toEqual([]);
@@ -266,7 +266,7 @@ describe('a member whose database file is internally damaged', () => {
       '--endpoints',
       member.endpoint,
       '--to',
-      join(folder, 'other'),
+      join(directory, 'other'),
       '--no-coordinate',
       '--no-discover',
     ]);

@@ -6,79 +6,79 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { called, type Called } from '../../support/called.ts';
+import { runInProcess, type CliResult } from '../../support/called.ts';
 import { startPlainEtcd, type PlainEtcd } from '../../support/plain-etcd.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-let folder: string;
+let directory: string;
 let running: PlainEtcd[];
 beforeEach(() => {
-  folder = temporaryFolder('same-ids');
+  directory = temporaryDirectory('same-ids');
   running = [];
 });
 afterEach(async () => {
   await Promise.all(running.map((etcd) => etcd.stop()));
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** @param name the name of the data directory */
-async function etcdWith(minor: EtcdMinor, name: string, keys: number): Promise<PlainEtcd> {
-  const etcd = await startPlainEtcd(minor, join(folder, name));
+async function startEtcdWithKeys(minor: EtcdMinor, name: string, keys: number): Promise<PlainEtcd> {
+  const etcd = await startPlainEtcd(minor, join(directory, name));
   running.push(etcd);
   await etcd.fill(keys);
   return etcd;
 }
 
-const backup = ({ endpoint }: PlainEtcd, ...more: string[]): Promise<Called> =>
-  called(['backup', '--endpoints', endpoint, '--to', join(folder, 'store'), '--prune', '--keep-last', '1', ...more]);
+const backup = ({ endpoint }: PlainEtcd, ...more: string[]): Promise<CliResult> =>
+  runInProcess(['backup', '--endpoints', endpoint, '--to', join(directory, 'store'), '--prune', '--keep-last', '1', ...more]);
 
-async function ids(): Promise<string[]> {
-  const { backups } = (await called(['list', '--from', join(folder, 'store'), '--json'])).json<{ backups: { id: string }[] }>();
+async function listBackupIds(): Promise<string[]> {
+  const { backups } = (await runInProcess(['list', '--from', join(directory, 'store'), '--json'])).json<{ backups: { id: string }[] }>();
   return backups.map(({ id }) => id);
 }
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
   test('the only backup of an etcd is kept when its data directory was deleted and a different etcd with the same keys is backed up', async () => {
-    const first = await etcdWith(minor, 'first', 5);
+    const first = await startEtcdWithKeys(minor, 'first', 5);
     expect((await backup(first)).code).toBe(0);
-    const kept = await ids();
+    const kept = await listBackupIds();
     await first.stop();
-    const second = await etcdWith(minor, 'second', 20);
+    const second = await startEtcdWithKeys(minor, 'second', 20);
     const refused = await backup(second);
     expect(refused).toMatchObject({ code: 14, stderr: expect.stringContaining('--accept-cluster') });
-    expect(await ids()).toEqual(kept);
+    expect(await listBackupIds()).toEqual(kept);
     expect((await backup(second, '--accept-cluster')).code).toBe(0);
     expect((await backup(second)).code).toBe(0);
-    expect(await ids()).toEqual([...kept, expect.any(String)]);
+    expect(await listBackupIds()).toEqual([...kept, expect.any(String)]);
   });
 });
 
 test('an etcdutl restore with the same name, URLs and token does not continue the history, with or without bumped revisions', async () => {
-  const before = await etcdWith('3.6', 'before', 30);
+  const before = await startEtcdWithKeys('3.6', 'before', 30);
   expect((await backup(before)).code).toBe(0);
-  const snapshot = join(folder, 'snapshot.db');
+  const snapshot = join(directory, 'snapshot.db');
   await before.etcdctl('snapshot', 'save', snapshot);
   await before.etcdctl('put', 'after', 'the snapshot');
   expect((await backup(before)).code).toBe(0);
-  const kept = await ids();
+  const kept = await listBackupIds();
   await before.stop();
   for (const [name, ...flags] of [['plain'], ['raised', '--bump-revision', '1000000000', '--mark-compacted']]) {
-    await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, `--data-dir=${join(folder, name!)}`, ...flags]);
-    const etcd = await etcdWith('3.6', name!, 40);
+    await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, `--data-dir=${join(directory, name!)}`, ...flags]);
+    const etcd = await startEtcdWithKeys('3.6', name!, 40);
     expect(await backup(etcd)).toMatchObject({ code: 14, stderr: expect.stringContaining('does not match its earlier backups') });
     await etcd.stop();
   }
-  expect(await ids()).toEqual(kept);
+  expect(await listBackupIds()).toEqual(kept);
 });
 
 test('keys from one etcd are not written to a different etcd with the same IDs', async () => {
-  const dev = await etcdWith('3.6', 'dev', 5);
-  const production = await etcdWith('3.6', 'production', 3);
+  const dev = await startEtcdWithKeys('3.6', 'dev', 5);
+  const production = await startEtcdWithKeys('3.6', 'production', 3);
   expect((await backup(dev)).code).toBe(0);
-  const put = (etcd: PlainEtcd, ...more: string[]): Promise<Called> =>
-    called(['get', 'latest', 'k5', '--put', '--yes', '--from', join(folder, 'store'), '--endpoints', etcd.endpoint, ...more]);
+  const put = (etcd: PlainEtcd, ...more: string[]): Promise<CliResult> =>
+    runInProcess(['get', 'latest', 'k5', '--put', '--yes', '--from', join(directory, 'store'), '--endpoints', etcd.endpoint, ...more]);
   expect(await put(production)).toMatchObject({ code: 14, stderr: expect.stringContaining('belong to different etcd clusters') });
   expect(await production.etcdctl('get', 'k5')).toBe('');
   await dev.etcdctl('del', 'k5');
@@ -88,19 +88,19 @@ test('keys from one etcd are not written to a different etcd with the same IDs',
 });
 
 test('two concurrent first backups belong to one generation, and the next backup prunes them', async () => {
-  const etcd = await etcdWith('3.6', 'etcd', 20);
+  const etcd = await startEtcdWithKeys('3.6', 'etcd', 20);
   const both = await Promise.all([backup(etcd, '--no-coordinate'), backup(etcd, '--no-coordinate')]);
   expect(both.map(({ code }) => code)).toEqual([0, 0]);
   expect((await backup(etcd)).code).toBe(0);
-  expect(await ids()).toHaveLength(1);
+  expect(await listBackupIds()).toHaveLength(1);
 });
 
 test('status and doctor do not report a cluster as protected by the backups of a different cluster', async () => {
-  const backedUp = await etcdWith('3.6', 'backed-up', 3);
+  const backedUp = await startEtcdWithKeys('3.6', 'backed-up', 3);
   expect((await backup(backedUp)).code).toBe(0);
   await using other = await startCluster({ minor: '3.6', members: 1 });
-  const from = ['--endpoints', other.endpoints[0]!, '--from', join(folder, 'store')];
-  const status = await called(['status', ...from]);
+  const from = ['--endpoints', other.endpoints[0]!, '--from', join(directory, 'store')];
+  const status = await runInProcess(['status', ...from]);
   expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/NOT PROTECTED: .*the cluster ID is/) });
-  expect((await called(['doctor', ...from])).stdout).toContain('the stored backups do not belong to this cluster');
+  expect((await runInProcess(['doctor', ...from])).stdout).toContain('the stored backups do not belong to this cluster');
 });

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { listSegments, type Segment } from '../../../src/changes/segments.ts';
-import { signedDigest } from '../../../src/changes/signature.ts';
+import { readSignedDigest } from '../../../src/changes/signature.ts';
 import { runCli } from '../../../src/cli/run.ts';
 import { signerOfJson } from '../../../src/format/signed.ts';
 import type { Manifest } from '../../../src/format/types.ts';
@@ -18,11 +18,11 @@ import { until } from '../../support/processes.ts';
 import { recordChanges, type WrittenSegment } from '../../support/recorded-changes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { startDaemon } from '../../support/run-warden.ts';
-import { OPENSSH_KEY, ours, PEM_KEY, theirs } from '../../support/signing-keys.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { OPENSSH_KEY, trustedSigner, PEM_KEY, untrustedSigner } from '../../support/signing-keys.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('signing');
-const [store, oldKey, newKey] = ['store', 'old-key', 'new-key'].map((name) => join(folder, name)) as [string, string, string];
+const directory = temporaryDirectory('signing');
+const [store, oldKey, newKey] = ['store', 'old-key', 'new-key'].map((name) => join(directory, name)) as [string, string, string];
 let cluster: Cluster;
 let other: Cluster;
 let unused: number | undefined;
@@ -36,72 +36,72 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all([cluster?.stop(), other?.stop()]);
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
-interface Said {
+interface CliResult {
   readonly code: number;
   readonly text: string;
   json<T = { readonly id: string }>(): T;
 }
 
-async function warden(...words: string[]): Promise<Said> {
+async function warden(...args: string[]): Promise<CliResult> {
   const output = recordedOutput();
-  const reach = words.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
-  const name = words.includes('--cluster') ? [] : ['--cluster', 'prod'];
-  const code = await runCli([...words, ...reach, ...name, '--state-dir', join(folder, 'state')], {
+  const endpointFlags = args.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
+  const name = args.includes('--cluster') ? [] : ['--cluster', 'prod'];
+  const code = await runCli([...args, ...endpointFlags, ...name, '--state-dir', join(directory, 'state')], {
     env: { PATH: process.env['PATH'] },
     output,
   });
   const printed = output.printed.join('\n');
-  return { code, text: [printed, ...output.said].join('\n'), json: <T>() => JSON.parse(printed) as T };
+  return { code, text: [printed, ...output.errLines].join('\n'), json: <T>() => JSON.parse(printed) as T };
 }
 
-async function backup(key: string | undefined, of = cluster, ...more: string[]): Promise<string> {
+async function backup(key: string | undefined, source = cluster, ...more: string[]): Promise<string> {
   const signing = key === undefined ? [] : ['--signing-key-file', key];
   const to = more.includes('--to') ? [] : ['--to', store];
-  const said = await warden('backup', '--endpoints', of.endpoints[0]!, ...to, ...signing, ...more, '--json');
-  expect(said.code, said.text).toBe(0);
-  return said.json().id;
+  const result = await warden('backup', '--endpoints', source.endpoints[0]!, ...to, ...signing, ...more, '--json');
+  expect(result.code, result.text).toBe(0);
+  return result.json().id;
 }
 
 const from = (...keys: readonly string[]): string[] => ['--from', store, ...keys.flatMap((key) => ['--signing-trusted', key])];
-const trustOurs = from(ours.publicKey);
+const trustOurs = from(trustedSigner.publicKey);
 
 async function newest(flags: readonly string[] = trustOurs): Promise<string> {
   return (await warden('show', 'latest', '--json', ...flags)).json().id;
 }
 
-function pathOf(id: string, of = join(store, 'prod')): string {
+function pathOf(id: string, directory = join(store, 'prod')): string {
   return join(
-    of,
-    readdirSync(of).find((name) => name.startsWith(id) && name.endsWith('.json'))!,
+    directory,
+    readdirSync(directory).find((name) => name.startsWith(id) && name.endsWith('.json'))!,
   );
 }
 
-let places = 0;
-async function restored(...words: string[]): Promise<Said> {
-  places += 1;
-  return warden('restore', ...words, '--data-dir', join(folder, `restored-${places}`), '--json');
+let restoreCount = 0;
+async function runRestore(...args: string[]): Promise<CliResult> {
+  restoreCount += 1;
+  return warden('restore', ...args, '--data-dir', join(directory, `restored-${restoreCount}`), '--json');
 }
 
 test('a backup of a different cluster with an edited manifest is reported, and is neither restored nor counted by retention', async () => {
   const good = await backup(oldKey);
-  const away = join(folder, 'away');
-  const foreign = await backup(oldKey, other, '--cluster', 'test', '--to', away);
-  for (const name of readdirSync(join(away, 'test')).filter((each) => each.startsWith(foreign)))
-    cpSync(join(away, 'test', name), join(store, 'prod', name));
+  const otherStore = join(directory, 'away');
+  const foreign = await backup(oldKey, other, '--cluster', 'test', '--to', otherStore);
+  for (const name of readdirSync(join(otherStore, 'test')).filter((each) => each.startsWith(foreign)))
+    cpSync(join(otherStore, 'test', name), join(store, 'prod', name));
   const path = pathOf(foreign);
   writeFileSync(path, readFileSync(path, 'utf8').replace('"cluster": "test"', '"cluster": "prod"'));
 
   // Without trusted keys, the forged backup is the newest one.
   expect(await newest(['--from', store])).toBe(foreign);
   expect(await newest()).toBe(good);
-  const said = await restored('--latest', ...trustOurs);
-  expect(said.code, said.text).toBe(0);
-  expect(said.json<{ source: { name: string } }>().source.name).toBe(good);
-  expect(await restored(foreign, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('--accept-unsigned') });
-  expect((await warden('export', foreign, join(folder, 'x.db'), ...trustOurs)).code).toBe(14);
+  const result = await runRestore('--latest', ...trustOurs);
+  expect(result.code, result.text).toBe(0);
+  expect(result.json<{ source: { name: string } }>().source.name).toBe(good);
+  expect(await runRestore(foreign, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('--accept-unsigned') });
+  expect((await warden('export', foreign, join(directory, 'x.db'), ...trustOurs)).code).toBe(14);
   expect((await warden('drill', foreign, '--shared-disk', ...trustOurs)).code).toBe(14);
   expect((await warden('get', foreign, 'name', '--put', ...trustOurs)).code).toBe(14);
   expect((await warden('list', ...trustOurs)).text).toMatch(new RegExp(`1 backup without a trusted signature: ${foreign}`));
@@ -109,41 +109,43 @@ test('a backup of a different cluster with an edited manifest is reported, and i
   expect(kept.json<{ lines: { id: string; outcome: string }[] }>()).toMatchObject({ lines: [{ id: good, outcome: 'kept' }] });
 
   // An unsigned backup can be restored only by its ID.
-  expect((await restored('--latest', '--accept-unsigned', ...trustOurs)).code).toBe(2);
-  expect((await restored(foreign, '--accept-unsigned', ...trustOurs)).json()).toMatchObject({ source: { name: foreign } });
+  expect((await runRestore('--latest', '--accept-unsigned', ...trustOurs)).code).toBe(2);
+  expect((await runRestore(foreign, '--accept-unsigned', ...trustOurs)).json()).toMatchObject({ source: { name: foreign } });
   for (const name of readdirSync(join(store, 'prod')).filter((each) => each.startsWith(foreign))) rmSync(join(store, 'prod', name));
 });
 
 test('older backups count after `sign`, and keys are rotated without a gap', async () => {
   const old = await backup(undefined);
-  expect((await restored(old, ...trustOurs)).code).toBe(14);
+  expect((await runRestore(old, ...trustOurs)).code).toBe(14);
   expect((await warden('sign', '--dry-run', ...trustOurs, '--signing-key-file', oldKey)).text).toContain(old);
   expect((await warden('sign', ...trustOurs)).code).toBe(2);
   expect(await warden('sign', '--yes', ...trustOurs, '--signing-key-file', oldKey)).toMatchObject({ code: 0 });
   expect(await newest()).toBe(old);
   expect((await warden('get', old, 'name', ...trustOurs)).text).toContain('the key index of');
 
-  const both = from(ours.publicKey, theirs.publicKey);
+  const both = from(trustedSigner.publicKey, untrustedSigner.publicKey);
   const next = await backup(newKey);
   expect(await newest(both)).toBe(next);
   expect(await newest()).toBe(old);
   expect((await warden('sign', '--yes', ...both, '--signing-key-file', newKey)).text).toContain('signed 2 backups');
-  const { backups } = (await warden('list', '--json', ...from(theirs.publicKey))).json<{ backups: { id: string }[] }>();
+  const { backups } = (await warden('list', '--json', ...from(untrustedSigner.publicKey))).json<{ backups: { id: string }[] }>();
   expect(backups).toHaveLength(3);
-  expect((await warden('sign', '--yes', ...from(theirs.publicKey), '--signing-key-file', newKey)).text).toContain('nothing to sign');
+  expect((await warden('sign', '--yes', ...from(untrustedSigner.publicKey), '--signing-key-file', newKey)).text).toContain(
+    'nothing to sign',
+  );
 });
 
 test('a copied and an imported backup are signed too, and `get --put` reads the whole backup', async () => {
   const id = await backup(oldKey);
-  const copy = join(folder, 'copy');
+  const copy = join(directory, 'copy');
   expect((await warden('copy', id, '--from', store, '--to', copy)).code).toBe(0);
   expect(await newest(['--from', copy, ...trustOurs.slice(2)])).toBe(id);
-  const file = join(folder, 'snapshot.db');
+  const file = join(directory, 'snapshot.db');
   expect((await warden('export', id, file, ...trustOurs)).code).toBe(0);
   const { plain } = JSON.parse(readFileSync(`${file}.manifest.json`, 'utf8')) as Manifest;
   expect(plain.sha256).toBe(createHash('sha256').update(readFileSync(file)).digest('hex'));
   expect(readFileSync(`${file}.manifest.json`)).toEqual(readFileSync(pathOf(id)));
-  const imports = join(folder, 'imports');
+  const imports = join(directory, 'imports');
   expect((await warden('import', file, '--to', imports, '--signing-key-file', oldKey)).code).toBe(0);
   expect((await warden('list', '--json', '--from', imports, ...trustOurs.slice(2))).json()).toMatchObject({ backups: [{}], oddities: [] });
 
@@ -167,7 +169,8 @@ test('unsigned changes are not added to a signed backup', async () => {
   const id = await backup(oldKey);
   const { revision, lineage } = JSON.parse(readFileSync(pathOf(id), 'utf8')) as Manifest;
   await cluster.etcdctl(['put', 'later', 'x']);
-  const record = (signer?: typeof ours) => recordChanges(cluster.access(), { from: BigInt(revision), lineage, cluster: 'prod', signer });
+  const record = (signer?: typeof trustedSigner) =>
+    recordChanges(cluster.access(), { from: BigInt(revision), lineage, cluster: 'prod', signer });
   const put = ({ key, body }: WrittenSegment): string => {
     const path = join(store, key);
     mkdirSync(dirname(path), { recursive: true });
@@ -177,16 +180,16 @@ test('unsigned changes are not added to a signed backup', async () => {
   const unsigned = await record();
   const path = put(unsigned);
   const wanted = [id, '--revision', String(unsigned.last)];
-  expect(await restored(...wanted, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('not-signed') });
-  expect((await restored(...wanted, '--accept-unsigned', ...trustOurs)).code).toBe(0);
+  expect(await runRestore(...wanted, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('not-signed') });
+  expect((await runRestore(...wanted, '--accept-unsigned', ...trustOurs)).code).toBe(0);
   rmSync(path);
-  put(await record(ours));
-  const said = await restored(...wanted, ...trustOurs);
-  expect(said.code, said.text).toBe(0);
+  put(await record(trustedSigner));
+  const result = await runRestore(...wanted, ...trustOurs);
+  expect(result.code, result.text).toBe(0);
 });
 
 test('a daemon passes the key to its jobs, which sign backups and the change log', async () => {
-  const path = join(folder, 'daemon');
+  const path = join(directory, 'daemon');
   mkdirSync(path);
   const off = { schedule: 'off' };
   await using daemon = await startDaemon({
@@ -195,8 +198,8 @@ test('a daemon passes the key to its jobs, which sign backups and the change log
         endpoints: cluster.endpoints,
         coordinate: false,
         backup: { ...off, stores: ['local'] },
-        signing: { keyFile: oldKey, trusted: [ours.publicKey] },
-        changes: { keep: '1h', every: '1s', folder: join(folder, 'changes') },
+        signing: { keyFile: oldKey, trusted: [trustedSigner.publicKey] },
+        changes: { keep: '1h', every: '1s', folder: join(directory, 'changes') },
         verify: off,
         doctor: off,
         drill: off,
@@ -205,7 +208,7 @@ test('a daemon passes the key to its jobs, which sign backups and the change log
     },
     stores: { local: { type: 'local', path } },
   });
-  const local = openLocalStore({ type: 'local', name: 'local', path }, { stateDir: folder });
+  const local = openLocalStore({ type: 'local', name: 'local', path }, { stateDir: directory });
   const { signal } = new AbortController();
   let value = 0;
   let segment: Segment | undefined;
@@ -217,9 +220,9 @@ test('a daemon passes the key to its jobs, which sign backups and the change log
     },
     () => `no change log segment was stored:\n${daemon.output()}`,
   );
-  expect(await signedDigest(local, segment!, new Set([ours.publicKey]), { signal })).toBeDefined();
+  expect(await readSignedDigest(local, segment!, new Set([trustedSigner.publicKey]), { signal })).toBeDefined();
   const [manifest = ''] = readdirSync(join(path, 'main')).filter((name) => name.endsWith('.json'));
-  expect(signerOfJson(readFileSync(join(path, 'main', manifest)))).toBe(ours.publicKey);
+  expect(signerOfJson(readFileSync(join(path, 'main', manifest)))).toBe(trustedSigner.publicKey);
   expect(daemon.output()).not.toContain('b3BlbnNzaC1rZXk');
 });
 
@@ -227,13 +230,13 @@ test('docs/formats.md shows how to verify a signature manually', async () => {
   const page = readFileSync(join(import.meta.dirname, '../../../docs/formats.md'), 'utf8');
   const script = /```sh verify-by-hand\n(.*?)```/s.exec(page)![1]!;
   const manifest = pathOf(await backup(oldKey, cluster, '--label', 'größer'));
-  const PUBLIC = join(folder, 'key.pub');
-  writeFileSync(PUBLIC, `${ours.publicKey} backups\n`);
+  const PUBLIC = join(directory, 'key.pub');
+  writeFileSync(PUBLIC, `${trustedSigner.publicKey} backups\n`);
   const PATH = `${dirname(program('ssh-keygen'))}:${process.env['PATH']}`;
   const check = (MANIFEST: string): string =>
     execFileSync('sh', ['-c', script], { env: { PATH, MANIFEST, PUBLIC }, encoding: 'utf8', stdio: 'pipe' });
   expect(check(manifest)).toContain('Good "etcd-warden" signature');
-  const edited = join(folder, 'edited.json');
+  const edited = join(directory, 'edited.json');
   writeFileSync(edited, readFileSync(manifest, 'utf8').replace('"prod"', '"test"'));
   expect(() => check(edited)).toThrow('Signature verification failed');
 });

@@ -16,10 +16,21 @@ import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
 import { runWarden, startDaemon, startWarden, type WardenConfig } from '../../support/run-warden.ts';
-import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Verb } from '../../support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/s3-fault-proxy.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const EVERY: readonly S3Verb[] = ['List', 'PutObject', 'Create', 'UploadPart', 'Complete', 'Get', 'Head', 'Delete', 'Abort', 'ListUploads'];
+const ALL_S3_OPERATIONS: readonly S3Operation[] = [
+  'List',
+  'PutObject',
+  'Create',
+  'UploadPart',
+  'Complete',
+  'Get',
+  'Head',
+  'Delete',
+  'Abort',
+  'ListUploads',
+];
 
 /** A backup of `small` needs one PUT. A backup of `large`, whose values are incompressible, needs a multipart upload. */
 let small: Cluster;
@@ -41,7 +52,7 @@ interface Subject extends Product {
   readonly bucket: string;
   readonly proxy: S3FaultProxy;
   /** Applies this fault to all subsequent requests. */
-  allMeet(action: FaultAction): void;
+  failAllRequests(action: FaultAction): void;
   catalog(): Promise<Catalog>;
 }
 
@@ -49,17 +60,17 @@ async function subject(
   { onTestFinished }: TestContext,
   { clusterOptions, s3Options, ...changes }: Partial<ProductOptions> = {},
 ): Promise<Subject> {
-  const folder = temporaryFolder('slow-stores');
+  const directory = temporaryDirectory('slow-stores');
   const bucket = `slow-${++buckets}`;
   await gateway.createBucket(bucket);
   const proxy = await startS3FaultProxy(gateway.endpoint);
   onTestFinished(async () => {
     await proxy.close();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
   const { region, accessKey, secretKey } = gateway;
-  const of = product({
-    folder,
+  const instance = product({
+    directory,
     cluster: small,
     s3: { gateway: { endpoint: proxy.url, region, accessKey, secretKey }, bucket },
     s3Options: { retries: 0, requestTimeout: '5s', ...s3Options },
@@ -67,22 +78,22 @@ async function subject(
     ...changes,
   });
   return {
-    ...of,
+    ...instance,
     bucket,
     proxy,
-    allMeet: (action) => {
-      for (const verb of EVERY) proxy.fail({ verb, times: Infinity, action });
+    failAllRequests: (action) => {
+      for (const verb of ALL_S3_OPERATIONS) proxy.fail({ verb, times: Infinity, action });
     },
     catalog: () => {
-      const { signal, logger } = of.context();
-      return withStores(of.config, Object.keys(of.config.stores), logger, (stores) => readCatalog(stores, 'main', { signal }));
+      const { signal, logger } = instance.context();
+      return withStores(instance.config, Object.keys(instance.config.stores), logger, (stores) => readCatalog(stores, 'main', { signal }));
     },
   };
 }
 
 /** Returns the configuration without the listener, which the test support sets for the daemon. */
-function forDaemon(of: Product): Exclude<WardenConfig, string> {
-  const { clusters, stores, stateDir } = parse(readFileSync(of.configPath, 'utf8')) as Record<string, unknown>;
+function readDaemonConfig(instance: Product): Exclude<WardenConfig, string> {
+  const { clusters, stores, stateDir } = parse(readFileSync(instance.configPath, 'utf8')) as Record<string, unknown>;
   return { clusters, stores, stateDir };
 }
 
@@ -90,15 +101,15 @@ const states = ({ backups }: Catalog): [string, string][] => backups.map(({ id, 
 
 describe.concurrent('while a store is slow', () => {
   test('a directory that becomes usable again gets the backup while the bucket hangs', async (context) => {
-    const of = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
-    writeFileSync(of.disk, 'a file where a directory should be');
-    of.proxy.fail({ verb: 'PutObject', path: '.db.zst', times: Infinity, action: 'stall' });
-    const running = of.backup({ leaveBy: new Date().toISOString() });
+    const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
+    writeFileSync(instance.disk, 'a file where a directory should be');
+    instance.proxy.fail({ verb: 'PutObject', path: '.db.zst', times: Infinity, action: 'stall' });
+    const running = instance.backup({ leaveBy: new Date().toISOString() });
     await until(
-      () => of.proxy.requests.some(({ verb, path }) => verb === 'PutObject' && path.includes('.db.zst')),
+      () => instance.proxy.requests.some(({ verb, path }) => verb === 'PutObject' && path.includes('.db.zst')),
       () => 'no upload started',
     );
-    rmSync(of.disk);
+    rmSync(instance.disk);
     expect(await running).toMatchObject({
       outcome: 'partial',
       stores: [
@@ -106,22 +117,22 @@ describe.concurrent('while a store is slow', () => {
         { store: 's3', outcome: 'failed', error: { code: 'store-slow' } },
       ],
     });
-    of.proxy.clear();
-    const lines = await runJob({ verb: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, of.context());
+    instance.proxy.clear();
+    const lines = await runJob({ verb: 'verify', request: { cluster: 'main', which: 'all', level: 'content' } }, instance.context());
     expect((lines as { store: string }[]).filter(({ store }) => store === 'disk')).toMatchObject([{ outcome: 'ok' }]);
   });
 
   test('the daemon completes its copies automatically once the store is back, and takes no second backup for a slot', async (context) => {
-    const of = await subject(context, { clusterOptions: { backup: { schedule: '*/4 * * * * *', retryDelay: '100ms' } } });
-    of.allMeet({ status: 503, code: 'ServiceUnavailable' });
-    await using daemon = await startDaemon(forDaemon(of));
+    const instance = await subject(context, { clusterOptions: { backup: { schedule: '*/4 * * * * *', retryDelay: '100ms' } } });
+    instance.failAllRequests({ status: 503, code: 'ServiceUnavailable' });
+    await using daemon = await startDaemon(readDaemonConfig(instance));
     const metric = async (name: string, labels: Record<string, string>): Promise<number> => (await daemon.metric(name, labels)) ?? 0;
     await until(
       async () => (await metric('etcd_warden_backups_total', { outcome: 'partial' })) >= 1,
       () => `no partial backup:\n${daemon.output()}`,
       { everyMs: 200 },
     );
-    of.proxy.clear();
+    instance.proxy.clear();
     await until(
       async () =>
         (await metric('etcd_warden_backup_last_success_timestamp_seconds', { store: 's3' })) > 0 &&
@@ -131,7 +142,7 @@ describe.concurrent('while a store is slow', () => {
       { everyMs: 200 },
     );
     await daemon.stop();
-    const { backups } = await of.catalog();
+    const { backups } = await instance.catalog();
     // The daemon shutdown may have interrupted the copy of the newest backup.
     expect(backups.slice(0, -1).map(({ state }) => state)).toEqual(backups.slice(1).map(() => 'complete'));
     // There is at most one backup per four-second slot.
@@ -140,9 +151,9 @@ describe.concurrent('while a store is slow', () => {
   });
 
   test('a store that accepts only a trickle does not slow the stream; the other copy is published, and the upload is aborted cleanly', async (context) => {
-    const of = await subject(context, { cluster: large, clusterOptions: { backup: { timeout: '40s' } } });
-    of.proxy.fail({ verb: 'UploadPart', times: Infinity, action: { drip: 1000 } });
-    const result = await of.backup();
+    const instance = await subject(context, { cluster: large, clusterOptions: { backup: { timeout: '40s' } } });
+    instance.proxy.fail({ verb: 'UploadPart', times: Infinity, action: { drip: 1000 } });
+    const result = await instance.backup();
     expect(result).toMatchObject({
       outcome: 'partial',
       stores: [
@@ -150,55 +161,55 @@ describe.concurrent('while a store is slow', () => {
         { store: 's3', outcome: 'failed' },
       ],
     });
-    const catalog = await of.catalog();
+    const catalog = await instance.catalog();
     expect(states(catalog)).toEqual([[result.id, 'partial']]);
     // At that rate, 19 MB would take five hours.
     expect(catalog.backups[0]!.manifest.timings.streamMs).toBeLessThan(38_000);
-    const { Uploads: unfinished } = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: of.bucket }));
+    const { Uploads: unfinished } = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: instance.bucket }));
     expect(unfinished ?? []).toEqual([]);
-    expect(readdirSync(join(of.disk, '.tmp'))).toEqual([]);
-    of.proxy.clear();
-    expect(await runJob({ verb: 'copy', request: { cluster: 'main' } }, of.context())).toMatchObject([
+    expect(readdirSync(join(instance.disk, '.tmp'))).toEqual([]);
+    instance.proxy.clear();
+    expect(await runJob({ verb: 'copy', request: { cluster: 'main' } }, instance.context())).toMatchObject([
       { from: 'disk', to: 's3', outcome: 'copied' },
     ]);
-    expect(states(await of.catalog())).toEqual([[result.id, 'complete']]);
+    expect(states(await instance.catalog())).toEqual([[result.id, 'complete']]);
   });
 
   test('an unresponsive bucket delays neither the other copy of a one-shot backup nor a listing; once it responds, the backup completes', async (context) => {
     // Such a bucket is abandoned only after more than 90 s, or more than nine minutes with the defaults.
-    const of = await subject(context, { s3Options: { retries: 8, requestTimeout: '10s' } });
-    of.allMeet('stall');
-    const running = startWarden(['backup', '--config', of.configPath, '--json'], { timeoutMs: 280_000 });
-    const main = join(of.disk, 'main');
+    const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '10s' } });
+    instance.failAllRequests('stall');
+    const running = startWarden(['backup', '--config', instance.configPath, '--json'], { timeoutMs: 280_000 });
+    const main = join(instance.disk, 'main');
     await until(
       () => existsSync(main) && readdirSync(main).some((name) => name.endsWith('.json')),
       () => `the local copy was not published: ${running.stderr()}`,
       { timeoutMs: 120_000 },
     );
-    const listed = await runWarden(['list', '--config', of.configPath, '--json']);
+    const listed = await runWarden(['list', '--config', instance.configPath, '--json']);
     expect(listed.json()).toMatchObject({ backups: [{ state: 'partial' }], unreachable: [{ store: 's3' }] });
-    of.proxy.clear();
+    instance.proxy.clear();
     const { code, stderr } = await running.done;
     expect(code, stderr).toBe(0);
-    expect((await of.catalog()).backups).toMatchObject([{ state: 'complete' }]);
+    expect((await instance.catalog()).backups).toMatchObject([{ state: 'complete' }]);
   });
 
   test('a store that responds after its timeout delays no backup to the other stores, and catches up once it is fast again', async (context) => {
     const main = { endpoints: small.endpoints, backup: { schedule: '*/10 * * * * *' }, retention: { keepLast: 100 } };
-    const of = await subject(context, {
+    const instance = await subject(context, {
       // This is a scaled-down version of 70 s per response with the default timeout of one minute.
       s3Options: { requestTimeout: '6s' },
       // A second cluster uses the same stores, so its backups queue behind those of the first cluster.
       options: { clusters: { main, other: { ...main, keyPrefix: '/other/' } } },
     });
     // A cluster without a history waits 30 s for the history that a slow store may have, as in the previous test.
-    for (const cluster of ['main', 'other']) expect(await of.backup({ cluster })).toMatchObject({ outcome: 'complete' });
-    of.allMeet({ delayMs: 7000 });
+    for (const cluster of ['main', 'other']) expect(await instance.backup({ cluster })).toMatchObject({ outcome: 'complete' });
+    instance.failAllRequests({ delayMs: 7000 });
 
     const startedMs = Date.now();
-    await using daemon = await startDaemon(forDaemon(of));
+    await using daemon = await startDaemon(readDaemonConfig(instance));
     const times = (name: string): number[] => {
-      const manifests = readdirSync(join(of.disk, name)).flatMap((file) => parseKey(`${name}/${file}`) ?? []);
+      const manifests = readdirSync(join(instance.disk, name)).flatMap((file) => parseKey(`${name}/${file}`) ?? []);
       return manifests.flatMap((key) => (key.type === 'manifest' ? [timeOfId(key.id)!] : [])).filter((timeMs) => timeMs >= startedMs);
     };
     await until(
@@ -215,7 +226,7 @@ describe.concurrent('while a store is slow', () => {
     expect(await daemon.metric('etcd_warden_backup_stores_deferred_total', { cluster: 'main', store: 's3' })).toBeGreaterThan(0);
     expect(daemon.log().find(({ message }) => String(message).includes('copied there later'))).toMatchObject({ store: 's3' });
 
-    of.proxy.clear();
+    instance.proxy.clear();
     await until(
       async () => (await daemon.metric('etcd_warden_backup_copies_missing', { cluster: 'main', store: 's3' })) === 0,
       () => `the slow store did not catch up:\n${daemon.output()}`,

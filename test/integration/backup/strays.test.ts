@@ -10,7 +10,7 @@ import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { type Daemon, startDaemon } from '../../support/run-warden.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const KEYS = '/etcd-warden';
 /** The lease TTL in seconds. It is long enough for renewals to survive a brief stall of the host. */
@@ -18,7 +18,7 @@ const TTL = 5;
 
 let cluster: Cluster;
 let stray: Cluster;
-let folder: string;
+let directory: string;
 /** All endpoints, starting with the stray endpoint. */
 let strayFirst: string[];
 
@@ -35,8 +35,8 @@ afterAll(async () => {
   await stray?.stop();
 });
 beforeEach(() => {
-  const own = (folder = temporaryFolder('strays'));
-  return () => removeFolder(own);
+  const own = (directory = temporaryDirectory('strays'));
+  return () => removeDirectory(own);
 });
 
 /** Asserts that etcd-warden never wrote to the stray cluster, not even a key that has since been deleted. */
@@ -51,7 +51,7 @@ function lockOf(result: LockResult): Lock {
 }
 
 test('a backup acquires its lock in the real cluster, so it excludes a process that lists the endpoints in a different order', async () => {
-  const subject = product({ folder, cluster: { endpoints: strayFirst } });
+  const subject = product({ directory, cluster: { endpoints: strayFirst } });
   const other = openCoordination(cluster.access({ endpoints: [...cluster.endpoints].toReversed() }), { keyPrefix: KEYS });
   const lock = lockOf(await other.lock('somebody else'));
   await expect(subject.backup()).rejects.toMatchObject({ code: 'locked', message: expect.stringContaining('somebody else') as string });
@@ -64,7 +64,7 @@ test('a backup acquires its lock in the real cluster, so it excludes a process t
 });
 
 test('maintenance acquires its lock and writes its record in the real cluster', async () => {
-  const subject = maintained({ folder, cluster: { endpoints: strayFirst } });
+  const subject = maintained({ directory, cluster: { endpoints: strayFirst } });
   const other = openCoordination(cluster.access(), { keyPrefix: KEYS });
   const lock = lockOf(await other.lock('somebody else'));
   await expect(subject.maintain(ALL)).rejects.toMatchObject({
@@ -86,7 +86,7 @@ test('of two daemons that list the endpoints in different orders, exactly one is
     orders.map((endpoints, index) =>
       startDaemon({
         clusters: { main: { endpoints, backup: { schedule: '0 0 1 1 *' } } },
-        stores: { disk: { type: 'local', path: join(folder, `backups-${index}`) } },
+        stores: { disk: { type: 'local', path: join(directory, `backups-${index}`) } },
         daemon: { grace: '5s' },
       }),
     ),

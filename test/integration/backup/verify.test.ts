@@ -15,20 +15,20 @@ import { run, until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { readManifest } from '../../support/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 type VerifyRequest = Extract<JobRequest, { verb: 'verify' }>['request'];
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('verify');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('verify');
+  return () => removeDirectory(directory);
 });
 
-async function verify(of: Product, request: Partial<VerifyRequest> = {}): Promise<readonly VerifyLine[]> {
+async function verify(instance: Product, request: Partial<VerifyRequest> = {}): Promise<readonly VerifyLine[]> {
   return (await runJob(
     { verb: 'verify', request: { cluster: 'main', which: 'all', level: 'proved', ...request } },
-    of.context(),
+    instance.context(),
   )) as VerifyLine[];
 }
 
@@ -40,7 +40,7 @@ const dataObject = (disk: string): string =>
   );
 
 /** Writes puts and deletes, compacts, and then writes again. */
-async function live(cluster: Cluster): Promise<void> {
+async function writeHistory(cluster: Cluster): Promise<void> {
   await cluster.fill({ keys: 50, valueBytes: 3_000, seed: 6 });
   const { header } = JSON.parse(await cluster.etcdctl(['put', 'again', '1', '-w', 'json'])) as { header: { revision: number } };
   await cluster.etcdctl(['del', 'again']);
@@ -50,22 +50,22 @@ async function live(cluster: Cluster): Promise<void> {
 
 test.each(minorsUnderTest())('a backup of etcd %s is proved again without querying a member', async (minor) => {
   const cluster = await startCluster({ minor, members: 1 });
-  let of: Product;
+  let instance: Product;
   let keyCount: number;
   try {
-    await live(cluster);
+    await writeHistory(cluster);
     const counted = JSON.parse(await cluster.etcdctl(['get', '', '--prefix', '--limit=1', '--keys-only', '-w', 'json'])) as {
       count: number;
     };
     keyCount = counted.count;
     // Disable coordination, so that the lock key is not counted.
-    of = product({ folder, cluster, clusterOptions: { coordinate: false } });
-    const { id, revision } = await of.backup();
-    expect(readManifest(of.disk, { id, revision }).proof).toMatchObject({ members: ['m1'] });
+    instance = product({ directory, cluster, clusterOptions: { coordinate: false } });
+    const { id, revision } = await instance.backup();
+    expect(readManifest(instance.disk, { id, revision }).proof).toMatchObject({ members: ['m1'] });
   } finally {
     await cluster.stop();
   }
-  expect(await verify(of)).toMatchObject([{ level: 'proved', outcome: 'ok', keyCount }]);
+  expect(await verify(instance)).toMatchObject([{ level: 'proved', outcome: 'ok', keyCount }]);
 });
 
 describe('with one cluster', () => {
@@ -73,7 +73,7 @@ describe('with one cluster', () => {
   let gateway: Gateway;
   beforeAll(async () => {
     [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway()]);
-    await live(cluster);
+    await writeHistory(cluster);
   });
   afterAll(async () => {
     await cluster[Symbol.asyncDispose]();
@@ -82,40 +82,40 @@ describe('with one cluster', () => {
 
   test('an encrypted backup on disk and in S3 is proved with the identity, and only its stored bytes are checked without it', async () => {
     const keys = await run(program('age-keygen'), []);
-    const identityFile = join(folder, 'identity');
+    const identityFile = join(directory, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
     const recipient = /public key: (\S+)/.exec(keys)![1]!;
     await gateway.createBucket('verify');
     const s3 = { gateway, bucket: 'verify' };
-    const of = product({ folder, cluster, s3, clusterOptions: { encryption: { recipients: [recipient], identityFile } } });
-    await of.backup();
-    expect(await verify(of)).toMatchObject([
+    const instance = product({ directory, cluster, s3, clusterOptions: { encryption: { recipients: [recipient], identityFile } } });
+    await instance.backup();
+    expect(await verify(instance)).toMatchObject([
       { store: 'disk', level: 'proved', outcome: 'ok' },
       { store: 's3', level: 'proved', outcome: 'ok' },
     ]);
-    expect(await verify(of, { store: 's3' })).toHaveLength(1);
-    const locked = product({ folder, cluster, s3, clusterOptions: { encryption: { recipients: [recipient] } } });
-    for (const line of await verify(locked))
+    expect(await verify(instance, { store: 's3' })).toHaveLength(1);
+    const withoutIdentity = product({ directory, cluster, s3, clusterOptions: { encryption: { recipients: [recipient] } } });
+    for (const line of await verify(withoutIdentity))
       expect(line).toMatchObject({ level: 'stored', outcome: 'ok', reason: expect.stringContaining('no identity') });
   });
 
   test('a flipped bit anywhere in the object is detected at every level', async () => {
-    const of = product({ folder, cluster });
-    await of.backup();
-    const path = dataObject(of.disk);
-    const whole = readFileSync(path);
-    const regions = { header: 2, frame: Math.floor(whole.length / 2), table: whole.length - 15, footer: whole.length - 1 };
+    const instance = product({ directory, cluster });
+    await instance.backup();
+    const path = dataObject(instance.disk);
+    const intact = readFileSync(path);
+    const regions = { header: 2, frame: Math.floor(intact.length / 2), table: intact.length - 15, footer: intact.length - 1 };
     for (const [region, at] of Object.entries(regions)) {
-      const damaged = Buffer.from(whole);
+      const damaged = Buffer.from(intact);
       damaged[at]! ^= 4;
       writeFileSync(path, damaged);
       for (const level of ['stored', 'content', 'proved'] as const)
-        expect(await verify(of, { level }), region).toMatchObject([
+        expect(await verify(instance, { level }), region).toMatchObject([
           { level, outcome: 'failed', code: expect.any(String), reason: expect.any(String) },
         ]);
     }
-    writeFileSync(path, whole);
-    expect(await verify(of)).toMatchObject([{ level: 'proved', outcome: 'ok' }]);
+    writeFileSync(path, intact);
+    expect(await verify(instance)).toMatchObject([{ level: 'proved', outcome: 'ok' }]);
   });
 
   test('the daemon re-verifies the newest backup on schedule, reports the time in its metrics, and is not ready when the backup is damaged', async () => {
@@ -123,7 +123,7 @@ describe('with one cluster', () => {
       clusters: {
         main: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *', stores: ['disk'] }, verify: { schedule: '* * * * * *' } },
       },
-      stores: { disk: { type: 'local', path: join(folder, 'backups') } },
+      stores: { disk: { type: 'local', path: join(directory, 'backups') } },
     });
     const count = (outcome: string): Promise<number | undefined> =>
       daemon.metric('etcd_warden_verifications_total', { outcome, level: 'proved', store: 'disk' });
@@ -135,7 +135,7 @@ describe('with one cluster', () => {
     );
     expect(await daemon.metric('etcd_warden_verify_failed')).toBe(0);
     expect((await daemon.get('/readyz')).status).toBe(200);
-    const path = dataObject(join(folder, 'backups'));
+    const path = dataObject(join(directory, 'backups'));
     const bytes = readFileSync(path);
     bytes[bytes.length - 100]! ^= 1;
     writeFileSync(path, bytes);

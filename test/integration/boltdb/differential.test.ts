@@ -13,14 +13,14 @@ import { fileToDamage, PLANTED } from '../../support/bolt-damage.ts';
 import { boltFile, type BoltFileOptions } from '../../support/bolt-file.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('boltdb');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('boltdb');
+afterAll(() => removeDirectory(directory));
 
 interface Verdict {
-  readonly sound: boolean;
-  readonly said: string;
+  readonly intact: boolean;
+  readonly output: string;
 }
 
 /**
@@ -30,14 +30,14 @@ interface Verdict {
  */
 async function bboltOnDamage(path: string): Promise<Verdict> {
   let verdict = await bboltCheck(path);
-  for (let i = 0; i < 9 && verdict.sound; i += 1) verdict = await bboltCheck(path);
+  for (let i = 0; i < 9 && verdict.intact; i += 1) verdict = await bboltCheck(path);
   return verdict;
 }
 
 async function bboltCheck(path: string): Promise<Verdict> {
   return await new Promise((resolve) => {
     execFile(program('bbolt'), ['check', path], { timeout: 20_000, maxBuffer: 2 ** 26 }, (error, stdout, stderr) =>
-      resolve({ sound: error === null && stdout.trim() === 'OK' && stderr === '', said: `${stdout}${stderr}`.slice(0, 500) }),
+      resolve({ intact: error === null && stdout.trim() === 'OK' && stderr === '', output: `${stdout}${stderr}`.slice(0, 500) }),
     );
   });
 }
@@ -51,16 +51,16 @@ async function ourCheck(path: string, options?: CheckOptions): Promise<Finding[]
   }
 }
 
-function written(name: string, bytes: Buffer): string {
-  const path = join(folder, name);
+function writeTestFile(name: string, bytes: Buffer): string {
+  const path = join(directory, name);
   writeFileSync(path, bytes, { mode: 0o600 });
   return path;
 }
 
 describe('damage of every kind', () => {
   test('the undamaged base file passes both checks', async () => {
-    const path = written('sound.db', fileToDamage().bytes);
-    expect(await bboltCheck(path)).toMatchObject({ sound: true });
+    const path = writeTestFile('sound.db', fileToDamage().bytes);
+    expect(await bboltCheck(path)).toMatchObject({ intact: true });
     expect(await ourCheck(path)).toEqual([]);
   });
 
@@ -69,9 +69,9 @@ describe('damage of every kind', () => {
     async (_, { plant, bbolt }) => {
       const file = fileToDamage();
       plant(file);
-      const path = written('damaged.db', file.bytes);
-      const { sound, said } = await bboltOnDamage(path);
-      expect(sound ? 'overlooks' : 'finds', said).toBe(bbolt);
+      const path = writeTestFile('damaged.db', file.bytes);
+      const { intact, output } = await bboltOnDamage(path);
+      expect(intact ? 'overlooks' : 'finds', output).toBe(bbolt);
       expect(await ourCheck(path)).not.toEqual([]);
     },
   );
@@ -94,8 +94,8 @@ describe('bbolt accepts files from our builder', () => {
       key: numbered,
       outer: { entries: [['a', 'b']] as const, buckets: { inner: { entries: numbered, buckets: { innermost: numbered } } } },
     };
-    const path = written('built.db', boltFile(buckets, options).bytes);
-    expect(await bboltCheck(path), name).toMatchObject({ sound: true });
+    const path = writeTestFile('built.db', boltFile(buckets, options).bytes);
+    expect(await bboltCheck(path), name).toMatchObject({ intact: true });
     expect(await ourCheck(path)).toEqual([]);
     expect((await run(program('bbolt'), ['keys', path, 'outer', 'inner', 'innermost'])).trim().split('\n')).toEqual(
       numbered.map(([key]) => key),
@@ -105,12 +105,12 @@ describe('bbolt accepts files from our builder', () => {
   test('a freelist of 70,000 pages, which needs the large form', async () => {
     let turn = 0;
     const file = boltFile({ key: numbered }, { freelist: 'large', gap: () => (turn++ === 5 ? 70_000 : 0) });
-    const path = written('free.db', file.bytes);
-    expect(await bboltCheck(path)).toMatchObject({ sound: true });
+    const path = writeTestFile('free.db', file.bytes);
+    expect(await bboltCheck(path)).toMatchObject({ intact: true });
     expect(await ourCheck(path)).toEqual([]);
     file.bytes.copyWithin(file.freelist! * 1024 + 24 + 65_000 * 8, file.freelist! * 1024 + 24, file.freelist! * 1024 + 32);
-    const damaged = written('free.db', file.bytes);
-    expect(await bboltOnDamage(damaged)).toMatchObject({ sound: false });
+    const damaged = writeTestFile('free.db', file.bytes);
+    expect(await bboltOnDamage(damaged)).toMatchObject({ intact: false });
     expect((await ourCheck(damaged)).map(({ reason }) => reason)).toEqual([
       expect.stringMatching(/as free twice/),
       expect.stringMatching(/neither in use nor listed/),
@@ -122,22 +122,22 @@ describe('files written by bbolt', () => {
   test.each(['seq', 'rnd', 'seq-nest', 'rnd-nest'])(
     'in mode %s, with a stored freelist that is then abandoned and rebuilt',
     async (mode) => {
-      const path = join(folder, `${mode}.db`);
+      const path = join(directory, `${mode}.db`);
       const size = ['-count', '6000', '-batch-size', '500', '-value-size', '150', '-key-size', '16'];
       await run(program('bbolt'), ['bench', '-work', '-no-sync', '-profile-mode', 'w', '-write-mode', mode, '-path', path, ...size]);
-      const before = await contents(path);
+      const before = await readContents(path);
       expect(before.freelist).toBeDefined();
       expect(before.problems).toEqual([]);
       expect(before.entries).toBeGreaterThanOrEqual(6000);
       const [without, rebuilt] = [`${path}.without`, `${path}.rebuilt`];
       await run(program('bbolt'), ['surgery', 'freelist', 'abandon', path, '--output', without]);
       await run(program('bbolt'), ['surgery', 'freelist', 'rebuild', without, '--output', rebuilt]);
-      expect(await contents(without)).toEqual({ ...before, freelist: undefined });
-      expect(await contents(rebuilt)).toMatchObject({ problems: [], entries: before.entries });
+      expect(await readContents(without)).toEqual({ ...before, freelist: undefined });
+      expect(await readContents(rebuilt)).toMatchObject({ problems: [], entries: before.entries });
     },
   );
 
-  async function contents(path: string): Promise<{ freelist: bigint | undefined; entries: number; problems: Finding[] }> {
+  async function readContents(path: string): Promise<{ freelist: bigint | undefined; entries: number; problems: Finding[] }> {
     let entries = 0;
     const problems = await ourCheck(path, { visitor: () => ({ leaf: (page) => void (entries += page.count) }) });
     const file = await openFile(path);
@@ -150,7 +150,7 @@ describe('files written by bbolt', () => {
 describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
   test('pass both checks before and after compaction, and their buckets and keys match what bbolt lists', async () => {
     await using cluster = await startCluster({ minor });
-    const path = join(folder, `${minor}.db`);
+    const path = join(directory, `${minor}.db`);
     for (const round of [1, 2]) {
       await cluster.fill({ keys: 1500, valueBytes: 700 });
       await cluster.fill({ keys: 2, valueBytes: 1_000_000 });
@@ -159,7 +159,7 @@ describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
       const copy = `${path}.copy`;
       copyFileSync(path, copy);
       truncateSync(copy, readFileSync(path).length - 32);
-      expect(await bboltCheck(copy)).toMatchObject({ sound: true });
+      expect(await bboltCheck(copy)).toMatchObject({ intact: true });
       const file = await openFile(path);
       const db = await openBolt(file);
       const names = await db.bucketNames();

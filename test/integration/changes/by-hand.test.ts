@@ -8,12 +8,12 @@ import { withMember } from '../../../src/etcd/member.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SCRIPT =
   /```python replay-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
-const folder = temporaryFolder('by-hand');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('by-hand');
+afterAll(() => removeDirectory(directory));
 
 function hasPython(): boolean {
   try {
@@ -36,7 +36,7 @@ test.skipIf(!hasPython())('the documented script replays the change log into ano
   const { revision } = await withMember(source.access(), endpoint, (client) => client.status());
   await put('kept', 'too late');
   const { body } = await recordChanges(source.access(), { from: 1n, lineage: '0123456789abcdef' });
-  const [segment, script] = [join(folder, 'segment'), join(folder, 'replay.py')];
+  const [segment, script] = [join(directory, 'segment'), join(directory, 'replay.py')];
   writeFileSync(segment, zstdDecompressSync(body));
   writeFileSync(script, SCRIPT);
   await target.etcdctl(['put', 'gone', 'here']);

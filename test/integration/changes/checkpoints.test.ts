@@ -3,29 +3,32 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Checkpoints } from '../../../src/changes/checkpoints.ts';
 import { readEntries } from '../../../src/changes/frames.ts';
 import { withMember } from '../../../src/etcd/member.ts';
-import { ordinaryMs } from '../../../src/etcd/member-hash.ts';
+import { predictHashStallMs } from '../../../src/etcd/member-hash.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { type Product, product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('checkpoints');
+const directory = temporaryDirectory('checkpoints');
 const { signal } = new AbortController();
 let cluster: Cluster;
 let subject: Product;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 3 });
-  subject = product({ folder, cluster });
+  subject = product({ directory, cluster });
   await cluster.fill({ keys: 100, valueBytes: 100 });
 });
 afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 test("a checkpoint has the member's hash at the requested revision, even after later writes", async () => {
   const revision = await cluster.revision();
   await cluster.etcdctl(['put', 'later', 'x']);
-  const entry = await new Checkpoints(subject.config.clusters['main']!, ordinaryMs, subject.context()).ask(revision, signal);
+  const entry = await new Checkpoints(subject.config.clusters['main']!, predictHashStallMs, subject.context()).fetchHashEntry(
+    revision,
+    signal,
+  );
   const { hash, compactRevision } = await withMember(cluster.access(), cluster.endpoints[0]!, (client) =>
     client.hashKv(revision, { timeoutMs: 5000 }),
   );
@@ -41,5 +44,5 @@ test("a checkpoint has the member's hash at the requested revision, even after l
 test('no hash is requested if the write stall would exceed proof.maxStall', async () => {
   const { maxStallMs } = subject.config.clusters['main']!.proof;
   const checkpoints = new Checkpoints(subject.config.clusters['main']!, () => maxStallMs + 1, subject.context());
-  expect(await checkpoints.ask(await cluster.revision(), signal)).toBeUndefined();
+  expect(await checkpoints.fetchHashEntry(await cluster.revision(), signal)).toBeUndefined();
 });

@@ -8,14 +8,14 @@ import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { product } from '../../support/product.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('drill-changes');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('drill-changes');
+afterAll(() => removeDirectory(directory));
 
 test('with a change log, a drill restores a random point in time after a backup', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
-  const subject = product({ folder, cluster, clusterOptions: { drill: { etcd: program('etcd', '3.6'), sharedDisk: true } } });
+  const subject = product({ directory, cluster, clusterOptions: { drill: { etcd: program('etcd', '3.6'), sharedDisk: true } } });
   await cluster.fill({ keys: 50, valueBytes: 100 });
   await subject.backup();
   const manifest = readdirSync(join(subject.disk, 'main')).find((name) => name.endsWith('.json'))!;

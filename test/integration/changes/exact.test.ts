@@ -7,17 +7,17 @@ import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { check } from '../../../src/boltdb/check.ts';
 import { buildAt } from '../../../src/changes/build.ts';
 import { Chain } from '../../../src/changes/chain.ts';
-import { encodeEnd, wholeEntries } from '../../../src/changes/frames.ts';
+import { encodeEnd, completeEntries } from '../../../src/changes/frames.ts';
 import { withMember } from '../../../src/etcd/member.ts';
 import { watchMember } from '../../../src/etcd/watch.ts';
 import { hashKv } from '../../../src/mvcc/hash-kv.ts';
 import { readHead } from '../../../src/mvcc/head.ts';
-import { recordsOf } from '../../../src/mvcc/records.ts';
+import { openRecords } from '../../../src/mvcc/records.ts';
 import { inMemory } from '../../support/bolt-file.ts';
 import { startCluster } from '../../support/cluster.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'etcd-warden-changes-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'etcd-warden-changes-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test.each(['3.4', '3.7'] as const)(
   'a database built from the change log has the HashKV of the live cluster at every revision, on etcd %s',
@@ -26,8 +26,8 @@ test.each(['3.4', '3.7'] as const)(
     const [endpoint = ''] = cluster.endpoints;
     const access = cluster.access();
     await cluster.fill({ keys: 50, valueBytes: 100 });
-    await cluster.etcdctl(['snapshot', 'save', join(folder, `${minor}.db`)]);
-    const snapshot = readFileSync(join(folder, `${minor}.db`));
+    await cluster.etcdctl(['snapshot', 'save', join(directory, `${minor}.db`)]);
+    const snapshot = readFileSync(join(directory, `${minor}.db`));
     const base = await openBolt(inMemory(snapshot.subarray(0, snapshot.length - 32)));
     const { revision: from } = await readHead(base);
     const status = await withMember(access, endpoint, (client) => client.status());
@@ -45,24 +45,24 @@ test.each(['3.4', '3.7'] as const)(
       endpoint,
       from: from + 1n,
       signal: AbortSignal.timeout(60_000),
-      askEveryMs: 10_000,
-      onAnswer(answer) {
-        const taken = chain.take(answer);
-        expect(taken.broken).toBeUndefined();
-        entries.push(...taken.entries);
-        records += taken.records;
-        return taken.last >= to ? 'stop' : undefined;
+      progressIntervalMs: 10_000,
+      onResponse(response) {
+        const batch = chain.take(response);
+        expect(batch.broken).toBeUndefined();
+        entries.push(...batch.entries);
+        records += batch.records;
+        return batch.last >= to ? 'stop' : undefined;
       },
     });
     const segment = Buffer.concat([...entries, encodeEnd(to, records)]);
     for (let target = from + 1n; target <= to; target += 1n) {
-      const path = join(folder, `${minor}-${target}`);
+      const path = join(directory, `${minor}-${target}`);
       const bytes = Buffer.alloc(snapshot.length * 2);
       const length = await buildAt({
         base,
         from,
         to: target,
-        blocks: wholeEntries(
+        blocks: completeEntries(
           (async function* () {
             yield segment;
           })(),
@@ -78,7 +78,7 @@ test.each(['3.4', '3.7'] as const)(
       const live = await withMember(access, endpoint, (client) => client.hashKv(target, { timeoutMs: 5000 }));
       expect(head.revision).toBe(target);
       writeFileSync(path, built);
-      expect(await hashKv(await recordsOf(db), { revision: target, compactRevision: -1n })).toBe(live.hash);
+      expect(await hashKv(await openRecords(db), { revision: target, compactRevision: -1n })).toBe(live.hash);
     }
   },
 );

@@ -11,21 +11,21 @@ import { until } from '../../support/processes.ts';
 import { recordsOnly } from '../../support/recorded-changes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { type Daemon, startDaemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-const folder = temporaryFolder('histories');
-mkdirSync(join(folder, 'store'));
-const store = openLocalStore({ type: 'local', name: 'local', path: join(folder, 'store') }, { stateDir: folder });
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('histories');
+mkdirSync(join(directory, 'store'));
+const store = openLocalStore({ type: 'local', name: 'local', path: join(directory, 'store') }, { stateDir: directory });
+afterAll(() => removeDirectory(directory));
 
 const segments = (): Promise<Segment[]> => listSegments(store, 'main', { signal: AbortSignal.timeout(5000) });
 
-async function warden(...words: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
+async function warden(...args: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
   const output = recordedOutput();
-  const state = ['--state-dir', join(folder, 'cli-state')];
-  const code = await runCli([...words, ...state], { env: { PATH: process.env['PATH'] }, output });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const state = ['--state-dir', join(directory, 'cli-state')];
+  const code = await runCli([...args, ...state], { env: { PATH: process.env['PATH'] }, output });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
 test('after a VM rollback, new changes are never mixed with the earlier change log', async () => {
@@ -34,11 +34,11 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
   const start = (): Promise<Daemon> =>
     startDaemon({
       clusters: {
-        main: { endpoints: cluster.endpoints, ...recordsOnly(join(folder, 'changes')) },
+        main: { endpoints: cluster.endpoints, ...recordsOnly(join(directory, 'changes')) },
       },
-      stores: { local: { type: 'local', path: join(folder, 'store') } },
+      stores: { local: { type: 'local', path: join(directory, 'store') } },
     });
-  const reached = (revision: bigint, daemon: Daemon): Promise<void> =>
+  const waitForRevision = (revision: bigint, daemon: Daemon): Promise<void> =>
     until(
       async () => (await segments()).some(({ last }) => last >= revision),
       () => `revision ${revision} is not stored:\n${daemon.output()}`,
@@ -55,17 +55,17 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
       () => daemon.output(),
     );
     await write('first', 29);
-    await reached(29n, daemon);
+    await waitForRevision(29n, daemon);
     await member!.stop();
-    cpSync(member!.dataDir, join(folder, 'saved'), { recursive: true });
+    cpSync(member!.dataDir, join(directory, 'saved'), { recursive: true });
     await member!.restart();
     await write('lost', 50);
-    await reached(50n, daemon);
+    await waitForRevision(50n, daemon);
     await daemon.stop();
   }
   await member!.stop();
   rmSync(member!.dataDir, { recursive: true });
-  cpSync(join(folder, 'saved'), member!.dataDir, { recursive: true });
+  cpSync(join(directory, 'saved'), member!.dataDir, { recursive: true });
   await member!.restart();
   await write('second', 79);
 
@@ -77,14 +77,14 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
     () => daemon.output(),
   );
   await write('second', 85);
-  await reached(85n, daemon);
+  await waitForRevision(85n, daemon);
   expect(await daemon.metric('etcd_warden_changes_breaks_total', { reason: 'other-history' })).toBe(1);
   const histories = Map.groupBy(await segments(), ({ lineage }) => lineage);
   expect([...histories.values()].map((own) => coverage(own).map(({ last }) => last))).toEqual(expect.arrayContaining([[50n], [85n]]));
 
-  const from = ['--from', join(folder, 'store'), '--cluster', 'main'];
+  const from = ['--from', join(directory, 'store'), '--cluster', 'main'];
   for (const revision of ['77', '83']) {
-    const path = join(folder, `${revision}.db`);
+    const path = join(directory, `${revision}.db`);
     expect(await warden('export', 'latest', path, '--revision', revision, ...from)).toMatchObject({ code: 0 });
     const exported = (await warden('keys', path, '--revision', revision)).stdout;
     const live = await cluster.etcdctl(['get', '', '--prefix', '--keys-only', `--rev=${revision}`]);

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { encodeRecordStart } from '../../../src/changes/frames.ts';
 import { joinChanges } from '../../../src/changes/join-job.ts';
-import { deletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
+import { checkDeletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import { startGateway } from '../../support/gateway.ts';
 import { LINEAGE_ONE } from '../../support/manifests.ts';
 import { product } from '../../support/product.ts';
 import { writeSegment } from '../../support/recorded-changes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SEGMENTS = 12;
 const BUCKETS = ['plain', 'versioned', 'locked'] as const;
@@ -23,7 +23,7 @@ function recordAt(main: bigint): Buffer[] {
 }
 
 test('small segments are joined, except in a bucket that retains deleted objects', async () => {
-  const folder = temporaryFolder('join-buckets');
+  const directory = temporaryDirectory('join-buckets');
   const gateway = await startGateway({ versioning: true });
   try {
     await Promise.all(BUCKETS.map((bucket) => gateway.createBucket(bucket, { objectLock: bucket === 'locked' })));
@@ -36,18 +36,18 @@ test('small segments are joined, except in a bucket that retains deleted objects
         await gateway.client.send(new PutObjectCommand({ Bucket: bucket, Key: key, Body: body }));
       }
       const { config, context } = product({
-        folder: join(folder, bucket),
+        directory: join(directory, bucket),
         cluster: { endpoints: ['http://127.0.0.1:1'] },
         noDisk: true,
         s3: { gateway, bucket },
         clusterOptions: { changes: { keep: '1d' } },
       });
       const later = { now: () => new Date(Date.now() + 12 * 3_600_000) };
-      outcomes[bucket] = await joinChanges(config.clusters['main']!, deletedObjects, context(later));
+      outcomes[bucket] = await joinChanges(config.clusters['main']!, checkDeletedObjects, context(later));
     }
     expect(outcomes).toEqual({ plain: [{ store: 's3', written: 1, removed: SEGMENTS, unreadable: 0 }], versioned: [], locked: [] });
   } finally {
     await gateway.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 });

@@ -9,22 +9,25 @@ import { startCluster } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { recordChanges, type WrittenSegment } from '../../support/recorded-changes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-const folder = temporaryFolder('mixed');
-const store = join(folder, 'store');
+const directory = temporaryDirectory('mixed');
+const store = join(directory, 'store');
 const [unused] = await freePorts(1);
 type Recorded = WrittenSegment & { readonly last: bigint };
 let [early, late]: Manifest[] = [];
 /** The histories diverge after revision 10. The lost history ends at revision 50, and its replacement at 79. */
-let old: Recorded, rest: Recorded, whole: Recorded;
+let old: Recorded, rest: Recorded, joined: Recorded;
 
-async function warden(...words: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
+async function warden(...args: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
   const output = recordedOutput();
-  const reach = words.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
-  const code = await runCli([...words, ...reach, '--state-dir', join(folder, 'state')], { env: { PATH: process.env['PATH'] }, output });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const endpointFlags = args.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
+  const code = await runCli([...args, ...endpointFlags, '--state-dir', join(directory, 'state')], {
+    env: { PATH: process.env['PATH'] },
+    output,
+  });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
 function put({ key, body }: WrittenSegment): void {
@@ -48,33 +51,33 @@ beforeAll(async () => {
   await write('both', 10);
   early = await backup();
   await member.stop();
-  cpSync(member.dataDir, join(folder, 'saved'), { recursive: true });
+  cpSync(member.dataDir, join(directory, 'saved'), { recursive: true });
   await member.restart();
   await write('old', 50);
   const { lineage } = early;
   old = await recordChanges(cluster.access(), { from: 10n, lineage });
   await member.stop();
   rmSync(member.dataDir, { recursive: true });
-  cpSync(join(folder, 'saved'), member.dataDir, { recursive: true });
+  cpSync(join(directory, 'saved'), member.dataDir, { recursive: true });
   await member.restart();
   await write('new', 66);
   late = await backup();
   await write('new', 79);
   rest = await recordChanges(cluster.access(), { from: 50n, lineage });
-  whole = await recordChanges(cluster.access(), { from: 10n, lineage });
+  joined = await recordChanges(cluster.access(), { from: 10n, lineage });
   await backup();
 });
 
 afterEach(() => rmSync(join(store, 'default', 'changes'), { recursive: true, force: true }));
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
-const exported = (backup: Manifest, revision: number): ReturnType<typeof warden> =>
-  warden('export', backup.id, join(folder, `${revision}.db`), '--revision', String(revision), '--from', store, '--force');
+const exportAt = (backup: Manifest, revision: number): ReturnType<typeof warden> =>
+  warden('export', backup.id, join(directory, `${revision}.db`), '--revision', String(revision), '--from', store, '--force');
 
 test('a change log that mixes two histories is refused, and the error names the backup that has the revision', async () => {
   put(old);
   put(rest);
-  const { code, stderr } = await exported(early!, 65);
+  const { code, stderr } = await exportAt(early!, 65);
   expect(code).toBe(13);
   expect(stderr).toMatch(/mix two histories of the cluster: the records of revision \d+ are not the same/);
   expect(stderr).toContain(`backup ${late!.id} has revision 65 in its own history`);
@@ -82,36 +85,36 @@ test('a change log that mixes two histories is refused, and the error names the 
 
 test('the lost history can still be restored, with a note that a later backup has a different history', async () => {
   put(old);
-  const { code, stderr } = await exported(early!, 45);
+  const { code, stderr } = await exportAt(early!, 45);
   expect({ code, stderr }).toMatchObject({ code: 0 });
   expect(stderr).toContain(`backup ${late!.id} has a different history`);
 });
 
 test('if two segments conflict for the same revisions, the one that a later member hash proves is used', async () => {
   put(old);
-  put(whole);
-  expect(await exported(early!, 60)).toMatchObject({ code: 0 });
-  expect((await warden('get', join(folder, '60.db'), 'new/20')).stdout).toContain('new 20');
-  expect((await warden('get', join(folder, '60.db'), 'old/20')).code).toBe(10);
+  put(joined);
+  expect(await exportAt(early!, 60)).toMatchObject({ code: 0 });
+  expect((await warden('get', join(directory, '60.db'), 'new/20')).stdout).toContain('new 20');
+  expect((await warden('get', join(directory, '60.db'), 'old/20')).code).toBe(10);
 });
 
 test('if hashes prove both of two conflicting segments, neither is used and the error names both', async () => {
   put(old);
-  put(whole);
-  const { code, stderr } = await exported(early!, 50);
+  put(joined);
+  const { code, stderr } = await exportAt(early!, 50);
   expect(code).toBe(13);
   expect(stderr).toMatch(/revision \d+ is stored with two different contents/);
   expect(stderr).toContain(old.key);
-  expect(stderr).toContain(whole.key);
+  expect(stderr).toContain(joined.key);
   expect(stderr).toContain(early!.id);
 });
 
 test('if a joined segment is damaged, the small segments are used; without them, the error names the newest backup before the damage', async () => {
-  put({ key: whole.key, body: whole.body.subarray(0, whole.body.length - 9) });
+  put({ key: joined.key, body: joined.body.subarray(0, joined.body.length - 9) });
   put(rest);
-  expect(await exported(late!, 78)).toMatchObject({ code: 0 });
+  expect(await exportAt(late!, 78)).toMatchObject({ code: 0 });
   rmSync(join(store, rest.key));
-  const target = ['--data-dir', join(folder, 'never'), '--initial-cluster', `m1=http://127.0.0.1:${unused}`];
+  const target = ['--data-dir', join(directory, 'never'), '--initial-cluster', `m1=http://127.0.0.1:${unused}`];
   const { code, stderr } = await warden('restore', '--revision', '78', '--from', store, ...target);
   expect(code).toBe(13);
   expect(stderr).toContain(`the newest data before the damage is backup ${late!.id}, at revision ${late!.revision}`);

@@ -14,24 +14,24 @@ import type { Store } from '../../../src/store/types.ts';
 import type { Logger } from '../../../src/telemetry/logger.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
-import { temporaryFolder } from '../../support/watchdog.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('changes-outage');
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = temporaryDirectory('changes-outage');
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test('changes are buffered locally while a store is down; the recorder warns when the directory is half full and stops when it is full', async () => {
   await using cluster = await startCluster({ minor: '3.5', members: 1 });
   const access = cluster.access();
   const signal = AbortSignal.timeout(60_000);
-  const real = openLocalStore({ type: 'local', name: 'local', path: join(folder, 'store') }, { stateDir: folder });
+  const real = openLocalStore({ type: 'local', name: 'local', path: join(directory, 'store') }, { stateDir: directory });
   let isDown = true;
   const store: Store = Object.assign(Object.create(real) as Store, {
     put: (...call: Parameters<Store['put']>) =>
       isDown ? Promise.reject(new WardenError('store-unavailable', 'the store is down')) : real.put(...call),
     name: 'local',
   });
-  const said: string[] = [];
-  const log = (_: unknown, message: string): number => said.push(message);
+  const logged: string[] = [];
+  const log = (_: unknown, message: string): number => logged.push(message);
   const logger: Logger = { debug: () => undefined, info: log, warn: log, error: log, child: () => logger };
   const status = () => withMember(access, cluster.endpoints[0]!, (client) => client.status());
   const { clusterId, revision: from } = await status();
@@ -42,7 +42,7 @@ test('changes are buffered locally while a store is down; the recorder warns whe
       lineage: '0123456789abcdef',
       clusterId: hex(clusterId),
       last,
-      folder: join(folder, 'changes'),
+      directory: join(directory, 'changes'),
       stores: [store],
       recipients: [],
       everyMs: 200,
@@ -58,7 +58,7 @@ test('changes are buffered locally while a store is down; the recorder warns whe
 
   const first = start(from);
   const writer = cluster.writer({ perSecond: 100 });
-  const waiting = (): readonly string[] => (existsSync(join(folder, 'changes')) ? readdirSync(join(folder, 'changes')) : []);
+  const waiting = (): readonly string[] => (existsSync(join(directory, 'changes')) ? readdirSync(join(directory, 'changes')) : []);
   await until(() => waiting().length > 3, 'no segments are waiting for upload');
   await writer.stop();
   const { revision: written } = await status();
@@ -73,8 +73,8 @@ test('changes are buffered locally while a store is down; the recorder warns whe
   first.stop();
   expect(await first.ended).toBeUndefined();
   expect(coverage(await listSegments(real, access.name, { signal }))).toEqual([{ first: from + 1n, last: written }]);
-  expect(readdirSync(join(folder, 'changes'))).toEqual([]);
-  expect(said).toEqual([
+  expect(readdirSync(join(directory, 'changes'))).toEqual([]);
+  expect(logged).toEqual([
     'cannot upload the change log to the store; changes are waiting in the local directory',
     'change log uploads to the store have resumed',
   ]);
@@ -83,5 +83,5 @@ test('changes are buffered locally while a store is down; the recorder warns whe
   const second = start(written, { limitBytes: 200_000 });
   for (let round = 0; round < 4; round += 1) await cluster.fill({ keys: 10, valueBytes: 8000, seed: round });
   expect(await second.ended).toMatchObject({ reason: 'folder-full' });
-  expect(said.filter((message) => message.includes('half full'))).toHaveLength(1);
+  expect(logged.filter((message) => message.includes('half full'))).toHaveLength(1);
 });

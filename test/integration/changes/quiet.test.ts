@@ -16,8 +16,8 @@ const watch = (endpoint: string, from: bigint, askEveryMs: number): Promise<void
     endpoint,
     from,
     signal: AbortSignal.timeout(60_000),
-    askEveryMs,
-    onAnswer: () => ((responses += 1) > 2 ? 'stop' : undefined),
+    progressIntervalMs: askEveryMs,
+    onResponse: () => ((responses += 1) > 2 ? 'stop' : undefined),
     members: cluster.endpoints,
   });
 };

@@ -15,23 +15,23 @@ import { builtHash, takeBase } from '../../support/built-moment.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('record');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('record');
+afterAll(() => removeDirectory(directory));
 const LINEAGE = '0123456789abcdef';
 
 interface Recording {
   readonly store: Store;
-  rows(): Promise<RevisionRange[]>;
+  ranges(): Promise<RevisionRange[]>;
   /** Resolves when the store has this revision. */
-  reached(revision: bigint): Promise<void>;
+  waitForRevision(revision: bigint): Promise<void>;
   stop(): Promise<Break | undefined>;
   readonly ended: Promise<Break | undefined>;
 }
 
 async function startRecording(name: string, cluster: Cluster, last: bigint, access: ClusterAccess = cluster.access()): Promise<Recording> {
-  const store = openLocalStore({ type: 'local', name: 'local', path: join(folder, name, 'store') }, { stateDir: folder });
+  const store = openLocalStore({ type: 'local', name: 'local', path: join(directory, name, 'store') }, { stateDir: directory });
   const signal = AbortSignal.timeout(200_000);
   const { clusterId } = await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status());
   const stop = new AbortController();
@@ -40,7 +40,7 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
     lineage: LINEAGE,
     clusterId: hex(clusterId),
     last,
-    folder: join(folder, name, 'changes'),
+    directory: join(directory, name, 'changes'),
     stores: [store],
     recipients: [],
     everyMs: 300,
@@ -54,10 +54,10 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
   return {
     store,
     ended,
-    rows,
-    async reached(revision) {
-      const isThere = async (): Promise<boolean> => ((await rows()).at(-1)?.last ?? 0n) >= revision;
-      await until(isThere, `revision ${revision} is not stored`, { timeoutMs: 60_000 });
+    ranges: rows,
+    async waitForRevision(revision) {
+      const isStored = async (): Promise<boolean> => ((await rows()).at(-1)?.last ?? 0n) >= revision;
+      await until(isStored, `revision ${revision} is not stored`, { timeoutMs: 60_000 });
     },
     stop() {
       stop.abort();
@@ -66,15 +66,15 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
   };
 }
 
-const revisionOf = async (cluster: Cluster): Promise<bigint> =>
+const fetchRevision = async (cluster: Cluster): Promise<bigint> =>
   (await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status())).revision;
-const hashOf = async (cluster: Cluster, revision: bigint): Promise<number> =>
+const fetchHash = async (cluster: Cluster, revision: bigint): Promise<number> =>
   (await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.hashKv(revision, { timeoutMs: 5000 }))).hash;
 
 test('the change log reproduces the data at any revision, across restarts of the watched member and of the recorder', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   await cluster.fill({ keys: 20, valueBytes: 50 });
-  const base = await takeBase(cluster, folder);
+  const base = await takeBase(cluster, directory);
   const writer = cluster.writer({ perSecond: 200 });
   let last = base.revision;
   let recording: Recording;
@@ -86,14 +86,14 @@ test('the change log reproduces the data at any revision, across restarts of the
     await follower!.restart();
     await sleep(1000);
     expect(await recording.stop()).toBeUndefined();
-    last = (await recording.rows()).at(-1)!.last;
+    last = (await recording.ranges()).at(-1)!.last;
   }
   await writer.stop();
-  expect(await recording!.rows()).toEqual([{ first: base.revision + 1n, last }]);
+  expect(await recording!.ranges()).toEqual([{ first: base.revision + 1n, last }]);
   expect(last).toBeGreaterThan(base.revision + 50n);
   const from = { store: recording!.store, cluster: cluster.access().name, signal: AbortSignal.timeout(60_000) };
   for (const target of [base.revision + 1n, (base.revision + last) / 2n, last])
-    expect(await builtHash(base, target, from)).toBe(await hashOf(cluster, target));
+    expect(await builtHash(base, target, from)).toBe(await fetchHash(cluster, target));
 });
 
 describe('one member behind a faulty network', () => {
@@ -101,55 +101,55 @@ describe('one member behind a faulty network', () => {
     await using cluster = await startCluster({ minor: '3.5', members: 1 });
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const access = cluster.access({ endpoints: [proxy.endpoint], dialTimeoutMs: 1000, requestTimeoutMs: 3000 });
-    const base = await takeBase(cluster, folder);
+    const base = await takeBase(cluster, directory);
     // These writes precede the recording, so they arrive in one response that exceeds the usual client limit of 4 MiB.
-    await crowd(cluster, 1);
+    await writeLargeRevisions(cluster, 1);
     const recording = await startRecording('network', cluster, base.revision, access);
     const writer = cluster.writer({ perSecond: 100 });
-    await recording.reached(base.revision + 10n);
+    await recording.waitForRevision(base.revision + 10n);
     proxy.delay(500);
     await sleep(1500);
-    await crowd(cluster, 2);
+    await writeLargeRevisions(cluster, 2);
     proxy.heal();
     const cut = proxy.cutAfter(2_000_000);
-    await Promise.all([cut, crowd(cluster, 3)]);
+    await Promise.all([cut, writeLargeRevisions(cluster, 3)]);
     proxy.blackhole();
     await sleep(4000);
     proxy.heal();
     await writer.stop();
-    const last = await revisionOf(cluster);
-    await recording.reached(last);
+    const last = await fetchRevision(cluster);
+    await recording.waitForRevision(last);
     expect(await recording.stop()).toBeUndefined();
-    expect(await recording.rows()).toEqual([{ first: base.revision + 1n, last }]);
+    expect(await recording.ranges()).toEqual([{ first: base.revision + 1n, last }]);
     const from = { store: recording.store, cluster: access.name, signal: AbortSignal.timeout(60_000), bytes: 128 * 2 ** 20 };
     for (const target of [(base.revision + last) / 2n, last])
-      expect(await builtHash(base, target, from)).toBe(await hashOf(cluster, target));
+      expect(await builtHash(base, target, from)).toBe(await fetchHash(cluster, target));
   });
 
   test('a compaction that overtakes the recorder ends the recorded range, and the first available revision is reported', async () => {
     await using cluster = await startCluster({ minor: '3.4', members: 1 });
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const access = cluster.access({ endpoints: [proxy.endpoint], dialTimeoutMs: 1000, requestTimeoutMs: 3000 });
-    const from = await revisionOf(cluster);
+    const from = await fetchRevision(cluster);
     const recording = await startRecording('compaction', cluster, from, access);
     const writer = cluster.writer({ perSecond: 200 });
-    await recording.reached(from + 10n);
+    await recording.waitForRevision(from + 10n);
     // Compactions just behind the newest revision are harmless while the recorder keeps up.
     for (let round = 0; round < 15; round += 1) {
       await sleep(200);
-      await cluster.etcdctl(['compact', String((await revisionOf(cluster)) - 1n)]).catch(() => '');
+      await cluster.etcdctl(['compact', String((await fetchRevision(cluster)) - 1n)]).catch(() => '');
     }
-    const before = (await recording.rows()).at(-1)!.last;
+    const before = (await recording.ranges()).at(-1)!.last;
     expect(before).toBeGreaterThan(from);
     proxy.blackhole();
     await sleep(1500);
-    const compacted = await revisionOf(cluster);
+    const compacted = await fetchRevision(cluster);
     await cluster.etcdctl(['compact', String(compacted)]);
     proxy.heal();
     const broken = await recording.ended;
     await writer.stop();
     expect(broken).toMatchObject({ reason: 'compacted', next: compacted });
-    const rows = await recording.rows();
+    const rows = await recording.ranges();
     expect(rows).toEqual([{ first: from + 1n, last: broken!.last }]);
     expect(broken!.last).toBeLessThan(compacted);
   });
@@ -159,7 +159,7 @@ describe('one member behind a faulty network', () => {
  * Writes revisions near etcd's limits: 1.4 MB values, 128 changes per transaction, and a thousand keys that are deleted
  * by prefix or with their lease. Then recreates one key.
  */
-async function crowd(cluster: Cluster, round: number): Promise<void> {
+async function writeLargeRevisions(cluster: Cluster, round: number): Promise<void> {
   const large = 'x'.repeat(1_400_000);
   for (let i = 0; i < 4; i += 1) await cluster.etcdctl(['put', `large/${i}`], { input: `${round}${large}` });
   const lease = /lease (\w+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))![1]!;

@@ -12,32 +12,35 @@ import { freePorts } from '../../support/ports.ts';
 import { recordChanges, type WrittenSegment } from '../../support/recorded-changes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites, startRestored } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('restore-changes');
-const store = join(folder, 'store');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('restore-changes');
+const store = join(directory, 'store');
+afterAll(() => removeDirectory(directory));
 
 // The cluster is gone at restore time, so its endpoint must not belong to another process.
 const [unused] = await freePorts(1);
 
-async function warden(...words: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
+async function warden(...args: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
   const output = recordedOutput();
-  const reach = words.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
-  const code = await runCli([...words, ...reach, '--state-dir', join(folder, 'state')], { env: { PATH: process.env['PATH'] }, output });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const endpointFlags = args.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${unused}`];
+  const code = await runCli([...args, ...endpointFlags, '--state-dir', join(directory, 'state')], {
+    env: { PATH: process.env['PATH'] },
+    output,
+  });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
-function newestManifest(of = 'store'): Manifest {
-  const name = readdirSync(join(folder, of, 'default'))
+function newestManifest(storeName = 'store'): Manifest {
+  const name = readdirSync(join(directory, storeName, 'default'))
     .filter((each) => each.endsWith('.json'))
     .toSorted()
     .at(-1)!;
-  return JSON.parse(readFileSync(join(folder, of, 'default', name), 'utf8')) as Manifest;
+  return JSON.parse(readFileSync(join(directory, storeName, 'default', name), 'utf8')) as Manifest;
 }
 
 function put({ key, body }: WrittenSegment, to = 'store'): void {
-  const path = join(folder, to, key);
+  const path = join(directory, to, key);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, body);
 }
@@ -46,7 +49,7 @@ test('a revision or a time between two writes is restored to a running etcd with
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const access = cluster.access();
   const [endpoint = ''] = cluster.endpoints;
-  const etcdctl = (...words: string[]): Promise<string> => cluster.etcdctl(words);
+  const etcdctl = (...args: string[]): Promise<string> => cluster.etcdctl(args);
   const backup = async (): Promise<Manifest> => {
     expect((await warden('backup', '--endpoints', endpoint, '--to', store)).code).toBe(0);
     return newestManifest();
@@ -70,18 +73,18 @@ test('a revision or a time between two writes is restored to a running etcd with
   put(two);
   const live = await withMember(access, endpoint, (client) => client.hashKv(one.last, { timeoutMs: 5000 }));
 
-  const [site] = await newSites(1, join(folder, 'sites'));
+  const [site] = await newSites(1, join(directory, 'sites'));
   const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!]), '--initial-cluster-token', 'changes'];
-  const beside = (name: string): string[] => ['--data-dir', join(folder, name), ...target.slice(2)];
+  const targetIn = (name: string): string[] => ['--data-dir', join(directory, name), ...target.slice(2)];
   const restored = await warden('restore', '--at', between, '--from', store, ...target, '--json');
   expect(restored).toMatchObject({ code: 0 });
-  const answer = JSON.parse(restored.stdout) as { revision: string; hash: number; source: unknown; notes: string[] };
-  expect(answer).toMatchObject({
+  const result = JSON.parse(restored.stdout) as { revision: string; hash: number; source: unknown; notes: string[] };
+  expect(result).toMatchObject({
     revision: String(one.last),
     hash: live.hash,
     source: { name: first.id, changes: { revision: String(one.last), provedAt: String(one.last) } },
   });
-  expect(answer.notes[1]).toContain(`revision ${one.last} is the last one known to exist at ${between}`);
+  expect(result.notes[1]).toContain(`revision ${one.last} is the last one known to exist at ${between}`);
   {
     await using members = await startRestored({ minor: '3.6', sites: [site!], token: 'changes' });
     const again = await withMember(members.access(), members.members[0]!.endpoint, (client) =>
@@ -98,7 +101,7 @@ test('a revision or a time between two writes is restored to a running etcd with
     '--from',
     store,
     '--data-dir',
-    join(folder, 'exact'),
+    join(directory, 'exact'),
     '--json',
   );
   expect(JSON.parse(exact.stdout)).toMatchObject({ revision: String(two.last - 1n) });
@@ -116,8 +119,8 @@ test('a revision or a time between two writes is restored to a running etcd with
   expect(deleted.stderr).toContain(`--revision ${one.last - 1n}`);
   const diff = await warden('diff', 'latest', 'latest', '--from', store, '--at', between, '--at', new Date().toISOString());
   expect(diff.stdout).toMatch(/\+ a[^]*- leased/);
-  expect((await warden('export', 'latest', join(folder, 'at.db'), '--from', store, '--at', between)).code).toBe(0);
-  expect((await warden('get', join(folder, 'at.db'), 'b')).stdout).toContain(String(one.last));
+  expect((await warden('export', 'latest', join(directory, 'at.db'), '--from', store, '--at', between)).code).toBe(0);
+  expect((await warden('get', join(directory, 'at.db'), 'b')).stdout).toContain(String(one.last));
 
   // These changes are lost: they are not in the change log, and are compacted before the next backup.
   await etcdctl('put', 'lost', '1');
@@ -125,7 +128,7 @@ test('a revision or a time between two writes is restored to a running etcd with
   const lost = two.last + 1n;
   await etcdctl('compact', String(lost + 1n));
   const second = await backup();
-  const refused = await warden('restore', '--revision', String(lost), '--from', store, ...beside('lost'));
+  const refused = await warden('restore', '--revision', String(lost), '--from', store, ...targetIn('lost'));
   expect(refused.code).toBe(10);
   expect(refused.stderr).toContain(`earlier \`etcd-warden restore ${first.id} --revision ${two.last} --from `);
   expect(refused.stderr).toContain(`later \`etcd-warden restore ${second.id}`);
@@ -136,8 +139,8 @@ test('a revision or a time between two writes is restored to a running etcd with
 
 test('a deleted prefix can be restored with its last values, before and after the next backup', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
-  const etcdctl = (...words: string[]): Promise<string> => cluster.etcdctl(words);
-  const from = ['--from', join(folder, 'prefix'), '--endpoints', cluster.endpoints[0]!];
+  const etcdctl = (...args: string[]): Promise<string> => cluster.etcdctl(args);
+  const from = ['--from', join(directory, 'prefix'), '--endpoints', cluster.endpoints[0]!];
   const backup = async (): Promise<void> => expect((await warden('backup', ...from.with(0, '--to'))).code).toBe(0);
   for (const key of ['orders/1', 'orders/2']) await etcdctl('put', key, 'old');
   await backup();
@@ -153,7 +156,7 @@ test('a deleted prefix can be restored with its last values, before and after th
 
   const wanted = recorded.last - 2n;
   const hint = `\`etcd-warden get latest orders/ --revision ${wanted} --put-prefix --from `;
-  const restore = async (...words: string[]) => warden('get', ...words, '--put-prefix', '--dry-run', ...from);
+  const restore = async (...args: string[]) => warden('get', ...args, '--put-prefix', '--dry-run', ...from);
   expect((await restore('latest', 'orders/')).stderr).toContain(
     `2 keys with this prefix were deleted after revision ${wanted}. To get the data from before the deletion: ${hint}`,
   );
@@ -172,7 +175,7 @@ test('a deleted prefix can be restored with its last values, before and after th
 
 test('`changes` finds a Kubernetes object by name, even after it was deleted', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
-  const from = ['--from', join(folder, 'objects')];
+  const from = ['--from', join(directory, 'objects')];
   const settings = '/registry/configmaps/shop/settings';
   await cluster.etcdctl(['put', settings, '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"settings","namespace":"shop"}}']);
   expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!)).code).toBe(0);
@@ -189,10 +192,10 @@ test('`changes` finds a Kubernetes object by name, even after it was deleted', a
   // The deletion is the last revision of the next backup, and etcd has compacted it away.
   await cluster.etcdctl(['compact', String(recorded.last)]);
   expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!)).code).toBe(0);
-  for (const words of [[settings], ['configmap', 'settings', '-n', 'shop']]) {
-    const gone = await warden('get', 'latest', ...words, ...from, '--at', new Date().toISOString());
+  for (const args of [[settings], ['configmap', 'settings', '-n', 'shop']]) {
+    const gone = await warden('get', 'latest', ...args, ...from, '--at', new Date().toISOString());
     expect(gone.stderr).toContain(`${settings} was deleted at revision ${recorded.last}`);
-    expect(gone.stderr).toContain(`etcd-warden get latest ${words.join(' ')} --revision ${recorded.last - 1n}`);
+    expect(gone.stderr).toContain(`etcd-warden get latest ${args.join(' ')} --revision ${recorded.last - 1n}`);
   }
   expect((await warden('get', 'latest', settings, ...from, '--revision', String(recorded.last - 1n), '--raw')).stdout).toContain(
     'ConfigMap',

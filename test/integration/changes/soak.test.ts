@@ -1,9 +1,9 @@
 // @programs etcd-3.6 versitygw
 import { expect, test } from 'vitest';
 import { isEveryVariantTested } from '../../../tools/programs.ts';
-import { compareMoments, rememberHashes, untilRecorded } from '../../../tools/soak/moments.ts';
+import { compareRevisions, collectHashes, untilRecorded } from '../../../tools/soak/moments.ts';
 import { runLane } from '../../../tools/soak/mishaps.ts';
-import { createWorld } from '../../../tools/soak/world.ts';
+import { createTestbed } from '../../../tools/soak/world.ts';
 import { seeded } from '../../support/random.ts';
 
 const SEED = 4;
@@ -11,18 +11,18 @@ const SEED = 4;
 test.runIf(isEveryVariantTested())(
   'every restorable point in time has the correct data, while members are killed, compacted and replaced and stores fail',
   async () => {
-    await using world = await createWorld(30, 250_000);
+    await using world = await createTestbed(30, 250_000);
     // A point in time before the first backup cannot be restored.
     await untilRecorded(world, 1n);
     const writer = world.cluster.writer({ perSecond: 50 });
     const signal = AbortSignal.timeout(25_000);
-    const remembering = rememberHashes(world, seeded(SEED), signal, 3_000);
+    const collecting = collectHashes(world, seeded(SEED), signal, 3_000);
     const options = { seed: SEED, signal, longestMs: 5_000, longestPauseMs: 2_000 };
     await Promise.all(['members', 'stores'].map((lane) => runLane(lane, world, options)));
-    const hashes = await remembering;
+    const hashes = await collecting;
     await writer.stop();
     await untilRecorded(world, hashes.at(-1)!.revision);
-    const { equal, violations } = await compareMoments(world, hashes, 6);
+    const { equal, violations } = await compareRevisions(world, hashes, 6);
     expect(violations).toEqual([]);
     expect(equal).toBeGreaterThan(0);
   },

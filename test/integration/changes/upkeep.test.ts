@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { surveyStores } from '../../../src/backup/survey.ts';
+import { takeInventory } from '../../../src/backup/survey.ts';
 import { recordChanges } from '../../../src/changes/job.ts';
 import { joinSegments } from '../../../src/changes/join.ts';
 import { listSegments } from '../../../src/changes/segments.ts';
@@ -11,9 +11,9 @@ import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { type Product, product } from '../../support/product.ts';
 import { runWarden, type WardenResult } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('upkeep');
+const directory = temporaryDirectory('upkeep');
 let cluster: Cluster;
 let subject: Product;
 /** The value of `app/a` at each revision. */
@@ -22,8 +22,8 @@ const values = new Map<string, string>();
 const warden = (...args: readonly string[]): Promise<WardenResult> => runWarden([...args, '--config', subject.configPath]);
 
 async function put(key: string, value: string): Promise<void> {
-  const answer = JSON.parse(await cluster.etcdctl(['put', key, value, '-w', 'json'])) as { header: { revision: number } };
-  if (key === 'app/a') values.set(String(answer.header.revision), value);
+  const response = JSON.parse(await cluster.etcdctl(['put', key, value, '-w', 'json'])) as { header: { revision: number } };
+  if (key === 'app/a') values.set(String(response.header.revision), value);
 }
 
 /** Waits until the store has every change so far. */
@@ -40,7 +40,7 @@ async function untilRecorded(): Promise<void> {
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
   subject = product({
-    folder,
+    directory,
     cluster,
     clusterOptions: { changes: { keep: '1h', every: '1s', size: '64KiB' }, retention: { keepLast: 1 }, proof: { enabled: false } },
   });
@@ -70,7 +70,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 interface Window {
@@ -87,10 +87,10 @@ test('`list`, `status` and the inventory show the same recovery window, and rete
   expect(Number(list.window.last.revision)).toBeGreaterThanOrEqual(Number(second!.revision));
   expect(first!.retention[0]!.reasons[0]).toMatch(/^needed by changes since 20/);
   expect(status.json<{ protection: { window: Window } }>().protection.window).toEqual(list.window);
-  const survey = await withStores(subject.config, ['disk'], silentLogger, (stores) =>
-    surveyStores(stores, subject.config.clusters['main']!, subject.context()),
+  const inventory = await withStores(subject.config, ['disk'], silentLogger, (stores) =>
+    takeInventory(stores, subject.config.clusters['main']!, subject.context()),
   );
-  expect(survey.window).toEqual(list.window);
+  expect(inventory.window).toEqual(list.window);
   const pruned = await warden('prune');
   expect(pruned.stdout).toContain('needed by changes since');
   expect(pruned.stdout).toContain('0 of 2 removed');
@@ -107,7 +107,7 @@ test('`changes` and `history` find values that are in no backup and mask secrets
   const context = subject.context();
   const joined = await withStores(subject.config, ['disk'], silentLogger, ([store]) =>
     joinSegments(store!, 'main', {
-      folder,
+      directory,
       recipients: [],
       logger: silentLogger,
       signal: context.signal,

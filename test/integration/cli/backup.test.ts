@@ -6,13 +6,13 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { endLease, LOCK } from '../../support/leases.ts';
+import { expireLease, LOCK } from '../../support/leases.ts';
 import { until } from '../../support/processes.ts';
 import { type RunningWarden, runWarden, startWarden, WARDEN } from '../../support/run-warden.ts';
-import { guardProcess, removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { guardProcess, removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 let store: string;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
@@ -20,24 +20,24 @@ beforeAll(async () => {
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 beforeEach(() => {
-  folder = temporaryFolder('cli-backup');
-  store = join(folder, 'store');
+  directory = temporaryDirectory('cli-backup');
+  store = join(directory, 'store');
 });
-afterEach(() => removeFolder(folder));
+afterEach(() => removeDirectory(directory));
 
-const words = (...more: string[]): string[] => [
+const backupArgs = (...more: string[]): string[] => [
   'backup',
   '--endpoints',
   cluster.endpoints.join(','),
   '--to',
   store,
   '--state-dir',
-  join(folder, 'state'),
+  join(directory, 'state'),
   ...more,
 ];
 
 /** Lists all files in a directory tree. */
-function files(path: string): string[] {
+function listFiles(path: string): string[] {
   return existsSync(path)
     ? readdirSync(path, { recursive: true, withFileTypes: true })
         .filter((entry) => entry.isFile())
@@ -47,10 +47,10 @@ function files(path: string): string[] {
 }
 
 /** Starts a backup that takes several seconds, and returns while it is streaming. */
-async function streaming(...more: string[]): Promise<RunningWarden> {
-  const running = startWarden(words('--max-rate', '1MiB', ...more));
+async function startSlowBackup(...more: string[]): Promise<RunningWarden> {
+  const running = startWarden(backupArgs('--max-rate', '1MiB', ...more));
   await until(
-    () => files(store).length > 0,
+    () => listFiles(store).length > 0,
     () => `no spool file yet: ${running.stderr()}`,
   );
   return running;
@@ -58,7 +58,7 @@ async function streaming(...more: string[]): Promise<RunningWarden> {
 
 describe('from backup to delete', () => {
   test('without a configuration file, each command does what its help describes', async () => {
-    const taken = await runWarden(words('--label', 'by-hand'));
+    const taken = await runWarden(backupArgs('--label', 'by-hand'));
     expect(taken).toMatchObject({ code: 0, stderr: '' });
     // On /dev/shm, the command also warns that the store shares a device with etcd.
     expect(taken.stdout).toMatch(
@@ -75,9 +75,9 @@ describe('from backup to delete', () => {
       /^cluster default \([\da-f]+\): has quorum, leader m1, term \d+, etcd 3\.\d+\.\d+\nMEMBER .*\nm1 .* leader [^]*\n\nnewest verified backup: /,
     );
     expect(status.stdout).toContain(`${id}, `);
-    const copied = await runWarden(['copy', id.slice(0, 18), '--from', store, '--to', join(folder, 'other')]);
+    const copied = await runWarden(['copy', id.slice(0, 18), '--from', store, '--to', join(directory, 'other')]);
     expect(copied).toMatchObject({ code: 0, stderr: '' });
-    expect(files(join(folder, 'other')).filter((name) => name.startsWith('default/'))).toEqual([
+    expect(listFiles(join(directory, 'other')).filter((name) => name.startsWith('default/'))).toEqual([
       `default/${id}.db.zst`,
       `default/${id}.index.zst`,
       expect.stringMatching(/\.json$/u),
@@ -85,7 +85,7 @@ describe('from backup to delete', () => {
     // The tables of these two commands need an etcd, so their 40-column layout is checked here.
     for (const narrow of [
       ['status', '--endpoints', cluster.endpoints.join(','), ...from],
-      ['copy', id, '--from', store, '--to', join(folder, 'other')],
+      ['copy', id, '--from', store, '--to', join(directory, 'other')],
     ]) {
       const { stdout } = await runWarden(narrow, { env: { COLUMNS: '40' } });
       const rows = stdout.split('\n').filter((line) => /^(MEMBER|ENDPOINT|ROLE|VERSION|SIZE|ID|FROM|TO|RESULT) {2}|^ {4}/.test(line));
@@ -98,13 +98,13 @@ describe('from backup to delete', () => {
   });
 
   test('a backup that reaches only some stores is reported as partial with exit code 3, a reason and a hint, and nothing is pruned', async () => {
-    const configFile = join(folder, 'config.yaml');
-    writeFileSync(join(folder, 'blocked'), '');
-    const stores = { good: { type: 'local', path: store }, bad: { type: 'local', path: join(folder, 'blocked') } };
+    const configFile = join(directory, 'config.yaml');
+    writeFileSync(join(directory, 'blocked'), '');
+    const stores = { good: { type: 'local', path: store }, bad: { type: 'local', path: join(directory, 'blocked') } };
     // JSON is YAML.
     writeFileSync(
       configFile,
-      JSON.stringify({ clusters: { main: { endpoints: cluster.endpoints, retention: { keepLast: 1 } } }, stores, stateDir: folder }),
+      JSON.stringify({ clusters: { main: { endpoints: cluster.endpoints, retention: { keepLast: 1 } } }, stores, stateDir: directory }),
     );
     const { code, stdout } = await runWarden(['backup', '--config', configFile, '--prune']);
     expect(code).toBe(3);
@@ -116,7 +116,7 @@ describe('from backup to delete', () => {
 
   test('a manually locked cluster gives exit code 11, also with --json', async () => {
     await cluster.etcdctl(['put', LOCK, 'ask Ada']);
-    const refused = await runWarden(words('--json'));
+    const refused = await runWarden(backupArgs('--json'));
     await cluster.etcdctl(['del', LOCK]);
     expect(refused.code).toBe(11);
     expect(refused.json()).toMatchObject({ error: { code: 'locked', hint: expect.stringContaining(`etcdctl del ${LOCK}`) as string } });
@@ -125,43 +125,43 @@ describe('from backup to delete', () => {
 
 describe('progress output and interruption of a backup', () => {
   test('completes after the reader of its output has exited', async () => {
-    const running = await streaming('--log-level', 'debug');
+    const running = await startSlowBackup('--log-level', 'debug');
     running.child.stdout!.destroy();
     running.child.stderr!.destroy();
     expect((await running.done).code).toBe(0);
-    expect(files(store).filter((name) => name.endsWith('.json'))).toHaveLength(1);
+    expect(listFiles(store).filter((name) => name.endsWith('.json'))).toHaveLength(1);
   });
 
   test('one Ctrl-C stops it cleanly with exit code 130 and one message, and leaves nothing in the store', async () => {
-    const running = await streaming('--json');
+    const running = await startSlowBackup('--json');
     running.kill('SIGINT');
     const { code, stderr, json } = await running.done;
     expect(code).toBe(130);
     expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to exit immediately\n$/);
     expect(json()).toMatchObject({ error: { code: 'interrupted' } });
-    expect(files(store)).toEqual([]);
+    expect(listFiles(store)).toEqual([]);
     // The lock is released immediately, not only when its lease expires.
-    expect((await runWarden(words())).code).toBe(0);
+    expect((await runWarden(backupArgs())).code).toBe(0);
   });
 
   test('a second Ctrl-C exits immediately; the leftovers are not visible, and the next run removes them', async () => {
-    const running = await streaming();
-    const began = performance.now();
+    const running = await startSlowBackup();
+    const startedAt = performance.now();
     running.kill('SIGINT');
     running.kill('SIGINT');
     expect((await running.done).code).toBe(130);
     // A clean stop waits for the store and the lock.
-    expect(performance.now() - began).toBeLessThan(20_000);
+    expect(performance.now() - startedAt).toBeLessThan(20_000);
     expect((await runWarden(['list', '--from', store])).code).toBe(10);
-    await endLease(cluster, LOCK);
-    expect((await runWarden(words())).code).toBe(0);
-    expect(files(store).filter((name) => !name.startsWith('default/'))).toEqual([]);
+    await expireLease(cluster, LOCK);
+    expect((await runWarden(backupArgs())).code).toBe(0);
+    expect(listFiles(store).filter((name) => !name.startsWith('default/'))).toEqual([]);
   });
 
   test('in a terminal, one line shows the progress, and Ctrl-C clears that line before the message is printed', async () => {
-    const quoted = [process.execPath, WARDEN, ...words('--max-rate', '1MiB')].map((word) => `'${word}'`).join(' ');
-    const child = spawn('script', ['-qec', `stty cols 60; exec ${quoted}`, '/dev/null'], {
-      env: { PATH: process.env['PATH'], HOME: folder, TERM: 'xterm' },
+    const commandLine = [process.execPath, WARDEN, ...backupArgs('--max-rate', '1MiB')].map((word) => `'${word}'`).join(' ');
+    const child = spawn('script', ['-qec', `stty cols 60; exec ${commandLine}`, '/dev/null'], {
+      env: { PATH: process.env['PATH'], HOME: directory, TERM: 'xterm' },
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     guardProcess(child);
@@ -180,22 +180,22 @@ describe('progress output and interruption of a backup', () => {
   });
 
   test('prints no progress for a short run without a terminal, and never with --quiet', async () => {
-    const began = performance.now();
-    const { stderr } = await runWarden(words());
+    const startedAt = performance.now();
+    const { stderr } = await runWarden(backupArgs());
     // Progress is shown after ten seconds, and a busy host can take that long.
-    if (performance.now() - began < 10_000) expect(stderr).toBe('');
-    expect((await runWarden(words('--quiet'))).stderr).toBe('');
+    if (performance.now() - startedAt < 10_000) expect(stderr).toBe('');
+    expect((await runWarden(backupArgs('--quiet'))).stderr).toBe('');
   });
 
   test('no secret appears in the process arguments, the output or the stored objects', async () => {
     const env = { ETCDCTL_USER: 'root:hunter2' };
-    const running = startWarden(words('--max-rate', '1MiB', '--log-level', 'debug'), { env });
+    const running = startWarden(backupArgs('--max-rate', '1MiB', '--log-level', 'debug'), { env });
     // The child may be a launcher for the pinned Node version. Both expose their arguments.
     await until(() => existsSync(`/proc/${running.pid}/cmdline`), 'not started');
     expect(readFileSync(`/proc/${running.pid}/cmdline`, 'utf8')).not.toContain('hunter2');
     const { stdout, stderr } = await running.done;
     expect(stdout + stderr).not.toBe('');
     expect(stdout + stderr).not.toContain('hunter2');
-    for (const name of files(store)) expect(readFileSync(join(store, name)).includes('hunter2')).toBe(false);
+    for (const name of listFiles(store)) expect(readFileSync(join(store, name)).includes('hunter2')).toBe(false);
   });
 });

@@ -4,13 +4,13 @@ import { dirname } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { docsMarkdown } from '../../../src/config/docs.ts';
 import { ETCD_MINORS, minorsUnderTest, program } from '../../../tools/programs.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('etcdctl');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('etcdctl');
+afterAll(() => removeDirectory(directory));
 
 /** Returns the global flags of an etcdctl release, without dashes. */
 function globalFlags(minor: (typeof ETCD_MINORS)[number]): string[] {
@@ -27,9 +27,9 @@ describe.each(minorsUnderTest())('the global flags of etcdctl %s', (minor) => {
     const [, documented] = docsMarkdown().split('## etcdctl flags and environment variables');
     for (const flag of flags) {
       const value = /^insecure|^debug|^hex/.test(flag) ? 'true' : (values[flag] ?? (/-time/.test(flag) ? '5s' : '/dev/null'));
-      const { code, stderr: said } = await called(['config', 'check', `--${flag}=${value}`, '--to', folder]);
+      const { code, stderr } = await runInProcess(['config', 'check', `--${flag}=${value}`, '--to', directory]);
       // As in etcdctl, a certificate needs its key and a user needs a password.
-      if (code !== 0 && !/ as well/.test(said)) expect(said, flag).toMatch(/unknown option .*\nhint: (?!etcd-warden)/);
+      if (code !== 0 && !/ as well/.test(stderr)) expect(stderr, flag).toMatch(/unknown option .*\nhint: (?!etcd-warden)/);
       expect(documented!.split('## ')[0], flag).toContain(`\`--${flag}\``);
     }
   });
@@ -44,11 +44,11 @@ test('flags and environment variables that etcdctl accepts also back up a real e
   const flags = [`--endpoints=${endpoint}`, '--command-timeout=10s', '--insecure-skip-tls-verify=false', '--insecure-transport=true'];
   const env = { ETCDCTL_USER: 'team:root', ETCDCTL_PASSWORD: 'secret' };
   // etcdctl 3.4 is built with a Go version that still accepts an IPv4 address in brackets, which kubeadm wrote for years.
-  const saved = execFileSync(program('etcdctl', '3.4'), [...flags, 'snapshot', 'save', `${folder}/x.db`], { env, encoding: 'utf8' });
+  const saved = execFileSync(program('etcdctl', '3.4'), [...flags, 'snapshot', 'save', `${directory}/x.db`], { env, encoding: 'utf8' });
   expect(saved).toContain('Snapshot saved');
-  const { code, stderr } = await runWarden([...flags, 'backup', '--to', `${folder}/store`], { env });
+  const { code, stderr } = await runWarden([...flags, 'backup', '--to', `${directory}/store`], { env });
   expect([code, stderr]).toEqual([0, expect.stringContaining('the whole value is the user name')]);
-  const refused = await runWarden([...flags, 'backup', '--to', `${folder}/store`], { env: { ...env, ETCDCTL_USER: 'root:hunter2' } });
+  const refused = await runWarden([...flags, 'backup', '--to', `${directory}/store`], { env: { ...env, ETCDCTL_USER: 'root:hunter2' } });
   expect(refused.code).not.toBe(0);
   expect(refused.stderr).toContain('rejected user root:********');
   expect(refused.stderr).not.toContain('hunter2');
@@ -56,11 +56,11 @@ test('flags and environment variables that etcdctl accepts also back up a real e
   // The command suggested to a user without permissions works in a shell with the same environment variables.
   await cluster.etcdctl(['user', 'add', 'reader:secret']);
   const reader = { ETCDCTL_USER: 'reader:secret', ETCDCTL_ENDPOINTS: cluster.endpoints[0]! };
-  const denied = await runWarden(['backup', '--to', `${folder}/store`], { env: reader });
+  const denied = await runWarden(['backup', '--to', `${directory}/store`], { env: reader });
   const grant = /^hint: (.*etcdctl user grant-role .*)$/m.exec(denied.stderr)?.[1];
   const path = `${dirname(program('etcdctl', '3.6'))}:${process.env['PATH']}`;
   expect(execFileSync('sh', ['-c', `${grant} --password root`], { env: { ...reader, PATH: path }, encoding: 'utf8' })).toContain(
     'is granted',
   );
-  expect(await runWarden(['backup', '--to', `${folder}/store`], { env: reader })).toMatchObject({ code: 0 });
+  expect(await runWarden(['backup', '--to', `${directory}/store`], { env: reader })).toMatchObject({ code: 0 });
 });

@@ -11,24 +11,24 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { zipFile } from '../../support/zip-file.ts';
 
-let folder: string;
+let directory: string;
 let store: string;
 beforeEach(() => {
-  folder = temporaryFolder('export-import');
-  store = join(folder, 'store');
+  directory = temporaryDirectory('export-import');
+  store = join(directory, 'store');
 });
-afterEach(() => removeFolder(folder));
+afterEach(() => removeDirectory(directory));
 
 /** etcd 3.4 has no etcdutl, so its etcdctl is used instead. */
-function utility(minor: EtcdMinor, ...words: string[]): Promise<string> {
+function utility(minor: EtcdMinor, ...args: string[]): Promise<string> {
   const command = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
-  return run(command, ['snapshot', ...words], { env: { ...process.env, ETCDCTL_API: '3' } });
+  return run(command, ['snapshot', ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
 }
 
-interface Said {
+interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -39,11 +39,11 @@ interface Said {
  * Runs the CLI in this process, because startup would dominate the time of a child process. It uses one store, its own
  * state directory and no configuration file.
  */
-async function warden(verb: string, ...words: string[]): Promise<Said> {
+async function warden(commandName: string, ...args: string[]): Promise<CliResult> {
   const output = recordedOutput();
-  const code = await runCli([verb, ...words, '--state-dir', join(folder, 'state')], { env: {}, output });
+  const code = await runCli([commandName, ...args, '--state-dir', join(directory, 'state')], { env: {}, output });
   const stdout = output.printed.map((text) => `${text}\n`).join('');
-  return { code, stdout, stderr: output.said.join('\n'), json: <T>() => JSON.parse(stdout) as T };
+  return { code, stdout, stderr: output.errLines.join('\n'), json: <T>() => JSON.parse(stdout) as T };
 }
 
 function manifests(cluster = 'default', from = store): Manifest[] {
@@ -74,15 +74,15 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   test('accepts an exported snapshot: status reads it, and restore builds a data directory from it', async () => {
     const taken = await warden('backup', '--endpoints', cluster.endpoints.join(','), '--to', store);
     expect(taken.code).toBe(0);
-    const file = join(folder, 'snapshot.db');
+    const file = join(directory, 'snapshot.db');
     const exported = await warden('export', 'latest', file, '--from', store);
     expect(exported).toMatchObject({ code: 0, stderr: '' });
     expect(statSync(file).mode & 0o777).toBe(0o600);
     const [manifest] = manifests();
     expect(exported.stdout).toContain(manifest!.plain.sha256);
     expect(JSON.parse(await utility(minor, 'status', file, '--write-out=json'))).toMatchObject({ revision: Number(manifest!.revision) });
-    await utility(minor, 'restore', file, '--data-dir', join(folder, 'restored'));
-    expect(existsSync(join(folder, 'restored', 'member', 'snap', 'db'))).toBe(true);
+    await utility(minor, 'restore', file, '--data-dir', join(directory, 'restored'));
+    expect(existsSync(join(directory, 'restored', 'member', 'snap', 'db'))).toBe(true);
     expect((await warden('verify', file)).stdout).toMatch(/ content +ok /);
     expect(await warden('verify', file, '--level', 'proved')).toMatchObject({
       code: 1,
@@ -91,7 +91,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
 
   test('saves a snapshot that can be imported: its keys are counted, it is unproved, and it is exported unchanged', async () => {
-    const file = join(folder, 'snapshot.db');
+    const file = join(directory, 'snapshot.db');
     await cluster.etcdctl(['snapshot', 'save', file]);
     const imported = await warden('import', file, '--to', store, '--json');
     // The earlier backup left the identity key, which distinguishes this etcd from others.
@@ -104,7 +104,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     });
     const verified = await warden('verify', '--from', store, '--json');
     expect(verified.json<{ results: object[] }>().results).toMatchObject([{ level: 'content', outcome: 'ok', code: 'unproved' }]);
-    const out = join(folder, 'out.db');
+    const out = join(directory, 'out.db');
     expect((await warden('export', 'latest', out, '--from', store)).code).toBe(0);
     expect(readFileSync(out).equals(readFileSync(file))).toBe(true);
   });
@@ -115,7 +115,7 @@ describe('with one cluster', () => {
   let shared: string;
   let saved: string;
   beforeAll(async () => {
-    shared = temporaryFolder('export-import-shared');
+    shared = temporaryDirectory('export-import-shared');
     cluster = await startCluster({ minor: '3.6', members: 1 });
     await cluster.fill({ keys: 80, valueBytes: 3_000, seed: 9 });
     saved = join(shared, 'snapshot.db');
@@ -123,9 +123,9 @@ describe('with one cluster', () => {
   });
   afterAll(async () => {
     await cluster[Symbol.asyncDispose]();
-    removeFolder(shared);
+    removeDirectory(shared);
   });
-  const backup = (): Promise<Said> => warden('backup', '--endpoints', cluster.endpoints.join(','), '--to', store);
+  const backup = (): Promise<CliResult> => warden('backup', '--endpoints', cluster.endpoints.join(','), '--to', store);
   const dataObject = (): string =>
     join(
       store,
@@ -135,8 +135,8 @@ describe('with one cluster', () => {
 
   test('an export overwrites nothing without --force, follows no symlink, and cleans up after a killed export', async () => {
     await backup();
-    const file = join(folder, 'snapshot.db');
-    const victim = join(folder, 'victim');
+    const file = join(directory, 'snapshot.db');
+    const victim = join(directory, 'victim');
     writeFileSync(victim, 'untouched');
     symlinkSync(victim, `${file}.part`);
     expect((await warden('export', 'latest', file, '--from', store)).code).toBe(0);
@@ -145,18 +145,18 @@ describe('with one cluster', () => {
     expect(await warden('export', 'latest', file, '--from', store)).toMatchObject({ code: 14, stderr: expect.stringContaining('--force') });
     expect((await warden('export', 'latest', file, '--force', '--from', store)).code).toBe(0);
     expect(readFileSync(file).equals(before)).toBe(true);
-    expect(await warden('export', 'latest', folder, '--from', store)).toMatchObject({ code: 2 });
-    expect(await warden('export', 'latest', join(folder, 'no', 'such'), '--from', store)).toMatchObject({ code: 1 });
+    expect(await warden('export', 'latest', directory, '--from', store)).toMatchObject({ code: 2 });
+    expect(await warden('export', 'latest', join(directory, 'no', 'such'), '--from', store)).toMatchObject({ code: 1 });
     expect(existsSync(`${file}.part`)).toBe(false);
   });
 
   test('an export to stdout writes the same bytes, and a damaged backup gives exit code 13 and a message', async () => {
     await backup();
-    const file = join(folder, 'snapshot.db');
+    const file = join(directory, 'snapshot.db');
     await warden('export', 'latest', file, '--from', store);
     const script = `"$1" "$2" export latest - --from "$3" --state-dir "$4" > "$5"`;
-    const streamed = join(folder, 'streamed.db');
-    await run('sh', ['-c', script, 'sh', process.execPath, WARDEN, store, join(folder, 'state'), streamed]);
+    const streamed = join(directory, 'streamed.db');
+    await run('sh', ['-c', script, 'sh', process.execPath, WARDEN, store, join(directory, 'state'), streamed]);
     expect(readFileSync(streamed).equals(readFileSync(file))).toBe(true);
     expect(await warden('export', 'latest', '-', '--json', '--from', store)).toMatchObject({ code: 2 });
     const bytes = readFileSync(dataObject());
@@ -164,24 +164,24 @@ describe('with one cluster', () => {
     writeFileSync(dataObject(), bytes);
     const broken = await warden('export', 'latest', '-', '--from', store);
     expect(broken).toMatchObject({ code: 13, stderr: expect.stringContaining('the snapshot is incomplete or damaged') });
-    const gone = join(folder, 'gone.db');
+    const gone = join(directory, 'gone.db');
     expect(await warden('export', 'latest', gone, '--from', store)).toMatchObject({ code: 13 });
-    expect(readdirSync(folder).filter((name) => name.startsWith('gone'))).toEqual([]);
+    expect(readdirSync(directory).filter((name) => name.startsWith('gone'))).toEqual([]);
   });
 
   test('a damaged copy is skipped in favor of the copy on another store', async () => {
-    const second = join(folder, 'second');
-    const config = join(folder, 'config.yaml');
+    const second = join(directory, 'second');
+    const config = join(directory, 'config.yaml');
     const stores = { disk: { type: 'local', path: store }, second: { type: 'local', path: second } };
     writeFileSync(
       config,
-      JSON.stringify({ clusters: { default: { endpoints: cluster.endpoints } }, stores, stateDir: join(folder, 'state') }),
+      JSON.stringify({ clusters: { default: { endpoints: cluster.endpoints } }, stores, stateDir: join(directory, 'state') }),
     );
     expect((await warden('backup', '--config', config)).code).toBe(0);
     const bytes = readFileSync(dataObject());
     bytes[100]! ^= 1;
     writeFileSync(dataObject(), bytes);
-    const file = join(folder, 'snapshot.db');
+    const file = join(directory, 'snapshot.db');
     const exported = await warden('export', 'latest', file, '--config', config);
     expect(exported).toMatchObject({ code: 0, stdout: expect.stringContaining(' from second to ') });
     expect((await warden('verify', file)).code).toBe(0);
@@ -189,20 +189,20 @@ describe('with one cluster', () => {
 
   test('a zip archive from RKE2 or k3s is imported with the time in its name', async () => {
     const name = 'etcd-snapshot-node-a-1763805600';
-    const zip = join(folder, `${name}.zip`);
+    const zip = join(directory, `${name}.zip`);
     writeFileSync(zip, zipFile([{ name, plain: readFileSync(saved) }]));
     const { results } = (await warden('import', zip, '--to', store, '--json')).json<Imported>();
     expect(results).toMatchObject([{ outcome: 'imported', time: '2025-11-22T10:00:00.000Z', keyCount: 80 }]);
-    const out = join(folder, 'out.db');
+    const out = join(directory, 'out.db');
     await warden('export', results[0]!.id, out, '--from', store);
     expect(readFileSync(out).equals(readFileSync(saved))).toBe(true);
     expect(manifests()[0]!.imported!.sha256).toBe(createHash('sha256').update(readFileSync(zip)).digest('hex'));
-    expect(readdirSync(join(folder, 'state', 'scratch'))).toEqual([]);
+    expect(readdirSync(join(directory, 'state', 'scratch'))).toEqual([]);
   });
 
   test('an RKE archive is imported, verified and restored without unpacking, and the secrets next to the snapshot are not read', async () => {
     const name = '2021-01-08T21:16:56Z_etcd';
-    const zip = join(folder, `${name}.zip`);
+    const zip = join(directory, `${name}.zip`);
     const state = Buffer.from('{"desiredState":{"certificatesBundle":{"kube-ca":{"key":"secret"}}}}');
     const archive = zipFile([
       { name: `/backup/${name}`, plain: readFileSync(saved) },
@@ -213,10 +213,10 @@ describe('with one cluster', () => {
     expect(results).toMatchObject([{ outcome: 'imported', time: '2021-01-08T21:16:56.000Z', keyCount: 80 }]);
     const verified = await warden('verify', zip);
     expect(verified.code, verified.stderr).toBe(0);
-    const restored = await warden('restore', zip, '--data-dir', join(folder, 'data'), '--etcd-version', '3.6');
+    const restored = await warden('restore', zip, '--data-dir', join(directory, 'data'), '--etcd-version', '3.6');
     expect(restored.code, restored.stderr).toBe(0);
-    expect(existsSync(join(folder, 'data', 'member', 'snap', 'db'))).toBe(true);
-    expect(readdirSync(join(folder, 'state', 'scratch'))).toEqual([]);
+    expect(existsSync(join(directory, 'data', 'member', 'snap', 'db'))).toBe(true);
+    expect(readdirSync(join(directory, 'state', 'scratch'))).toEqual([]);
   });
 
   test('a copy of member/snap/db, as kubeadm leaves it, gets the trailer that a restore requires', async () => {
@@ -225,26 +225,26 @@ describe('with one cluster', () => {
       await stopped.fill({ keys: 20, valueBytes: 500, seed: 4 });
       const [member] = stopped.members;
       await member!.stop();
-      copyFileSync(join(member!.dataDir, 'member', 'snap', 'db'), join(folder, 'db'));
+      copyFileSync(join(member!.dataDir, 'member', 'snap', 'db'), join(directory, 'db'));
     } finally {
       await stopped.stop();
     }
-    const imported = await warden('import', join(folder, 'db'), '--to', store, '--json');
+    const imported = await warden('import', join(directory, 'db'), '--to', store, '--json');
     expect(imported.json<Imported>().results).toMatchObject([{ outcome: 'imported', keyCount: 20 }]);
-    const out = join(folder, 'out.db');
+    const out = join(directory, 'out.db');
     expect((await warden('export', 'latest', out, '--from', store)).code).toBe(0);
-    await utility('3.6', 'restore', out, '--data-dir', join(folder, 'restored'));
-    expect(await warden('export', join(folder, 'db'), join(folder, 'raw.db'))).toMatchObject({ code: 14 });
+    await utility('3.6', 'restore', out, '--data-dir', join(directory, 'restored'));
+    expect(await warden('export', join(directory, 'db'), join(directory, 'raw.db'))).toMatchObject({ code: 14 });
   });
 
   test('imports are outside the history of the cluster: they start no generation, are never a parent, and are never `latest`', async () => {
-    const future = join(folder, 'kept.db');
+    const future = join(directory, 'kept.db');
     copyFileSync(saved, future);
     expect((await warden('import', future, '--to', store)).code).toBe(0);
     expect((await backup()).code).toBe(0);
     // This snapshot is saved after the backup, so its time is newer.
     await cluster.etcdctl(['put', 'one', 'more']);
-    const later = join(folder, 'later.db');
+    const later = join(directory, 'later.db');
     await cluster.etcdctl(['snapshot', 'save', later]);
     expect((await warden('import', later, future, '--to', store, '--json')).json<Imported>().results).toMatchObject([
       { outcome: 'imported' },
@@ -279,14 +279,14 @@ describe('with one cluster', () => {
       ['empty', () => Buffer.alloc(0), 'not-bolt', /empty/],
     ];
     const files = bad.map(([name, damage]) => {
-      const file = join(folder, `${name}.db`);
+      const file = join(directory, `${name}.db`);
       writeFileSync(file, damage(readFileSync(saved)));
       return file;
     });
     const refused = await warden('import', ...files, '--to', store, '--json');
     expect(refused.code).toBe(1);
     expect(refused.json<Imported>().results).toMatchObject(
-      bad.map(([, , code, sentence]) => ({ outcome: 'failed', error: { code, message: expect.stringMatching(sentence) } })),
+      bad.map(([, , code, pattern]) => ({ outcome: 'failed', error: { code, message: expect.stringMatching(pattern) } })),
     );
     const left = existsSync(store) ? readdirSync(store, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile()) : [];
     expect(left.map(({ name }) => name).filter((name) => /db|json$/.test(name))).toEqual([]);
@@ -297,41 +297,41 @@ describe('with one cluster', () => {
   });
 
   test('a bad file among several gets its own result, and impossible times are refused', async () => {
-    const bad = join(folder, 'bad.db');
+    const bad = join(directory, 'bad.db');
     writeFileSync(bad, 'no');
     const both = await warden('import', saved, bad, '--to', store, '--json');
     expect(both.code).toBe(3);
     expect(both.json<Imported>().results).toMatchObject([{ outcome: 'imported' }, { outcome: 'failed', error: { code: 'not-bolt' } }]);
     expect(await warden('import', saved, bad, '--time', '2026-01-01', '--to', store)).toMatchObject({ code: 2 });
     expect(await warden('import', saved, '--time', '2999-01-01', '--to', store)).toMatchObject({ code: 2 });
-    const future = join(folder, 'future.db');
+    const future = join(directory, 'future.db');
     copyFileSync(saved, future);
     utimesSync(future, 4_000_000_000, 4_000_000_000);
     expect(await warden('import', future, '--to', store)).toMatchObject({ code: 2, stderr: expect.stringContaining('--time') });
-    expect(await warden('import', join(folder, 'none.db'), '--to', store)).toMatchObject({ code: 10 });
-    mkdirSync(join(folder, 'dir'));
-    expect(await warden('import', join(folder, 'dir'), '--to', store)).toMatchObject({ code: 2 });
+    expect(await warden('import', join(directory, 'none.db'), '--to', store)).toMatchObject({ code: 10 });
+    mkdirSync(join(directory, 'dir'));
+    expect(await warden('import', join(directory, 'dir'), '--to', store)).toMatchObject({ code: 2 });
   });
 
   test('an import is encrypted like any backup, and can be exported with the identity', async () => {
     const keys = await run(program('age-keygen'), []);
-    const identityFile = join(folder, 'identity');
+    const identityFile = join(directory, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
     const recipient = /public key: (\S+)/.exec(keys)![1]!;
     expect((await warden('import', saved, '--to', store, '--recipients', recipient)).code).toBe(0);
     expect(readdirSync(join(store, 'default')).some((name) => name.endsWith('.db.zst.age'))).toBe(true);
-    const out = join(folder, 'out.db');
+    const out = join(directory, 'out.db');
     expect(await warden('export', 'latest', out, '--from', store)).toMatchObject({ code: 12 });
     expect((await warden('export', 'latest', out, '--from', store, '--identity-file', identityFile)).code).toBe(0);
     expect(readFileSync(out).equals(readFileSync(saved))).toBe(true);
     // An encrypted file can be imported directly.
-    const sealed = join(
+    const encrypted = join(
       store,
       'default',
       readdirSync(join(store, 'default')).find((name) => name.endsWith('.db.zst.age'))!,
     );
-    const other = join(folder, 'other');
-    expect((await warden('import', sealed, '--to', other, '--identity-file', identityFile)).code).toBe(0);
+    const other = join(directory, 'other');
+    expect((await warden('import', encrypted, '--to', other, '--identity-file', identityFile)).code).toBe(0);
     expect(manifests('default', other)[0]).toMatchObject({ stored: { encryption: 'none' }, keyCount: 80 });
   });
 });

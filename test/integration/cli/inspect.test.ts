@@ -14,13 +14,13 @@ import { freePorts } from '../../support/ports.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { runWarden, WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode, integer } from '../../support/wire.ts';
 
 const PASSWORD = 'correct-horse-battery';
 const ODD_KEY = Buffer.from([0x2f, 0x6f, 0x64, 0x64, 0xff, 0x1b]);
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let gateway: Gateway;
 let config: string;
@@ -29,22 +29,22 @@ let disk: string;
 let first: string;
 let second: string;
 
-interface Ran {
+interface CliResult {
   readonly code: number;
   readonly out: string;
   readonly err: string;
   readonly json: Record<string, unknown>;
 }
 
-async function call(words: readonly string[], width = Infinity): Promise<Ran> {
+async function call(args: readonly string[], width = Infinity): Promise<CliResult> {
   const output = recordedOutput({ width });
   // As in a terminal, chunks are written unchanged and results end with a newline.
-  const code = await runCli(words, { env: withOwnState(), output: { ...output, out: (text) => output.printed.push(`${text}\n`) } });
+  const code = await runCli(args, { env: withOwnState(), output: { ...output, out: (text) => output.printed.push(`${text}\n`) } });
   const out = output.printed.join('');
   return {
     code,
     out,
-    err: output.said.join('\n'),
+    err: output.errLines.join('\n'),
     get json() {
       return JSON.parse(out) as Record<string, unknown>;
     },
@@ -60,10 +60,10 @@ async function remove(key: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  folder = temporaryFolder('cli-inspect');
+  directory = temporaryDirectory('cli-inspect');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway()]);
   await gateway.createBucket('looks');
-  const made = product({ folder, cluster, s3: { gateway, bucket: 'looks' }, clusterOptions: { coordinate: false } });
+  const made = product({ directory, cluster, s3: { gateway, bucket: 'looks' }, clusterOptions: { coordinate: false } });
   ({ configPath: config, disk } = made);
   const lease = integer(await cluster.members[0]!.rpc.call('etcdserverpb.Lease/LeaseGrant', encode([1, 3600n], [2, 0x1234n])), 2);
   await put('/registry/configmaps/default/app', configMapValue('default', 'app', { colour: 'blue' }));
@@ -90,10 +90,10 @@ beforeAll(async () => {
 afterAll(async () => {
   await gateway[Symbol.asyncDispose]();
   await cluster[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
-const at = (...words: string[]): string[] => [...words, '--config', config];
+const at = (...args: string[]): string[] => [...args, '--config', config];
 
 describe('keys', () => {
   test('lists live keys with revision, size and lease, and escapes terminal control characters', async () => {
@@ -137,19 +137,26 @@ describe('keys', () => {
 
   test('without a change log or a reachable member, a summary of changes does not claim to show live keys', async () => {
     const [port = 0] = await freePorts(1);
-    const { code, err } = await call(['changes', '--summary', '--endpoints', `http://127.0.0.1:${port}`, '--from', join(folder, 'none')]);
+    const { code, err } = await call([
+      'changes',
+      '--summary',
+      '--endpoints',
+      `http://127.0.0.1:${port}`,
+      '--from',
+      join(directory, 'none'),
+    ]);
     expect(code).not.toBe(0);
     expect(err).toContain('reading the live keys instead');
     expect(err).not.toContain('these numbers are');
   });
 
   test('no line exceeds the width of a 40-column terminal', async () => {
-    for (const words of [
+    for (const args of [
       ['keys', 'latest'],
       ['keys', 'latest', '--summary'],
       ['history', 'latest', '/app/settings'],
     ]) {
-      const { out } = await call(at(...words), 40);
+      const { out } = await call(at(...args), 40);
       for (const line of out.split('\n')) expect([...line].length).toBeLessThanOrEqual(40);
     }
   });
@@ -220,14 +227,14 @@ describe('get', () => {
       });
     expect((await call(at('get', 'latest', '/app/same', '--store', 'nowhere'))).code).toBe(2);
     const data = join(disk, 'main', `${second}.db.zst`);
-    const whole = readFileSync(data);
+    const intact = readFileSync(data);
     try {
-      writeFileSync(data, Buffer.alloc(whole.length));
+      writeFileSync(data, Buffer.alloc(intact.length));
       const { code, json, err } = await call(at('get', second, '/app/same', '--json'));
       expect({ code, json }).toMatchObject({ code: 0, json: { value: '1', snapshot: { store: 's3' } } });
       expect(err).toContain('from s3 instead');
     } finally {
-      writeFileSync(data, whole);
+      writeFileSync(data, intact);
     }
   });
 });
@@ -235,21 +242,21 @@ describe('get', () => {
 describe('get live', () => {
   test('shows a key in the running cluster, now and at an earlier revision, and suggests a backup for a compacted revision', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
-    const words = ['--endpoints', cluster.endpoints[0]!];
+    const args = ['--endpoints', cluster.endpoints[0]!];
     await cluster.etcdctl(['put', '/app/settings', 'first']);
     await cluster.etcdctl(['put', '/app/settings', 'second']);
-    const now = await runWarden(['get', 'live', '/app/settings', ...words, '--json']);
+    const now = await runWarden(['get', 'live', '/app/settings', ...args, '--json']);
     expect(now.json()).toMatchObject({ snapshot: { name: 'live' }, value: 'second', version: '2', createRevision: '2', modRevision: '3' });
-    expect((await runWarden(['get', 'live', '/app/settings', ...words, '--revision', '2'])).stdout).toMatch(/revision +2 .*first\n$/s);
+    expect((await runWarden(['get', 'live', '/app/settings', ...args, '--revision', '2'])).stdout).toMatch(/revision +2 .*first\n$/s);
     await cluster.etcdctl(['compact', '3']);
-    const gone = await runWarden(['get', 'live', '/app/settings', ...words, '--revision', '2']);
+    const gone = await runWarden(['get', 'live', '/app/settings', ...args, '--revision', '2']);
     expect(gone).toMatchObject({ code: 10, stderr: expect.stringContaining('get latest /app/settings --revision 2') });
-    expect(await runWarden(['get', 'live', '/app', ...words])).toMatchObject({
+    expect(await runWarden(['get', 'live', '/app', ...args])).toMatchObject({
       code: 10,
       stderr: expect.stringContaining('has no key /app'),
     });
-    expect(await runWarden(['get', 'live', '/app/settings', ...words, '--put'])).toMatchObject({ code: 2 });
-    expect(await runWarden(['keys', 'live', ...words])).toMatchObject({
+    expect(await runWarden(['get', 'live', '/app/settings', ...args, '--put'])).toMatchObject({ code: 2 });
+    expect(await runWarden(['keys', 'live', ...args])).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('only `get` and `diff` can read the running cluster'),
     });
@@ -316,17 +323,26 @@ describe('diff', () => {
 describe('plain files', () => {
   test('an encrypted backup needs its identity, in a store and as a file', async () => {
     const keys = spawnSync(program('age-keygen'), [], { encoding: 'utf8' }).stdout;
-    const identity = join(folder, 'identity.txt');
+    const identity = join(directory, 'identity.txt');
     writeFileSync(identity, keys, { mode: 0o600 });
     const recipient = /age1\w+/u.exec(keys)![0];
-    const sealed = join(folder, 'sealed');
-    const taken = await call(['backup', '--endpoints', cluster.endpoints.join(','), '--to', sealed, '--recipients', recipient, '--json']);
+    const encrypted = join(directory, 'sealed');
+    const taken = await call([
+      'backup',
+      '--endpoints',
+      cluster.endpoints.join(','),
+      '--to',
+      encrypted,
+      '--recipients',
+      recipient,
+      '--json',
+    ]);
     expect(taken.code).toBe(0);
     const { id } = taken.json as { id: string };
-    expect((await call(['get', 'latest', '/app/same', '--from', sealed])).code).toBe(12);
-    const opened = await call(['get', 'latest', '/app/same', '--from', sealed, '--identity-file', identity, '--json']);
+    expect((await call(['get', 'latest', '/app/same', '--from', encrypted])).code).toBe(12);
+    const opened = await call(['get', 'latest', '/app/same', '--from', encrypted, '--identity-file', identity, '--json']);
     expect(opened.json).toMatchObject({ value: '2' });
-    const file = join(sealed, 'default', `${id}.db.zst.age`);
+    const file = join(encrypted, 'default', `${id}.db.zst.age`);
     expect((await call(['get', file, '/app/same', '--identity-file', identity, '--json'])).json).toMatchObject({ value: '2' });
     expect((await call(['get', file, '/app/same'])).code).toBe(12);
   });
@@ -338,13 +354,13 @@ describe('plain files', () => {
       await other.etcdctl(['put', '/a/b', 'one']);
       await other.etcdctl(['put', '/a/b', 'two']);
       await other.fill({ keys: 300, valueBytes: 5000, prefix: '/a/c' });
-      const file = join(folder, `${minor}.db`);
+      const file = join(directory, `${minor}.db`);
       await other.etcdctl(['snapshot', 'save', file], { endpoints: other.endpoints.slice(0, 1) });
-      const bare = join(folder, `${minor}-bare.db`);
+      const bare = join(directory, `${minor}-bare.db`);
       writeFileSync(bare, Buffer.concat([readFileSync(file).subarray(0, -32), Buffer.alloc(65_536)]));
-      const zst = join(folder, `${minor}.db.zst`);
+      const zst = join(directory, `${minor}.db.zst`);
       spawnSync(program('zstd'), ['-q', file, '-o', zst]);
-      const twice = join(folder, `${minor}-twice.zst`);
+      const twice = join(directory, `${minor}-twice.zst`);
       const half = Math.floor(readFileSync(file).length / 2);
       for (const [part, bytes] of [readFileSync(file).subarray(0, half), readFileSync(file).subarray(half)].entries())
         writeFileSync(`${twice}.${part}`, bytes);
@@ -367,37 +383,37 @@ describe('plain files', () => {
 
   test('reports what a file is if it is not a snapshot', async () => {
     const make = (name: string, bytes: Buffer | string): string => {
-      writeFileSync(join(folder, name), bytes);
-      return join(folder, name);
+      writeFileSync(join(directory, name), bytes);
+      return join(directory, name);
     };
     const cases: readonly (readonly [string, number, RegExp])[] = [
-      [join(folder, 'not-there.db'), 10, /the file .* does not exist/u],
-      [folder, 2, /is a directory/u],
+      [join(directory, 'not-there.db'), 10, /the file .* does not exist/u],
+      [directory, 2, /is a directory/u],
       [make('empty.db', ''), 13, /is empty/u],
       [make('a.db', Buffer.from([0x1f, 0x8b, 8, 0])), 13, /a gzip file/u],
       [make('v2.snap', Buffer.from('\x08\x01\x12\x20\n\x1e{"Root":{"Path":"/"}}', 'latin1')), 13, /etcd 2/u],
       [make('text.db', 'hello '.repeat(1000)), 13, /is plain text: hello hello .*not an etcd 3 snapshot/u],
       [make('cut.db.zst', Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0])), 13, /frame 0/u],
     ];
-    for (const [path, code, sentence] of cases) {
-      const ran = await call(['keys', path]);
-      expect({ path, code: ran.code }).toMatchObject({ code });
-      expect(ran.err).toMatch(sentence);
+    for (const [path, code, pattern] of cases) {
+      const result = await call(['keys', path]);
+      expect({ path, code: result.code }).toMatchObject({ code });
+      expect(result.err).toMatch(pattern);
     }
   });
 });
 
 test('a long list stops quietly when its reader exits', async () => {
-  const file = join(folder, 'many.db');
+  const file = join(directory, 'many.db');
   await cluster.fill({ keys: 20_000, valueBytes: 10, prefix: '/many/' });
   await cluster.etcdctl(['snapshot', 'save', file]);
   const script = `'${process.execPath}' '${WARDEN}' keys '${file}' | head -2; echo "\${PIPESTATUS[0]}"`;
-  const env = withOwnState({ PATH: process.env['PATH'] ?? '', HOME: folder });
+  const env = withOwnState({ PATH: process.env['PATH'] ?? '', HOME: directory });
   const { stdout, stderr } = spawnSync('/bin/bash', ['-c', script], { encoding: 'utf8', env });
   expect(stdout.trim().split('\n')).toHaveLength(3);
   expect(stdout.trim().split('\n').at(-1)).toBe('141');
   expect(stderr).toBe('');
-  copyFileSync(file, join(folder, 'copy.db'));
-  const named = await runWarden(['keys', './copy.db', '/many/', '--limit', '1', '--quiet'], { cwd: folder, env: { NO_COLOR: '1' } });
+  copyFileSync(file, join(directory, 'copy.db'));
+  const named = await runWarden(['keys', './copy.db', '/many/', '--limit', '1', '--quiet'], { cwd: directory, env: { NO_COLOR: '1' } });
   expect(named.stdout.split('\n')).toHaveLength(3);
 });

@@ -3,11 +3,11 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { VERBS } from '../../../src/cli/verbs.ts';
+import { COMMANDS } from '../../../src/cli/verbs.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { seedBackup } from '../../support/backups.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { LINEAGE_TWO } from '../../support/manifests.ts';
 import { run } from '../../support/processes.ts';
@@ -15,10 +15,10 @@ import { product } from '../../support/product.ts';
 import { startReceiver } from '../../support/receiver.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { seedFolder } from '../../support/seeded-folder.ts';
+import { seedDirectory } from '../../support/seeded-folder.ts';
 import { OPENSSH_KEY } from '../../support/signing-keys.ts';
 import { sidecarManifest } from '../../support/statefulsets.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Documented {
   readonly path: string;
@@ -87,9 +87,9 @@ const MAINTENANCE = 'compact, defrag, disarm';
 const MEMBERSHIP = 'member add, promote, remove';
 
 /** Runs the command in this process and records which fields it printed. */
-async function call(heading: string, words: readonly string[], wanted: number): Promise<Record<string, unknown>> {
-  const { code, stdout, stderr, json } = await called([...words, '--json']);
-  if (code !== wanted) throw new Error(`${words.join(' ')} exited with ${code}: ${stderr}\n${stdout}`);
+async function call(heading: string, args: readonly string[], expectedCode: number): Promise<Record<string, unknown>> {
+  const { code, stdout, stderr, json } = await runInProcess([...args, '--json']);
+  if (code !== expectedCode) throw new Error(`${args.join(' ')} exited with ${code}: ${stderr}\n${stdout}`);
   const document = json();
   const paths = seen.get(heading) ?? seen.set(heading, new Set()).get(heading)!;
   for (const path of pathsOf(document)) paths.add(path);
@@ -97,30 +97,30 @@ async function call(heading: string, words: readonly string[], wanted: number): 
 }
 
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 let config: string;
 let disk: string;
 let daemon: Daemon;
 beforeAll(async () => {
-  folder = temporaryFolder('cli-json');
+  directory = temporaryDirectory('cli-json');
   cluster = await startCluster({ minor: '3.6', members: 1 });
   ({ configPath: config, disk } = product({
-    folder,
+    directory,
     cluster,
     options: {
-      stores: { disk: { type: 'local', path: join(folder, 'backups') }, second: { type: 'local', path: join(folder, 'second') } },
+      stores: { disk: { type: 'local', path: join(directory, 'backups') }, second: { type: 'local', path: join(directory, 'second') } },
     },
   }));
   daemon = await startDaemon({
     // The daemon's hourly backups must not hold the lock that the commands need.
     clusters: { main: { endpoints: cluster.endpoints, coordinate: false } },
-    stores: { disk: { type: 'local', path: join(folder, 'idle') } },
+    stores: { disk: { type: 'local', path: join(directory, 'idle') } },
   });
 });
 afterAll(async () => {
   await daemon[Symbol.asyncDispose]();
   await cluster[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Returns the data object of one backup, which is a compressed snapshot file. */
@@ -139,14 +139,14 @@ describe('what --json prints', () => {
   test('backup: complete, pruned, and partial', async () => {
     await call('backup', ['backup', ...from(), '--label', 'first', '--prune'], 0);
     // A store whose path is a file accepts no writes.
-    const blocked = join(folder, 'second');
-    renameSync(blocked, join(folder, 'away'));
+    const blocked = join(directory, 'second');
+    renameSync(blocked, join(directory, 'away'));
     writeFileSync(blocked, '');
     expect(await call('backup', ['backup', ...from()], 3)).toMatchObject({ outcome: 'partial' });
     await call('list', ['list', ...from()], 0);
     expect((await call('prune', ['prune', ...from()], 3))['skipped']).toHaveLength(1);
     rmSync(blocked);
-    renameSync(join(folder, 'away'), blocked);
+    renameSync(join(directory, 'away'), blocked);
   });
 
   test('copy, list, show and verify', async () => {
@@ -154,13 +154,13 @@ describe('what --json prints', () => {
     writeFileSync(join(disk, 'main', 'README.txt'), 'not ours');
     await call('verify', ['verify', '--all', ...from()], 0);
     await call('verify', ['verify', '--repair-index', ...from()], 0);
-    const plain = join(folder, 'plain.db');
+    const plain = join(directory, 'plain.db');
     await call('export', ['export', 'latest', plain, ...from()], 0);
-    writeFileSync(join(folder, 'none.db'), 'no snapshot');
-    const elsewhere = ['--to', join(folder, 'imported'), '--state-dir', join(folder, 'state')];
-    await call('import', ['import', plain, join(folder, 'none.db'), ...elsewhere], 3);
-    rmSync(join(folder, 'imported'), { recursive: true });
-    await call('accept-store', ['accept-store', join(folder, 'imported'), '--state-dir', join(folder, 'state')], 0);
+    writeFileSync(join(directory, 'none.db'), 'no snapshot');
+    const elsewhere = ['--to', join(directory, 'imported'), '--state-dir', join(directory, 'state')];
+    await call('import', ['import', plain, join(directory, 'none.db'), ...elsewhere], 3);
+    rmSync(join(directory, 'imported'), { recursive: true });
+    await call('accept-store', ['accept-store', join(directory, 'imported'), '--state-dir', join(directory, 'state')], 0);
     await call('verify of a file', ['verify', dataFile(), ...from()], 0);
     await call('show', ['show', 'latest', ...from()], 0);
     await call('list', ['list', ...from()], 0);
@@ -168,25 +168,24 @@ describe('what --json prints', () => {
   });
 
   test('files stored with a backup', async () => {
-    const identity = join(folder, 'identity.txt');
+    const identity = join(directory, 'identity.txt');
     await run(program('age-keygen'), ['-o', identity]);
     const recipient = /age1\w+/.exec(readFileSync(identity, 'utf8'))![0];
-    const stored = ['--to', join(folder, 'with-files'), '--state-dir', join(folder, 'state')];
+    const stored = ['--to', join(directory, 'with-files'), '--state-dir', join(directory, 'state')];
     const files = ['--backup-files', `${identity},/nowhere/at/all`, '--recipients', recipient];
     await call('backup', ['backup', '--endpoints', cluster.endpoints.join(','), ...stored, ...files], 0);
     await call('list', ['list', ...stored], 0);
     await call('show', ['show', 'latest', ...stored], 0);
     await call('verify', ['verify', '--level', 'stored', ...stored], 0);
-    await call('export --files', ['export', 'latest', '--files', join(folder, 'machine'), '--identity-file', identity, ...stored], 0);
-    const key = readdirSync(join(folder, 'with-files/default')).find((name) => name.includes('.files.'))!;
-    writeFileSync(join(folder, 'with-files/default', key), 'x');
+    await call('export --files', ['export', 'latest', '--files', join(directory, 'machine'), '--identity-file', identity, ...stored], 0);
+    const key = readdirSync(join(directory, 'with-files/default')).find((name) => name.includes('.files.'))!;
+    writeFileSync(join(directory, 'with-files/default', key), 'x');
     await call('verify', ['verify', '--level', 'stored', ...stored], 13);
   });
 
   test('keys, get, history and diff', async () => {
-    const to = ['--endpoints', cluster.endpoints.join(','), '--to', join(folder, 'looks'), '--cluster', 'main'];
-    const object = (colour: string): string =>
-      `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"},"data":{"colour":"${colour}"}}`;
+    const to = ['--endpoints', cluster.endpoints.join(','), '--to', join(directory, 'looks'), '--cluster', 'main'];
+    const object = (color: string): string => `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"},"data":{"colour":"${color}"}}`;
     await cluster.etcdctl(['put', '/looks/a', 'x']);
     await cluster.etcdctl(['put', '/registry/configmaps/default/a', object('red')]);
     await call('backup', ['backup', ...to], 0);
@@ -194,36 +193,36 @@ describe('what --json prints', () => {
     await cluster.etcdctl(['put', '/looks/a', '{"apiVersion":"v1","kind":"Thing"}']);
     await cluster.etcdctl(['put', '/looks/b', 'y']);
     await call('backup', ['backup', ...to], 0);
-    const looks = ['--from', join(folder, 'looks')];
-    const [first] = (await call('list', ['list', ...looks], 0))['backups'] as [{ id: string }];
-    await call('keys', ['keys', 'latest', ...looks], 0);
-    await call('keys', ['keys', 'latest', '/looks/', ...looks], 0);
-    await call('keys --summary', ['keys', 'latest', '--summary', ...looks], 0);
-    await call('get', ['get', 'latest', '/looks/a', ...looks], 0);
-    await call('get', ['get', 'latest', '/looks/b', ...looks], 0);
-    await call('error', ['get', 'latest', '/looks/c', ...looks], 10);
-    await call('history', ['history', 'latest', '/looks/a', '--all', '--values', ...looks], 0);
-    await call('diff', ['diff', first.id, 'latest', ...looks], 0);
-    await call('diff', ['diff', first.id, 'latest', 'configmaps', '-n', 'default', ...looks], 0);
-    await call('diff', ['diff', 'latest', 'live', '/looks/', '--values', '--endpoints', cluster.endpoints.join(','), ...looks], 0);
+    const inspectArgs = ['--from', join(directory, 'looks')];
+    const [first] = (await call('list', ['list', ...inspectArgs], 0))['backups'] as [{ id: string }];
+    await call('keys', ['keys', 'latest', ...inspectArgs], 0);
+    await call('keys', ['keys', 'latest', '/looks/', ...inspectArgs], 0);
+    await call('keys --summary', ['keys', 'latest', '--summary', ...inspectArgs], 0);
+    await call('get', ['get', 'latest', '/looks/a', ...inspectArgs], 0);
+    await call('get', ['get', 'latest', '/looks/b', ...inspectArgs], 0);
+    await call('error', ['get', 'latest', '/looks/c', ...inspectArgs], 10);
+    await call('history', ['history', 'latest', '/looks/a', '--all', '--values', ...inspectArgs], 0);
+    await call('diff', ['diff', first.id, 'latest', ...inspectArgs], 0);
+    await call('diff', ['diff', first.id, 'latest', 'configmaps', '-n', 'default', ...inspectArgs], 0);
+    await call('diff', ['diff', 'latest', 'live', '/looks/', '--values', '--endpoints', cluster.endpoints.join(','), ...inspectArgs], 0);
   });
 
   test('restore: planned, built, and checked', async () => {
     const initial = ['--member', 'm1', '--initial-cluster', 'm1=http://127.0.0.1:1,m2=http://127.0.0.1:2'];
-    const target = [...initial, '--data-dir', join(folder, 'restored'), '--without', '/k/'];
+    const target = [...initial, '--data-dir', join(directory, 'restored'), '--without', '/k/'];
     await call('restore --plan', ['restore', 'latest', '--plan', ...target, ...from()], 0);
-    const manifest = join(folder, 'etcd.yaml');
+    const manifest = join(directory, 'etcd.yaml');
     // The pods mount the directory with the backups.
-    writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`));
+    writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${directory}`));
     await call('restore --plan', ['restore', 'latest', '--plan', '--manifest', manifest, ...from()], 0);
     await call('restore', ['restore', 'latest', ...target, ...from()], 0);
     await call('restore --plan', ['restore', 'latest', '--plan', ...target, ...from()], 0);
-    const looks = ['--from', join(folder, 'looks')];
-    const [oldest] = (await call('list', ['list', ...looks], 0))['backups'] as [{ id: string }];
+    const inspectArgs = ['--from', join(directory, 'looks')];
+    const [oldest] = (await call('list', ['list', ...inspectArgs], 0))['backups'] as [{ id: string }];
     await cluster.etcdctl(['put', '/registry/events/default/started', 'x']);
-    await call('restore --preview', ['restore', oldest.id, '--preview', '--endpoints', cluster.endpoints.join(','), ...looks], 0);
-    await call('restore --from-data-dir --preview', ['restore', '--from-data-dir', join(folder, 'restored'), '--preview'], 1);
-    const record = ['--record', join(folder, 'restored.restore.json'), '--timeout', '100ms'];
+    await call('restore --preview', ['restore', oldest.id, '--preview', '--endpoints', cluster.endpoints.join(','), ...inspectArgs], 0);
+    await call('restore --from-data-dir --preview', ['restore', '--from-data-dir', join(directory, 'restored'), '--preview'], 1);
+    const record = ['--record', join(directory, 'restored.restore.json'), '--timeout', '100ms'];
     await call('restore --check', ['restore', '--check', 'http://127.0.0.1:1', ...record, ...from()], 1);
   });
 
@@ -239,7 +238,7 @@ describe('what --json prints', () => {
     await call('prune', ['prune', '--dry-run', ...from()], 0);
     await call('hold, release', ['release', first, ...from()], 0);
     await call('accept-cluster', ['accept-cluster', ...from()], 0);
-    const key = join(folder, 'signing-key');
+    const key = join(directory, 'signing-key');
     writeFileSync(key, OPENSSH_KEY, { mode: 0o600 });
     const direct = ['--signing-key-file', key, '--from', disk, '--cluster', 'main'];
     await call('sign', ['sign', '--dry-run', ...direct], 0);
@@ -249,14 +248,14 @@ describe('what --json prints', () => {
 
   test('a new generation, which is accepted', async () => {
     await using other = await startCluster({ minor: '3.6', members: 1 });
-    const elsewhere = ['--endpoints', other.endpoints.join(','), '--to', join(folder, 'third')];
-    const direct = ['--endpoints', cluster.endpoints.join(','), '--to', join(folder, 'third')];
+    const elsewhere = ['--endpoints', other.endpoints.join(','), '--to', join(directory, 'third')];
+    const direct = ['--endpoints', cluster.endpoints.join(','), '--to', join(directory, 'third')];
     await call('backup', ['backup', ...direct], 0);
     await call('error', ['backup', ...elsewhere], 14);
     expect(await call('backup', ['backup', ...elsewhere, '--accept-cluster'], 0)).toHaveProperty('newGeneration.reason');
     await call('status', ['status', ...elsewhere], 0);
-    const restored = join(folder, 'restored');
-    seedFolder(restored, (stores) => {
+    const restored = join(directory, 'restored');
+    seedDirectory(restored, (stores) => {
       seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' });
       seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: LINEAGE_TWO });
     });
@@ -275,7 +274,7 @@ describe('what --json prints', () => {
   });
 
   test('compact, defrag and disarm: dry run and real run', async () => {
-    const direct = ['--endpoints', cluster.endpoints.join(','), '--state-dir', join(folder, 'state'), '--settle', '0s'];
+    const direct = ['--endpoints', cluster.endpoints.join(','), '--state-dir', join(directory, 'state'), '--settle', '0s'];
     for (let count = 0; count < 5; count++) await cluster.etcdctl(['put', '/k/3', String(count)]);
     await call(MAINTENANCE, ['compact', '--keep', '2', '--dry-run', ...direct], 0);
     await call(MAINTENANCE, ['compact', '--keep', '2', '--yes', ...direct], 0);
@@ -285,11 +284,11 @@ describe('what --json prints', () => {
     await call(MAINTENANCE, ['defrag', '--all', '--yes', ...direct], 0);
     await call(MAINTENANCE, ['disarm', '--dry-run', ...direct], 0);
     await call(MAINTENANCE, ['disarm', '--yes', ...direct], 0);
-    await call('status', ['status', ...direct, '--from', join(folder, 'looks')], 0);
+    await call('status', ['status', ...direct, '--from', join(directory, 'looks')], 0);
     const [member] = cluster.members;
     await cluster.raiseAlarm('NOSPACE', member!);
-    await call('status', ['status', ...direct, '--from', join(folder, 'looks')], 1);
-    await call('doctor', ['doctor', ...direct, '--from', join(folder, 'looks')], 15);
+    await call('status', ['status', ...direct, '--from', join(directory, 'looks')], 1);
+    await call('doctor', ['doctor', ...direct, '--from', join(directory, 'looks')], 15);
     await cluster.disarmAlarms();
   });
 
@@ -341,12 +340,12 @@ describe('what --json prints', () => {
   });
 
   test('the status of watched clusters, and dismiss', async () => {
-    const store = join(folder, 'watched');
+    const store = join(directory, 'watched');
     await call('backup', ['backup', '--endpoints', cluster.endpoints.join(), '--to', store, '--cluster', 'team'], 0);
-    const file = join(folder, 'watching.yaml');
+    const file = join(directory, 'watching.yaml');
     writeFileSync(
       file,
-      JSON.stringify({ watch: true, stores: { disk: { type: 'local', path: store } }, stateDir: join(folder, 'watcher') }),
+      JSON.stringify({ watch: true, stores: { disk: { type: 'local', path: store } }, stateDir: join(directory, 'watcher') }),
     );
     await call('status of watched clusters', ['status', '--config', file], 0);
     await call('dismiss', ['dismiss', 'team', '--config', file], 0);
@@ -361,19 +360,19 @@ describe('what --json prints', () => {
     await call('config docs', ['config', 'docs'], 0);
     const receiver = await startReceiver();
     const notify = { webhookUrl: receiver.url, slackUrl: 'http://127.0.0.1:1/' };
-    const told = join(folder, 'told.yaml');
+    const notifyConfig = join(directory, 'told.yaml');
     writeFileSync(
-      told,
-      JSON.stringify({ clusters: { main: { endpoints: ['a:1'] } }, stores: { disk: { type: 'local', path: folder } }, notify }),
+      notifyConfig,
+      JSON.stringify({ clusters: { main: { endpoints: ['a:1'] } }, stores: { disk: { type: 'local', path: directory } }, notify }),
       {
         mode: 0o600,
       },
     );
-    await call('notify', ['notify', 'test', '--config', told], 1);
+    await call('notify', ['notify', 'test', '--config', notifyConfig], 1);
     await receiver.close();
     await call('healthcheck', ['healthcheck', '--http-listen', new URL(daemon.url).host], 0);
-    writeFileSync(join(folder, 'broken.yaml'), 'clusters: {main: {endpints: [x], backup: {maxAge: 1D}}}\nstores: {}\n');
-    await call('error', ['list', '--config', join(folder, 'broken.yaml')], 2);
+    writeFileSync(join(directory, 'broken.yaml'), 'clusters: {main: {endpints: [x], backup: {maxAge: 1D}}}\nstores: {}\n');
+    await call('error', ['list', '--config', join(directory, 'broken.yaml')], 2);
     await call('error', ['list', '--from', 's3://', '--cluster', 'X Y'], 2);
   });
 
@@ -395,13 +394,15 @@ describe('what --json prints', () => {
   test('no undocumented field was printed', () => {
     for (const [heading, paths] of seen) {
       const fields = documented().get(heading === 'error' ? 'Errors' : heading) ?? [];
-      const strange = [...paths].filter((path) => !fields.some((field) => covers(field.path, path) || isEmptyListOf(path, field.path)));
-      expect({ heading, strange }).toEqual({ heading, strange: [] });
+      const undocumented = [...paths].filter(
+        (path) => !fields.some((field) => covers(field.path, path) || isEmptyListOf(path, field.path)),
+      );
+      expect({ heading, strange: undocumented }).toEqual({ heading, strange: [] });
     }
   });
 
   test('every command has a section', () => {
-    const headings = [...documented().keys()].flatMap((heading) => heading.split(', ').map((verb) => verb.split(' ')[0]));
-    expect(VERBS.filter(({ name }) => !headings.includes(name)).map(({ name }) => name)).toEqual([]);
+    const headings = [...documented().keys()].flatMap((heading) => heading.split(', ').map((commandName) => commandName.split(' ')[0]));
+    expect(COMMANDS.filter(({ name }) => !headings.includes(name)).map(({ name }) => name)).toEqual([]);
   });
 });

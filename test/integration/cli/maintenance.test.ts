@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import { openCoordination } from '../../../src/etcd/coordination.ts';
-import { LASTING_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { startGrpcProxy } from '../../support/grpc-proxy.ts';
 import { until } from '../../support/processes.ts';
 import { recordedOutput, type RecordedOutput } from '../../support/recorded-output.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
@@ -36,57 +36,57 @@ interface PlanJson {
   readonly members: { name: string; quota: number; quotaSource: string; leader: boolean }[];
 }
 
-interface Ran extends RecordedOutput {
+interface CliResult extends RecordedOutput {
   readonly code: number;
   json(): PlanJson & { error: { code: string; message: string; hint: string } };
 }
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let single: Cluster;
 beforeAll(async () => {
-  folder = temporaryFolder('cli-maintenance');
+  directory = temporaryDirectory('cli-maintenance');
   [cluster, single] = await Promise.all([
-    startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, flags: LASTING_LEADER }),
+    startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, flags: STABLE_LEADER }),
     startCluster({ minor: '3.6', members: 1 }),
   ]);
 });
 afterAll(async () => {
   await Promise.all([cluster[Symbol.asyncDispose](), single[Symbol.asyncDispose]()]);
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Runs a command line. `says` is the reply to the confirmation prompt; without it, the command runs non-interactively. */
 async function warden(
   at: Cluster,
-  words: readonly string[],
+  args: readonly string[],
   options: { says?: boolean; asked?: string[]; width?: number } = {},
-): Promise<Ran> {
-  const { says, asked = [], width } = options;
+): Promise<CliResult> {
+  const { says: confirm, asked = [], width } = options;
   const output = recordedOutput(width === undefined ? {} : { width });
   const line = [
-    ...words,
+    ...args,
     '--endpoints',
     at.endpoints.join(','),
     '--state-dir',
-    join(folder, at === single ? 'single' : 'state'),
+    join(directory, at === single ? 'single' : 'state'),
     '--settle',
     '0s',
   ];
-  const ask = (question: string): Promise<boolean> => {
-    asked.push(question);
-    return Promise.resolve(says === true);
+  const ask = (prompt: string): Promise<boolean> => {
+    asked.push(prompt);
+    return Promise.resolve(confirm === true);
   };
-  const code = await runCli(line, { env: {}, output, ...(says === undefined ? {} : { ask }) });
-  return { ...output, code, json: () => JSON.parse(output.printed.join('\n')) as ReturnType<Ran['json']> };
+  const code = await runCli(line, { env: {}, output, ...(confirm === undefined ? {} : { prompt: ask }) });
+  return { ...output, code, json: () => JSON.parse(output.printed.join('\n')) as ReturnType<CliResult['json']> };
 }
 
-async function sizes(members: readonly Member[] = cluster.members): Promise<number[]> {
+async function fetchSizes(members: readonly Member[] = cluster.members): Promise<number[]> {
   return Promise.all(members.map(async (member) => (await member.status()).dbSize));
 }
 
 /** Fills a third of the quota with garbage by writing keys and deleting them. */
-async function garbage(at: Cluster): Promise<void> {
+async function createGarbage(at: Cluster): Promise<void> {
   await at.fill({ keys: 2000, valueBytes: 10_000, prefix: '/garbage/', compressible: false });
   await at.etcdctl(['del', '--prefix', '/garbage/']);
 }
@@ -94,12 +94,12 @@ async function garbage(at: Cluster): Promise<void> {
 // These tests run in order: each one depends on the state that the previous one left.
 describe('three members', () => {
   test('compact shows its plan and refuses without a terminal, runs with --yes, and keeps the requested history', async () => {
-    await garbage(cluster);
+    await createGarbage(cluster);
     for (let count = 0; count < 120; count += 1)
       await cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, '/count'], [2, String(count)]));
     const refused = await warden(cluster, ['compact', '--keep', '100']);
     expect(refused).toMatchObject({ code: 14, printed: [] });
-    expect(refused.said.join('\n')).toMatch(
+    expect(refused.errLines.join('\n')).toMatch(
       /STEP +ACTION[^]*1 +compact[^]*not confirmed: compact to revision \d+\nhint: check the plan with --dry-run, then add --yes/,
     );
     const revision = await cluster.revision();
@@ -121,18 +121,18 @@ describe('three members', () => {
   });
 
   test('defrag --dry-run prints the whole plan with every gate, followers first and the leader last, and does nothing', async () => {
-    const before = await sizes();
+    const before = await fetchSizes();
     const leader = (await cluster.leader()).name;
-    const { code, ...ran } = await warden(cluster, ['defrag', '--all', '--dry-run', '--json']);
+    const { code, ...result } = await warden(cluster, ['defrag', '--all', '--dry-run', '--json']);
     expect(code).toBe(0);
-    const { plan, outcome, members } = ran.json();
+    const { plan, outcome, members } = result.json();
     expect(outcome).toBe('planned');
     expect(plan.steps.map(({ action }) => action)).toEqual(['defrag', 'defrag', 'move-leader', 'defrag']);
     expect(plan.steps[3]).toMatchObject({ members: [leader], leads: false });
     for (const step of plan.steps) if (step.action === 'defrag') expect(step.predictedMs).toBeGreaterThan(0);
     expect(plan.gates.map(({ rule }) => rule)).toEqual(expect.arrayContaining(['corrupt-alarm', 'foreign-snapshot', 'member-lagging']));
     expect(members.map((member) => [member.quota, member.quotaSource])).toEqual(Array(3).fill([QUOTA, 'status']));
-    const people = await warden(cluster, ['defrag', '--all', '--dry-run']);
+    const human = await warden(cluster, ['defrag', '--all', '--dry-run']);
     const narrow = await warden(cluster, ['defrag', '--all', '--dry-run'], { width: 40 });
     expect(
       narrow.printed
@@ -140,10 +140,10 @@ describe('three members', () => {
         .split('\n')
         .filter((line) => line.length > 40),
     ).toEqual([]);
-    expect(people.printed.join('\n')).toMatch(
+    expect(human.printed.join('\n')).toMatch(
       /this command would do the following\nSTEP +ACTION +MEMBER +PAUSE +GAIN +REASON\n[^]*\nVERDICT +RULE/,
     );
-    expect(await sizes()).toEqual(before);
+    expect(await fetchSizes()).toEqual(before);
   });
 
   test('defrag selects a member by name, ID or endpoint, shrinks only that member, and reports an unknown member', async () => {
@@ -154,19 +154,19 @@ describe('three members', () => {
       const { plan } = (await warden(cluster, ['defrag', '--member', called, '--dry-run', '--json'])).json();
       expect(plan.steps.map(({ action, members }) => [action, members])).toEqual([['defrag', [wanted]]]);
     }
-    const stranger = await warden(cluster, ['defrag', '--member', 'm9', '--yes']);
-    expect(stranger.code).toBe(2);
-    expect(stranger.said.join('\n')).toMatch(/there is no member m9\nhint: the members are: .*m1 \([0-9a-f]+\)/);
+    const unknownMember = await warden(cluster, ['defrag', '--member', 'm9', '--yes']);
+    expect(unknownMember.code).toBe(2);
+    expect(unknownMember.errLines.join('\n')).toMatch(/there is no member m9\nhint: the members are: .*m1 \([0-9a-f]+\)/);
 
-    const before = await sizes();
+    const before = await fetchSizes();
     const asked: string[] = [];
-    const { code, printed, said } = await warden(cluster, ['defrag', '--member', wanted], { says: true, asked });
+    const { code, printed, errLines: stderrLines } = await warden(cluster, ['defrag', '--member', wanted], { says: true, asked });
     expect({ code, asked }).toEqual({ code: 0, asked: [`defrag ${wanted}, pausing ${wanted}?`] });
-    expect(said.join('\n')).not.toContain('the whole cluster');
+    expect(stderrLines.join('\n')).not.toContain('the whole cluster');
     expect(printed.join('\n')).toMatch(
       /^ACTION +MEMBER +TOOK +PREDICTED +BEFORE +AFTER +FREED\ndefrag +m\d[^]*done; 1 member defragmented, .* freed$/,
     );
-    const after = await sizes();
+    const after = await fetchSizes();
     const shrunk = after.map((size, index) => size < before[index]! / 2);
     expect(shrunk).toEqual(cluster.members.map((member) => member === follower));
   });
@@ -188,11 +188,11 @@ describe('three members', () => {
     expect(new Set(actions.map(({ member }) => member))).toEqual(new Set(['m1', 'm2', 'm3']));
     expect(actions.at(-1)!.member).toBe(leader);
     expect((await cluster.leader()).name).not.toBe(leader);
-    expect(Math.max(...(await sizes()))).toBeLessThan(5 * MIB);
+    expect(Math.max(...(await fetchSizes()))).toBeLessThan(5 * MIB);
   });
 
   test('status shows sizes, the quota, the last defragmentation and the next maintenance', async () => {
-    const { code, printed } = await warden(cluster, ['status', '--from', join(folder, 'nowhere')]);
+    const { code, printed } = await warden(cluster, ['status', '--from', join(directory, 'nowhere')]);
     const text = printed.join('\n');
     expect(code).toBe(1); // There is no backup.
     expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /);
@@ -228,13 +228,13 @@ describe('three members', () => {
     await cluster.etcdctl(['del', '--prefix', '/quota/']);
     // One more revision is needed, because a compaction keeps what was live at its revision.
     await cluster.etcdctl(['del', '/count']);
-    const looked = await warden(cluster, ['defrag', '--all', '--dry-run', '--emergency-keep-revisions', '1']);
-    expect(looked.printed.join('\n')).toMatch(
+    const dryRun = await warden(cluster, ['defrag', '--all', '--dry-run', '--emergency-keep-revisions', '1']);
+    expect(dryRun.printed.join('\n')).toMatch(
       /NOSPACE is active; this command would do the following\n[^]* compact [^]* defrag [^]* disarm /,
     );
-    const cured = await warden(cluster, ['defrag', '--all', '--yes', '--emergency-keep-revisions', '1']);
-    expect({ code: cured.code, printed: cured.printed.join('\n') }).toMatchObject({ code: 0 });
-    expect(cured.printed.join('\n')).toMatch(/^compact [^]*^defrag [^]*^disarm [^]*: done; 3 members defragmented/m);
+    const recovered = await warden(cluster, ['defrag', '--all', '--yes', '--emergency-keep-revisions', '1']);
+    expect({ code: recovered.code, printed: recovered.printed.join('\n') }).toMatchObject({ code: 0 });
+    expect(recovered.printed.join('\n')).toMatch(/^compact [^]*^defrag [^]*^disarm [^]*: done; 3 members defragmented/m);
     expect(await cluster.alarms()).toEqual([]);
     expect(await cluster.etcdctl(['put', '/after', 'x'])).toContain('OK');
     // The maintenance record is the only etcd-warden key that remains.
@@ -248,28 +248,28 @@ describe('three members', () => {
     await cluster.etcdctl(['del', '/after']);
     const [down] = await cluster.followers();
     await down!.kill('SIGKILL');
-    const cure = ['defrag', '--yes', '--emergency-keep-revisions', '1', '--dial-timeout', '3s', '--request-timeout', '5s'];
-    const stopped = await warden(cluster, [...cure, '--all']);
+    const recoveryArgs = ['defrag', '--yes', '--emergency-keep-revisions', '1', '--dial-timeout', '3s', '--request-timeout', '5s'];
+    const stopped = await warden(cluster, [...recoveryArgs, '--all']);
     expect(stopped.code).toBe(14);
     expect(stopped.printed.join('\n')).toMatch(
       /^compact [^]*REFUSED\nrefused \(member-down\): [^]*member replace[^]*defrag --all --yes --degraded/m,
     );
-    const before = await sizes(cluster.members.filter((member) => member !== down));
-    const degraded = await warden(cluster, [...cure, '--degraded']);
-    expect(degraded.said.join(' ').replaceAll('\n', ' ')).toContain('warning: the whole cluster is unavailable');
+    const before = await fetchSizes(cluster.members.filter((member) => member !== down));
+    const degraded = await warden(cluster, [...recoveryArgs, '--degraded']);
+    expect(degraded.errLines.join(' ').replaceAll('\n', ' ')).toContain('warning: the whole cluster is unavailable');
     // The size of the down member is unknown. If it is too large, that member raises the alarm again.
     expect(degraded.code, degraded.printed.join('\n')).toBe(0);
-    const after = await sizes(cluster.members.filter((member) => member !== down));
+    const after = await fetchSizes(cluster.members.filter((member) => member !== down));
     after.forEach((size, index) => expect(size).toBeLessThan(before[index]! / 2));
     expect(await cluster.alarms()).toEqual([]);
-    const { code } = await warden(cluster, ['status', '--from', join(folder, 'nowhere'), '--dial-timeout', '3s']);
+    const { code } = await warden(cluster, ['status', '--from', join(directory, 'nowhere'), '--dial-timeout', '3s']);
     expect(code).toBe(1);
   });
 });
 
 describe('one member', () => {
   test('is only defragmented with --yes, and the prompt warns that the cluster will be unavailable', async () => {
-    await garbage(single);
+    await createGarbage(single);
     await warden(single, ['compact', '--keep', '1', '--yes']);
     const refused = await warden(single, ['defrag', '--all']);
     expect(refused.code).toBe(14);
@@ -277,10 +277,10 @@ describe('one member', () => {
     const no = await warden(single, ['defrag', '--all'], { says: false, asked });
     expect(no.code).toBe(14);
     expect(asked).toEqual([expect.stringContaining('THE WHOLE CLUSTER WILL BE UNAVAILABLE')]);
-    expect(no.said.join(' ').replaceAll('\n', ' ')).toContain('the whole cluster is unavailable for about');
-    const [before] = await sizes(single.members);
+    expect(no.errLines.join(' ').replaceAll('\n', ' ')).toContain('the whole cluster is unavailable for about');
+    const [before] = await fetchSizes(single.members);
     expect((await warden(single, ['defrag', '--all', '--yes'])).code).toBe(0);
-    expect((await sizes(single.members))[0]).toBeLessThan(before! / 2);
+    expect((await fetchSizes(single.members))[0]).toBeLessThan(before! / 2);
   });
 
   test('disarm clears a stale alarm, and only after confirmation', async () => {
@@ -305,7 +305,7 @@ describe('one member', () => {
     const { promise: held, resolve: release } = Promise.withResolvers<void>();
     proxy.intercept(DEFRAGMENT, { before: () => held });
     const line = ['defrag', '--all', '--yes', '--endpoints', proxy.endpoint, '--no-discover', '--settle', '0s'];
-    const running = startWarden([...line, '--state-dir', join(folder, 'interrupted')]);
+    const running = startWarden([...line, '--state-dir', join(directory, 'interrupted')]);
     await until(
       () => Promise.resolve(proxy.calls(DEFRAGMENT) === 1),
       () => running.stderr(),
@@ -337,14 +337,14 @@ describe('one member', () => {
   test('CORRUPT blocks all maintenance, and status reports it first', async () => {
     await single.raiseAlarm('NOSPACE', single.members[0]!);
     await single.raiseAlarm('CORRUPT', single.members[0]!);
-    for (const words of [['defrag', '--all'], ['compact', '--keep', '1'], ['disarm']]) {
-      const { code, printed } = await warden(single, [...words, '--yes']);
-      expect({ words, code, printed: printed.join('\n') }).toMatchObject({
+    for (const args of [['defrag', '--all'], ['compact', '--keep', '1'], ['disarm']]) {
+      const { code, printed } = await warden(single, [...args, '--yes']);
+      expect({ words: args, code, printed: printed.join('\n') }).toMatchObject({
         code: 14,
         printed: expect.stringContaining('corrupt-alarm') as string,
       });
     }
-    const { printed } = await warden(single, ['status', '--from', join(folder, 'nowhere')]);
+    const { printed } = await warden(single, ['status', '--from', join(directory, 'nowhere')]);
     expect(printed.join('\n')).toMatch(/^CORRUPT: /);
     expect((await single.alarms()).map(({ type }) => type)).toContain('CORRUPT');
   });

@@ -6,30 +6,30 @@ import type { Finding } from '../../../src/doctor/types.ts';
 import { renderPage } from '../../../src/http/page/page.ts';
 import { messageFor } from '../../../src/notify/messages.ts';
 import type { Notice } from '../../../src/notify/types.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { clusterOf, modelOf } from '../../support/page-models.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const NAME = 'm3 $(id)';
 /** Matches the start of a command or setting that an operator may paste, on its own line or marked within a sentence. */
 const PASTED =
   /(?:^|`|: |\| |&& )\s*(?:etcd-warden|etcdctl|etcdutl|etcd|systemctl|kubectl|mv|rm|ssh|cat|tar|chown|mkdir)(?= )|^\s*(?:'?--[a-z]|ETCD_[A-Z_]+=)/gm;
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 
 beforeAll(async () => {
-  folder = temporaryFolder('names');
+  directory = temporaryDirectory('names');
   cluster = await startCluster({ minor: '3.6', members: 3, names: ['m1', 'm2', NAME] });
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Finds each position where a shell would run `id`. A command ends at the end of its line or at its closing backtick. */
-function harmful(text: string): string[] {
+function findInjections(text: string): string[] {
   return [...text.matchAll(PASTED)].flatMap(({ index, 0: start }) => {
     let quoted = start.includes("'");
     for (let at = index + start.length; at < text.length; at++) {
@@ -57,29 +57,29 @@ function withoutNulls(finding: Finding): Finding {
   };
 }
 
-async function expectQuoted(...words: readonly string[]): Promise<string> {
-  const access = words.includes('--endpoints') ? [] : ['--endpoints', cluster.members[0]!.endpoint];
-  const line = [...words, ...access, '--state-dir', join(folder, 'state'), '--request-timeout', '2s'];
-  const said: string[] = [];
+async function expectQuoted(...args: readonly string[]): Promise<string> {
+  const access = args.includes('--endpoints') ? [] : ['--endpoints', cluster.members[0]!.endpoint];
+  const line = [...args, ...access, '--state-dir', join(directory, 'state'), '--request-timeout', '2s'];
+  const outputs: string[] = [];
   for (const json of [false, true]) {
-    const { stdout, stderr } = await called([...line, ...(json ? ['--json'] : [])]);
+    const { stdout, stderr } = await runInProcess([...line, ...(json ? ['--json'] : [])]);
     const texts = json ? textsOf(JSON.parse(stdout)) : [stdout];
     const printed = [...texts, stderr].join('\n');
-    expect(harmful(printed), words.join(' ')).toEqual([]);
-    said.push(printed);
+    expect(findInjections(printed), args.join(' ')).toEqual([]);
+    outputs.push(printed);
   }
-  return said.join('\n');
+  return outputs.join('\n');
 }
 
 test('the detector finds unquoted names', () => {
-  expect(harmful(`start it, or \`etcd-warden member replace ${NAME}\``)).toHaveLength(1);
-  expect(harmful(`ETCD_NAME="${NAME}"\n  --name=${NAME}`)).toHaveLength(2);
-  expect(harmful(`${NAME} is down: \`etcd-warden member replace '${NAME}'\`, or start ${NAME}`)).toEqual([]);
+  expect(findInjections(`start it, or \`etcd-warden member replace ${NAME}\``)).toHaveLength(1);
+  expect(findInjections(`ETCD_NAME="${NAME}"\n  --name=${NAME}`)).toHaveLength(2);
+  expect(findInjections(`${NAME} is down: \`etcd-warden member replace '${NAME}'\`, or start ${NAME}`)).toEqual([]);
 });
 
 test('commands in all output quote the member name', async () => {
-  const store = join(folder, 'store');
-  const onDisk = ['--data-dir', join(folder, 'data $(id)')];
+  const store = join(directory, 'store');
+  const onDisk = ['--data-dir', join(directory, 'data $(id)')];
   const printed = [
     await expectQuoted('backup', '--to', store),
     await expectQuoted('restore', '--latest', '--plan', '--platform', 'systemd', '--from', store, ...onDisk),
@@ -98,7 +98,7 @@ test('commands in all output quote the member name', async () => {
   expect(printed.join('\n')).toContain(`member add '${NAME}'`);
 
   // The daemon shows the same findings on its status page and sends them as notifications.
-  const report = await called(['doctor', '--from', store, '--endpoints', cluster.members[0]!.endpoint, '--json']);
+  const report = await runInProcess(['doctor', '--from', store, '--endpoints', cluster.members[0]!.endpoint, '--json']);
   const { checks } = report.json<{ checks: { findings: Finding[] }[] }>();
   const findings = checks.flatMap((check) => check.findings);
   const page = renderPage(modelOf([clusterOf('main', { findings: findings.map(withoutNulls) })]));
@@ -108,7 +108,7 @@ test('commands in all output quote the member name', async () => {
     .replaceAll(/<\/?(?:li|ol|p|pre|div|h\d)\b[^>]*>/g, '\n')
     .replaceAll(/<[^>]*>/g, '');
   expect(shown).toContain(`etcd-warden member replace '${NAME}'`);
-  expect(harmful(shown)).toEqual([]);
+  expect(findInjections(shown)).toEqual([]);
   const notices = findings.map(({ code, measured }): Notice => ({
     cluster: 'main',
     code,
@@ -119,5 +119,5 @@ test('commands in all output quote the member name', async () => {
   }));
   const message = messageFor('webhook', notices, { url: 'http://127.0.0.1', secret: undefined, nowMs: 0 });
   expect(textsOf(message.body).join('\n')).toContain(NAME);
-  expect(textsOf(message.body).flatMap(harmful)).toEqual([]);
+  expect(textsOf(message.body).flatMap(findInjections)).toEqual([]);
 });

@@ -8,7 +8,7 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startReceiver } from '../../support/receiver.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { BREAKS, initialClusterOf, joinFlags } from '../../support/replacing.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Example {
   readonly command: string;
@@ -18,39 +18,39 @@ interface Example {
 const PAGE = readFileSync(new URL('../../../docs/zh-CN/practices.md', import.meta.url), 'utf8');
 const MIB = 1024 * 1024;
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 beforeAll(async () => {
-  folder = temporaryFolder('practices');
+  directory = temporaryDirectory('practices');
   cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: 8 * MIB });
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Finds a command after a shell prompt, and the output lines below it. */
-function example(beginning: string): Example {
+function example(prefix: string): Example {
   const blocks = [...PAGE.matchAll(/^```\w*\n([^]*?)^```$/gm)].map(([, block]) => block!.trimEnd().split('\n'));
-  const found = blocks.find(([first]) => first!.startsWith(`$ etcd-warden ${beginning}`));
-  if (found === undefined) throw new Error(`the page does not show: ${beginning}`);
+  const found = blocks.find(([first]) => first!.startsWith(`$ etcd-warden ${prefix}`));
+  if (found === undefined) throw new Error(`the page does not show: ${prefix}`);
   return { command: found[0]!.slice('$ etcd-warden '.length), output: found.slice(1).filter((line) => line !== '...') };
 }
 
 /** Replaces the hosts and directories of the page with those of the test. */
-function here(text: string): string {
+function localize(text: string): string {
   return cluster.members
     .reduce(
       (changed, { endpoint, peer }, index) =>
         changed.replaceAll(`http://10.0.0.${index + 1}:2379`, endpoint).replaceAll(`http://10.0.0.${index + 1}:2380`, peer),
       text,
     )
-    .replaceAll('/var/backups/etcd', join(folder, 'backups'))
+    .replaceAll('/var/backups/etcd', join(directory, 'backups'))
     .replaceAll('/var/lib/etcd', cluster.members[0]!.dataDir);
 }
 
 /** Removes what differs between runs: IDs, names, numbers and column widths. */
-function shape(line: string): string {
+function normalize(line: string): string {
   return line
     .replaceAll(/\b\d{8}T\d+Z(?:-\w+)?/g, 'ID')
     .replaceAll(/\b(?=\w*\d)[0-9a-f]{10,}\b/g, 'ID')
@@ -63,21 +63,21 @@ function shape(line: string): string {
 async function run(command: string, env: Readonly<Record<string, string>> = {}): Promise<{ code: number; text: string }> {
   const output = recordedOutput({ errWidth: Infinity });
   const code = await runCli(command.split(' '), {
-    env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]!, ETCD_WARDEN_STATE_DIR: join(folder, 'state'), ETCD_WARDEN_SETTLE: '0s', ...env },
+    env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]!, ETCD_WARDEN_STATE_DIR: join(directory, 'state'), ETCD_WARDEN_SETTLE: '0s', ...env },
     output,
   });
-  return { code, text: [...output.printed, ...output.said].join('\n') };
+  return { code, text: [...output.printed, ...output.errLines].join('\n') };
 }
 
 function expectShown({ command, output }: Example, { code, text }: { code: number; text: string }): void {
-  const printed = text.split('\n').map(shape);
-  const missing = output.map((line) => shape(here(line))).filter((line) => !printed.includes(line));
+  const printed = text.split('\n').map(normalize);
+  const missing = output.map((line) => normalize(localize(line))).filter((line) => !printed.includes(line));
   expect({ command, code, missing }, text).toEqual({ command, code: 0, missing: [] });
 }
 
-async function expectRuns(beginning: string, env?: Readonly<Record<string, string>>): Promise<void> {
-  const shown = example(beginning);
-  expectShown(shown, await run(here(shown.command), env));
+async function expectRuns(prefix: string, env?: Readonly<Record<string, string>>): Promise<void> {
+  const shown = example(prefix);
+  expectShown(shown, await run(localize(shown.command), env));
 }
 
 // These tests run in order: the backup contains what was written after the NOSPACE recovery.
@@ -94,7 +94,7 @@ test('a backup is taken and restored on every member', async () => {
   await expectRuns('backup');
   await Promise.all(cluster.members.map((member) => member.kill()));
   const shown = example('restore 2026');
-  const command = here(shown.command).replace(/ 2026\S+/, ' --latest');
+  const command = localize(shown.command).replace(/ 2026\S+/, ' --latest');
   const [first] = cluster.members;
   const results = await Promise.all(
     cluster.members.map(({ name, dataDir }) => run(command.replace('--member m1', `--member ${name}`).replace(first!.dataDir, dataDir))),
@@ -106,19 +106,19 @@ test('a backup is taken and restored on every member', async () => {
 });
 
 test('a member with a different cluster ID is diagnosed', async () => {
-  await BREAKS['it was started as a new cluster']!(cluster.members[2]!, cluster, folder);
+  await BREAKS['it was started as a new cluster']!(cluster.members[2]!, cluster, directory);
   await expectRuns('member replace m3 --dry-run');
 });
 
 test('a test notification reaches each receiver', async () => {
   const receiver = await startReceiver();
-  const config = join(folder, 'config.yaml');
+  const config = join(directory, 'config.yaml');
   const [, notify] = /```yaml\n([^]*?)```/.exec(PAGE)!;
   for (const name of ['dingtalk', 'feishu', 'wecom'])
-    writeFileSync(join(folder, `${name}-url`), `${receiver.url}/${name}`, { mode: 0o600 });
-  const rest = { clusters: { main: { endpoints: cluster.endpoints } }, stores: { disk: { type: 'local', path: join(folder, 'disk') } } };
+    writeFileSync(join(directory, `${name}-url`), `${receiver.url}/${name}`, { mode: 0o600 });
+  const rest = { clusters: { main: { endpoints: cluster.endpoints } }, stores: { disk: { type: 'local', path: join(directory, 'disk') } } };
   const sections = Object.entries(rest).map(([name, section]) => `${name}: ${JSON.stringify(section)}\n`);
-  writeFileSync(config, sections.join('') + notify!.replaceAll('/etc/etcd-warden', folder));
+  writeFileSync(config, sections.join('') + notify!.replaceAll('/etc/etcd-warden', directory));
   try {
     const shown = example('notify test');
     expectShown(shown, await run(`${shown.command} --config ${config}`, { ETCDCTL_ENDPOINTS: '' }));

@@ -4,69 +4,71 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster } from '../../support/cluster.ts';
 import type { ManifestFields } from '../../support/manifests.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { sealedSnapshot, seedSnapshot } from '../../support/sealed-snapshot.ts';
-import { seedFolder } from '../../support/seeded-folder.ts';
+import { encodedSnapshot, seedSnapshot } from '../../support/sealed-snapshot.ts';
+import { seedDirectory } from '../../support/seeded-folder.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/statefulsets.ts';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';
 
-let folder: string;
+let directory: string;
 let store: string;
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'cli-restore-'));
-  store = join(folder, 'store');
-  const snapshot = await sealedSnapshot({ storageVersion: '3.6.0' });
-  const seed = (fields: ManifestFields): void => seedFolder(store, (stores) => void seedSnapshot(stores, snapshot, fields));
+  directory = mkdtempSync(join(tmpdir(), 'cli-restore-'));
+  store = join(directory, 'store');
+  const snapshot = await encodedSnapshot({ storageVersion: '3.6.0' });
+  const seed = (fields: ManifestFields): void => seedDirectory(store, (stores) => void seedSnapshot(stores, snapshot, fields));
   seed({ time: '2026-11-20T08:00:00.000Z' });
   seed({ time: '2026-11-20T09:00:00.000Z', suspect: 'CORRUPT was armed' });
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 interface Planned extends RestorePlan {
   readonly notes: readonly string[];
   readonly refusals: readonly { readonly code: string; readonly message: string }[];
 }
 
-async function call(...words: string[]): Promise<{ readonly code: number; readonly text: string; readonly said: string; json(): Planned }> {
-  const { code, stdout, stderr, json } = await called(['restore', ...words]);
-  return { code, text: stdout, said: stderr, json: () => json<Planned>() };
+async function call(
+  ...args: string[]
+): Promise<{ readonly code: number; readonly text: string; readonly errLines: string; json(): Planned }> {
+  const { code, stdout, stderr, json } = await runInProcess(['restore', ...args]);
+  return { code, text: stdout, errLines: stderr, json: () => json<Planned>() };
 }
 
 describe('restore --plan', () => {
   test('uses the data directory of the local etcd, unless that etcd belongs to a different cluster with the same port', async () => {
     await using other = await startCluster({ minor: '3.6', members: 1 });
     const [endpoint = ''] = other.endpoints;
-    const own = join(folder, 'own');
+    const own = join(directory, 'own');
     const planned = async (from: string): Promise<string> =>
       (await call('--latest', '--plan', '--from', from, '--endpoints', endpoint.replace('127.0.0.1', '127.0.0.2'))).text;
-    const { code } = await called(['backup', '--endpoints', endpoint, '--to', own]);
+    const { code } = await runInProcess(['backup', '--endpoints', endpoint, '--to', own]);
     expect(code).toBe(0);
-    const place = other.members[0]!.dataDir;
-    expect(await planned(own)).toContain(`--data-dir ${place}`);
-    expect(await planned(store)).not.toContain(dirname(place));
+    const dataPath = other.members[0]!.dataDir;
+    expect(await planned(own)).toContain(`--data-dir ${dataPath}`);
+    expect(await planned(store)).not.toContain(dirname(dataPath));
 
     // The environment variable may not be set in another shell.
-    const config = join(folder, 'named-by-variable.yaml');
+    const config = join(directory, 'named-by-variable.yaml');
     writeFileSync(
       config,
       JSON.stringify({ clusters: { default: { endpoints: [endpoint] } }, stores: { own: { type: 'local', path: own } } }),
     );
-    const fromDisk = await called(['restore', '--from-data-dir', place, '--plan'], { env: { ETCD_WARDEN_CONFIG: config } });
+    const fromDisk = await runInProcess(['restore', '--from-data-dir', dataPath, '--plan'], { env: { ETCD_WARDEN_CONFIG: config } });
     expect(fromDisk.stdout).toContain(`    etcd-warden accept-cluster --config ${config}`);
   });
 
   test('uses the configured members, and repeats the flags that select store and cluster', async () => {
-    const config = join(folder, 'config.yaml');
+    const config = join(directory, 'config.yaml');
     writeFileSync(
       config,
       [
-        `stateDir: ${folder}`,
+        `stateDir: ${directory}`,
         'clusters:',
         '  prod:',
         `    endpoints: [${NO_MEMBER}]`,
@@ -95,8 +97,8 @@ describe('restore --plan', () => {
 
   test('uses the members and addresses of the backup when no members are specified', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3 });
-    const taken = join(folder, 'of-three');
-    const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', folder];
+    const taken = join(directory, 'of-three');
+    const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', directory];
     expect((await runWarden(['backup', '--to', taken, ...access])).code).toBe(0);
     const { members, steps, notes } = (
       await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access, '--json')
@@ -107,7 +109,16 @@ describe('restore --plan', () => {
     expect(members[0]!.restore).toContain(`m2=${cluster.members[1]!.peer}`);
     expect(steps.find(({ name }) => name === 'check')!.commands.join()).toContain(cluster.endpoints.join(','));
     expect(notes[0]).toContain('addresses of the backup');
-    const alone = await runWarden(['restore', '--latest', '--from', taken, '--data-dir', join(folder, 'alone'), '--state-dir', folder]);
+    const alone = await runWarden([
+      'restore',
+      '--latest',
+      '--from',
+      taken,
+      '--data-dir',
+      join(directory, 'alone'),
+      '--state-dir',
+      directory,
+    ]);
     expect(alone.code, alone.stderr).toBe(0);
     expect(`${alone.stdout} ${alone.stderr}`.replaceAll(/\s+/g, ' ')).toMatch(
       /the old cluster had 3 members \(m1, m2, m3\), but the new cluster has only one/,
@@ -116,8 +127,8 @@ describe('restore --plan', () => {
     // Pods cannot read the disk of the surviving member, so the plan first backs it up.
     await cluster.etcdctl(['put', 'later', '1']);
     await Promise.all(cluster.members.slice(1).map((member) => member.kill('SIGKILL')));
-    const manifest = join(folder, 'survivor.yaml');
-    writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`));
+    const manifest = join(directory, 'survivor.yaml');
+    writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${directory}`));
     const first = async (): Promise<readonly string[] | undefined> =>
       (await call('--latest', '--plan', '--manifest', manifest, '--from', taken, ...access, '--json')).json().steps[0]?.commands;
     // The surviving member detects the loss after an election timeout.
@@ -126,57 +137,57 @@ describe('restore --plan', () => {
 
   test('uses the data directory of the local etcd', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
-    const taken = join(folder, 'of-one');
-    const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', folder];
+    const taken = join(directory, 'of-one');
+    const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', directory];
     expect((await runWarden(['backup', '--to', taken, ...access])).code).toBe(0);
     const { members } = (await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access, '--json')).json();
     expect(members.map(({ dataDir }) => dataDir)).toEqual([cluster.members[0]!.dataDir]);
   });
 
   test('shows what would be refused, also in text output', async () => {
-    const words = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', folder];
-    const { code, text } = await call(...words, '--data-dir', folder, '--plan');
+    const args = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
+    const { code, text } = await call(...args, '--data-dir', directory, '--plan');
     expect(code).toBe(0);
     expect(text).toMatch(/^this restore would currently be refused: .* is suspect: CORRUPT was armed/);
-    expect(text).toContain(`this restore would currently be refused: ${folder} is not an etcd data directory`);
+    expect(text).toContain(`this restore would currently be refused: ${directory} is not an etcd data directory`);
     expect(text).toContain('is used because you specified it, although it is suspect');
-    const refused = await call(...words, '--data-dir', folder);
+    const refused = await call(...args, '--data-dir', directory);
     expect(refused).toMatchObject({
       code: 14,
-      said: expect.stringContaining(
-        `note: this restore is also refused because of another problem: the data directory ${folder} is not empty`,
+      errLines: expect.stringContaining(
+        `note: this restore is also refused because of another problem: the data directory ${directory} is not empty`,
       ),
     });
-    expect(refused.said).toContain('error: 20261120T09');
-    const free = await call(...words, '--data-dir', join(folder, 'free'), '--plan', '--accept-suspect', '--json');
+    expect(refused.errLines).toContain('error: 20261120T09');
+    const free = await call(...args, '--data-dir', join(directory, 'free'), '--plan', '--accept-suspect', '--json');
     expect(free.json().refusals).toEqual([]);
   });
 
   test('is the only mode on RKE2 and k3s, unless a data directory is specified', async () => {
-    const words = ['--latest', '--from', store, '--endpoints', NO_MEMBER, '--platform', 'k3s', '--state-dir', folder];
-    expect(await call(...words, '--plan')).toMatchObject({ code: 0, text: expect.stringContaining('--cluster-reset') });
-    expect(await call(...words)).toMatchObject({ code: 14, said: expect.stringContaining('--plan') });
+    const args = ['--latest', '--from', store, '--endpoints', NO_MEMBER, '--platform', 'k3s', '--state-dir', directory];
+    expect(await call(...args, '--plan')).toMatchObject({ code: 0, text: expect.stringContaining('--cluster-reset') });
+    expect(await call(...args)).toMatchObject({ code: 14, errLines: expect.stringContaining('--plan') });
   });
 });
 
 describe('restore --plan for a StatefulSet', () => {
-  const planned = (...words: readonly string[]): ReturnType<typeof call> =>
-    call('--latest', '--plan', ...words, '--endpoints', NO_MEMBER, '--state-dir', folder);
+  const planned = (...args: readonly string[]): ReturnType<typeof call> =>
+    call('--latest', '--plan', ...args, '--endpoints', NO_MEMBER, '--state-dir', directory);
   const write = (name: string, text: string | Buffer): string => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     writeFileSync(path, text);
     return path;
   };
 
   test('uses the same backup in each Job, for any manifest format', async () => {
     // The daemon of these pods has a volume with the backups.
-    const text = sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`);
+    const text = sidecarManifest().replace('mountPath: /tmp', `mountPath: ${directory}`);
     const asJson = JSON.stringify({ kind: 'List', items: readManifests(text, 'the manifest') });
     const files = [write('etcd.yaml', text), write('utf16.json', Buffer.from(`\uFEFF${asJson}`, 'utf16le'))];
     const plans = [];
     for (const file of files) {
-      const { code, text: printed, said } = await planned('--manifest', file, '--from', store, '--json');
-      expect(code, said).toBe(0);
+      const { code, text: printed, errLines } = await planned('--manifest', file, '--from', store, '--json');
+      expect(code, errLines).toBe(0);
       plans.push((JSON.parse(printed) as RestorePlan).jobs);
     }
     expect(plans[1]).toEqual(plans[0]);
@@ -198,28 +209,37 @@ describe('restore --plan for a StatefulSet', () => {
   test('reports what is missing, and which directory the pods cannot read', async () => {
     const own = write('bitnami.yaml', bitnamiManifest());
     const from = ['--from', store];
-    expect(await planned('--platform', 'statefulset', ...from)).toMatchObject({ code: 2, said: expect.stringContaining('--manifest -') });
-    expect(await planned('--manifest', own, ...from)).toMatchObject({ code: 2, said: expect.stringContaining('--image') });
-    expect(await planned('--manifest', join(folder, 'none'), ...from)).toMatchObject({
+    expect(await planned('--platform', 'statefulset', ...from)).toMatchObject({
       code: 2,
-      said: expect.stringContaining('no such file'),
+      errLines: expect.stringContaining('--manifest -'),
+    });
+    expect(await planned('--manifest', own, ...from)).toMatchObject({ code: 2, errLines: expect.stringContaining('--image') });
+    expect(await planned('--manifest', join(directory, 'none'), ...from)).toMatchObject({
+      code: 2,
+      errLines: expect.stringContaining('no such file'),
     });
     expect(await planned('--manifest', own, '--image', 'a', ...from)).toMatchObject({
       code: 14,
-      said: expect.stringContaining(`the pods cannot read ${store}, a directory on this host`),
+      errLines: expect.stringContaining(`the pods cannot read ${store}, a directory on this host`),
     });
     expect(await planned('--manifest', own, '--platform', 'k3s', ...from)).toMatchObject({
       code: 2,
-      said: expect.stringContaining('--manifest does not work with --platform k3s'),
+      errLines: expect.stringContaining('--manifest does not work with --platform k3s'),
     });
-    expect(await call('latest', ...from, '--manifest', own)).toMatchObject({ code: 2, said: expect.stringContaining('also needs --plan') });
+    expect(await call('latest', ...from, '--manifest', own)).toMatchObject({
+      code: 2,
+      errLines: expect.stringContaining('also needs --plan'),
+    });
   });
 });
 
 test('the flags of --check are rejected without --check', async () => {
-  for (const words of [
+  for (const args of [
     ['--record', 'x'],
     ['--timeout', '5s'],
   ])
-    expect(await call('latest', ...words, '--from', store)).toMatchObject({ code: 2, said: expect.stringContaining('also needs --check') });
+    expect(await call('latest', ...args, '--from', store)).toMatchObject({
+      code: 2,
+      errLines: expect.stringContaining('also needs --check'),
+    });
 });

@@ -18,17 +18,17 @@ import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites, startRestored, type Site } from '../../support/restored.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
 const MINOR = '3.6';
 
-let folder: string;
+let directory: string;
 let store: string;
 let cluster: Cluster;
 beforeAll(async () => {
-  folder = temporaryFolder('cli-restore');
-  store = join(folder, 'store');
+  directory = temporaryDirectory('cli-restore');
+  store = join(directory, 'store');
   cluster = await startCluster({ minor: MINOR });
   await cluster.fill({ keys: 80, valueBytes: 500 });
   await takeBackup();
@@ -37,22 +37,22 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 async function takeBackup(): Promise<void> {
-  const said = await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', store);
-  if (said.code !== 0) throw new Error(said.stderr);
+  const result = await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', store);
+  if (result.code !== 0) throw new Error(result.stderr);
 }
 
-let place: string;
-let places = 0;
+let testDirectory: string;
+let directoryCount = 0;
 beforeEach(() => {
-  place = join(folder, `place-${++places}`);
-  mkdirSync(place);
+  testDirectory = join(directory, `place-${++directoryCount}`);
+  mkdirSync(testDirectory);
 });
 
-interface Said {
+interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -86,25 +86,25 @@ interface Restored {
  * Runs the CLI in this process with one store, its own state directory and no configuration file. Nothing listens at
  * the endpoint unless a test specifies one.
  */
-async function warden(verb: string, ...words: string[]): Promise<Said> {
+async function warden(commandName: string, ...args: string[]): Promise<CliResult> {
   const output = recordedOutput();
-  const quiet = words.includes('--endpoints') ? [] : ['--endpoints', 'http://127.0.0.1:1'];
-  const code = await runCli([verb, ...words, ...quiet, '--state-dir', join(folder, 'state')], {
+  const quiet = args.includes('--endpoints') ? [] : ['--endpoints', 'http://127.0.0.1:1'];
+  const code = await runCli([commandName, ...args, ...quiet, '--state-dir', join(directory, 'state')], {
     env: { PATH: process.env['PATH'] },
     output,
   });
   const stdout = output.printed.map((text) => `${text}\n`).join('');
-  return { code, stdout, stderr: output.said.join('\n'), json: <T>() => JSON.parse(stdout) as T };
+  return { code, stdout, stderr: output.errLines.join('\n'), json: <T>() => JSON.parse(stdout) as T };
 }
 
 /**
  * Retries on a port conflict: ports are chosen long before etcd listens on them, so another process may take one. Each
  * attempt gets its own directory.
  */
-function onFreePorts(body: (place: string) => Promise<void>): () => Promise<void> {
+function onFreePorts(body: (testDirectory: string) => Promise<void>): () => Promise<void> {
   return async () => {
     for (let attempt = 1; ; attempt++) {
-      const own = join(place, `attempt-${attempt}`);
+      const own = join(testDirectory, `attempt-${attempt}`);
       mkdirSync(own);
       try {
         return await body(own);
@@ -115,8 +115,8 @@ function onFreePorts(body: (place: string) => Promise<void>): () => Promise<void
   };
 }
 
-function restore(...words: string[]): Promise<Said> {
-  return warden('restore', ...words, '--from', store, '--json');
+function restore(...args: string[]): Promise<CliResult> {
+  return warden('restore', ...args, '--from', store, '--json');
 }
 
 function manifests(of = store): Manifest[] {
@@ -127,10 +127,10 @@ function manifests(of = store): Manifest[] {
 }
 
 /** Copies the backups to a separate store, so that a test can damage them. */
-async function copyOfStore(where = place): Promise<string> {
+async function copyOfStore(where = testDirectory): Promise<string> {
   const copy = join(where, 'copied');
   await run('cp', ['-a', store, copy]);
-  removeFolder(join(copy, 'default', 'checks', 'generations'));
+  removeDirectory(join(copy, 'default', 'checks', 'generations'));
   return copy;
 }
 
@@ -145,21 +145,21 @@ function damage(of: string, { id }: Manifest): void {
   writeFileSync(path, bytes);
 }
 
-function words(site: Site, sites: readonly Site[]): string[] {
+function memberArgs(site: Site, sites: readonly Site[]): string[] {
   return ['--member', site.name, '--data-dir', site.dataDir, '--initial-cluster', initialClusterOf(sites)];
 }
 
 test(
   'three separate invocations create one cluster, the last while the other two members are already serving',
-  onFreePorts(async (place) => {
-    const sites = await newSites(3, place);
+  onFreePorts(async (testDirectory) => {
+    const sites = await newSites(3, testDirectory);
     const [newest] = manifests().toReversed();
     const environment = { env: { PATH: process.env['PATH'] ?? '' } };
     const invoke = async (site: Site): Promise<Restored> => {
-      const quiet = ['--endpoints', 'http://127.0.0.1:1', '--state-dir', join(folder, 'state')];
-      const said = await runWarden(['restore', newest!.id, '--from', store, ...words(site, sites), '--json', ...quiet], environment);
-      expect(said).toMatchObject({ code: 0 });
-      return said.json<Restored>();
+      const quiet = ['--endpoints', 'http://127.0.0.1:1', '--state-dir', join(directory, 'state')];
+      const result = await runWarden(['restore', newest!.id, '--from', store, ...memberArgs(site, sites), '--json', ...quiet], environment);
+      expect(result).toMatchObject({ code: 0 });
+      return result.json<Restored>();
     };
     const first = await invoke(sites[0]!);
     const second = await invoke(sites[1]!);
@@ -178,8 +178,8 @@ test(
 
     // Once a member has started, its log has more than the backup, so restoring it again is refused while the others run.
     await late.stop();
-    removeFolder(sites[2]!.dataDir);
-    const again = await restore(newest!.id, ...words(sites[2]!, sites));
+    removeDirectory(sites[2]!.dataDir);
+    const again = await restore(newest!.id, ...memberArgs(sites[2]!, sites));
     expect(again).toMatchObject({ code: 14 });
     expect(again.json().error).toMatchObject({
       message: expect.stringContaining('m3 was already started in cluster') as string,
@@ -187,23 +187,28 @@ test(
     });
 
     // A second attempt has a different cluster ID, so it never communicates with the first.
-    const other = await restore(newest!.id, '--plan', ...words(sites[0]!, sites), '--attempt', '2');
+    const other = await restore(newest!.id, '--plan', ...memberArgs(sites[0]!, sites), '--attempt', '2');
     expect(other.json().clusterId).not.toBe(first.clusterId);
     // That attempt is refused while two of the three members respond with a different cluster ID.
-    const beside = await restore(newest!.id, ...words({ ...sites[0]!, dataDir: join(place, 'beside') }, sites), '--attempt', '2');
+    const beside = await restore(
+      newest!.id,
+      ...memberArgs({ ...sites[0]!, dataDir: join(testDirectory, 'beside') }, sites),
+      '--attempt',
+      '2',
+    );
     expect(beside).toMatchObject({ code: 14 });
     expect(beside.json().error.message).toContain('2 of 3 members are already running');
     expect(beside.json().error.hint).toContain('etcd-warden member replace m1');
-    expect(existsSync(join(place, 'beside'))).toBe(false);
+    expect(existsSync(join(testDirectory, 'beside'))).toBe(false);
   }),
 );
 
 test(
   'several members on one host are restored from one read, and the restore is recorded in the store',
-  onFreePorts(async (place) => {
-    const sites = await newSites(3, place);
-    const own = await copyOfStore(place);
-    const said = await warden(
+  onFreePorts(async (testDirectory) => {
+    const sites = await newSites(3, testDirectory);
+    const own = await copyOfStore(testDirectory);
+    const result = await warden(
       'restore',
       '--latest',
       '--from',
@@ -211,18 +216,18 @@ test(
       '--member',
       'all',
       '--data-dir',
-      join(place, '{member}'),
+      join(testDirectory, '{member}'),
       '--initial-cluster',
       initialClusterOf(sites),
       '--json',
     );
-    expect(said).toMatchObject({ code: 0 });
-    const { targets, announced, token, clusterId } = said.json();
+    expect(result).toMatchObject({ code: 0 });
+    const { targets, announced, token, clusterId } = result.json();
     expect(targets.map(({ member, dataDir }) => [member, dataDir])).toEqual(sites.map(({ name, dataDir }) => [name, dataDir]));
     expect(announced).toEqual(['local']);
-    const told = readdirSync(join(own, 'default', 'checks', 'generations'));
-    expect(told).toHaveLength(1);
-    const acceptance = JSON.parse(readFileSync(join(own, 'default', 'checks', 'generations', told[0]!), 'utf8')) as Acceptance;
+    const acceptances = readdirSync(join(own, 'default', 'checks', 'generations'));
+    expect(acceptances).toHaveLength(1);
+    const acceptance = JSON.parse(readFileSync(join(own, 'default', 'checks', 'generations', acceptances[0]!), 'utf8')) as Acceptance;
     expect(acceptance).toMatchObject({ kind: 'restore', clusterId, restore: { token } });
     const records = targets.map(({ record }) => JSON.parse(readFileSync(record, 'utf8')) as RestoreRecord);
     expect(records[1]).toEqual(records[0]);
@@ -233,9 +238,9 @@ test(
 
 describe('the source of a restore', () => {
   test('without etcdutl flags, the result matches that of etcdutl: one member named default', async () => {
-    const said = await restore('latest', '--data-dir', join(place, 'data'));
-    expect(said).toMatchObject({ code: 0 });
-    expect(said.json()).toMatchObject({
+    const result = await restore('latest', '--data-dir', join(testDirectory, 'data'));
+    expect(result).toMatchObject({ code: 0 });
+    expect(result.json()).toMatchObject({
       outcome: 'built',
       members: [{ name: 'default' }],
       source: { name: manifests().at(-1)!.id, store: 'local' },
@@ -244,21 +249,21 @@ describe('the source of a restore', () => {
     const status = await run(program('etcdutl', MINOR), [
       'snapshot',
       'status',
-      join(place, 'data', 'member', 'snap', 'db'),
+      join(testDirectory, 'data', 'member', 'snap', 'db'),
       '--write-out=json',
     ]);
-    expect(JSON.parse(status)).toMatchObject({ revision: Number(said.json().revision) });
+    expect(JSON.parse(status)).toMatchObject({ revision: Number(result.json().revision) });
   });
 
   test('restores an older revision from a given backup, or from any backup that contains it', async () => {
     const [older, newer] = manifests();
     const revision = String(BigInt(older!.revision) - 1n);
-    const named = await restore(older!.id, '--revision', revision, '--data-dir', join(place, 'named'));
+    const named = await restore(older!.id, '--revision', revision, '--data-dir', join(testDirectory, 'named'));
     expect(named).toMatchObject({ code: 0 });
     expect(named.json()).toMatchObject({ revision, source: { name: older!.id } });
-    const found = await restore('--revision', revision, '--data-dir', join(place, 'found'));
+    const found = await restore('--revision', revision, '--data-dir', join(testDirectory, 'found'));
     expect(found.json()).toMatchObject({ revision, source: { name: newer!.id }, keyCount: named.json().keyCount });
-    const none = await restore('--revision', '99999999', '--data-dir', join(place, 'none'));
+    const none = await restore('--revision', '99999999', '--data-dir', join(testDirectory, 'none'));
     expect(none).toMatchObject({ code: 10 });
     expect(none.json().error).toMatchObject({
       code: 'revision-future',
@@ -268,74 +273,74 @@ describe('the source of a restore', () => {
 
   test('a time selects the backup, and the gap is reported', async () => {
     const older = manifests()[0]!;
-    const said = await warden('restore', '--at', older.time, '--from', store, '--data-dir', join(place, 'data'));
-    expect(said).toMatchObject({ code: 0 });
-    expect(said.stdout).toContain(`from ${older.id} in ${store}: the SHA-256 matches`);
-    expect(said.stdout).toContain(`recorded in ${store}, so that`);
-    expect(said.stdout).toContain('NOT FINISHED');
-    expect(said.stderr).toContain(`note: ${older.id} was started 0s before ${older.time}`);
-    expect((await restore('--at', '2020-01-01', '--data-dir', join(place, 'none'))).code).toBe(10);
+    const result = await warden('restore', '--at', older.time, '--from', store, '--data-dir', join(testDirectory, 'data'));
+    expect(result).toMatchObject({ code: 0 });
+    expect(result.stdout).toContain(`from ${older.id} in ${store}: the SHA-256 matches`);
+    expect(result.stdout).toContain(`recorded in ${store}, so that`);
+    expect(result.stdout).toContain('NOT FINISHED');
+    expect(result.stderr).toContain(`note: ${older.id} was started 0s before ${older.time}`);
+    expect((await restore('--at', '2020-01-01', '--data-dir', join(testDirectory, 'none'))).code).toBe(10);
   });
 
   test('a snapshot file gives the same cluster in every encoding', async () => {
-    const plain = join(place, 'snapshot.db');
+    const plain = join(testDirectory, 'snapshot.db');
     expect((await warden('export', 'latest', plain, '--from', store)).code).toBe(0);
-    const bare = join(place, 'bare.db');
+    const bare = join(testDirectory, 'bare.db');
     writeFileSync(bare, readFileSync(plain).subarray(0, -32));
-    await run(program('zstd'), ['-q', plain, '-o', join(place, 'snapshot.db.zst')]);
+    await run(program('zstd'), ['-q', plain, '-o', join(testDirectory, 'snapshot.db.zst')]);
     const identity = await generateIdentity();
-    writeFileSync(join(place, 'key'), identity);
-    await run(program('age'), ['-r', await identityToRecipient(identity), '-o', join(place, 'snapshot.db.age'), plain]);
+    writeFileSync(join(testDirectory, 'key'), identity);
+    await run(program('age'), ['-r', await identityToRecipient(identity), '-o', join(testDirectory, 'snapshot.db.age'), plain]);
     const made = [];
     for (const file of ['snapshot.db', 'bare.db', 'snapshot.db.zst', 'snapshot.db.age']) {
-      const said = await warden(
+      const result = await warden(
         'restore',
-        join(place, file),
+        join(testDirectory, file),
         '--data-dir',
-        join(place, `data-${file}`),
+        join(testDirectory, `data-${file}`),
         '--identity-file',
-        join(place, 'key'),
+        join(testDirectory, 'key'),
         '--etcd-version',
         MINOR,
         '--json',
       );
-      expect(said, file).toMatchObject({ code: 0 });
-      made.push(said.json());
+      expect(result, file).toMatchObject({ code: 0 });
+      made.push(result.json());
     }
     for (const each of made)
       expect(each).toMatchObject({ token: made[0]!.token, clusterId: made[0]!.clusterId, hash: made[0]!.hash, announced: [] });
     expect(made[1]!.notes).toEqual([expect.stringContaining('has no SHA-256 trailer')]);
-    const torn = join(place, 'torn.db');
+    const torn = join(testDirectory, 'torn.db');
     const bytes = readFileSync(plain);
     bytes[bytes.length - 1]! ^= 1;
     writeFileSync(torn, bytes);
-    const bad = await warden('restore', torn, '--data-dir', join(place, 'torn'), '--etcd-version', MINOR, '--json');
+    const bad = await warden('restore', torn, '--data-dir', join(testDirectory, 'torn'), '--etcd-version', MINOR, '--json');
     expect(bad.json().error.code).toBe('snapshot-hash-mismatch');
-    expect(existsSync(join(place, 'torn'))).toBe(false);
+    expect(existsSync(join(testDirectory, 'torn'))).toBe(false);
   });
 
   test('regression: a restore from an empty store fails', async () => {
-    const empty = join(place, 'empty');
+    const empty = join(testDirectory, 'empty');
     mkdirSync(empty);
-    const said = await warden('restore', '--latest', '--from', empty, '--data-dir', join(place, 'data'), '--json');
-    expect(said.code).toBe(10);
-    expect(readdirSync(place)).toEqual(['empty']);
+    const result = await warden('restore', '--latest', '--from', empty, '--data-dir', join(testDirectory, 'data'), '--json');
+    expect(result.code).toBe(10);
+    expect(readdirSync(testDirectory)).toEqual(['empty']);
   });
 
   test('regression: a corrupt newest backup fails, lists older backups and leaves nothing behind; another store is used as a fallback', async () => {
     const [older, newer] = manifests();
     const bad = await copyOfStore();
     damage(bad, newer!);
-    const said = await warden('restore', '--latest', '--from', bad, '--data-dir', join(place, 'data'), '--json');
-    expect(said.code).toBe(13);
-    expect(said.json().error).toMatchObject({
+    const result = await warden('restore', '--latest', '--from', bad, '--data-dir', join(testDirectory, 'data'), '--json');
+    expect(result.code).toBe(13);
+    expect(result.json().error).toMatchObject({
       code: 'verification-failed',
       hint: expect.stringContaining(`instead of --latest or this ID: ${older!.id} `) as string,
     });
     // Following a plan for this backup would stop the cluster for nothing.
-    expect((await warden('restore', '--latest', '--plan', '--from', bad, '--data-dir', join(place, 'data'))).code).toBe(13);
-    expect(readdirSync(place)).toEqual(['copied']);
-    const both = await warden('restore', '--latest', '--from', bad, '--from', store, '--data-dir', join(place, 'data'), '--json');
+    expect((await warden('restore', '--latest', '--plan', '--from', bad, '--data-dir', join(testDirectory, 'data'))).code).toBe(13);
+    expect(readdirSync(testDirectory)).toEqual(['copied']);
+    const both = await warden('restore', '--latest', '--from', bad, '--from', store, '--data-dir', join(testDirectory, 'data'), '--json');
     expect(both).toMatchObject({ code: 0 });
     expect(both.json().source).toMatchObject({ name: newer!.id });
     // In the second run, `latest` is still the newest backup, although a different one is now the newest verified backup.
@@ -345,21 +350,21 @@ describe('the source of a restore', () => {
 
 describe('restore refuses', () => {
   test('a non-empty directory, the wrong member, and conflicting peer URLs', async () => {
-    const data = join(place, 'data');
+    const data = join(testDirectory, 'data');
     mkdirSync(join(data, 'member'), { recursive: true });
     writeFileSync(join(data, 'member', 'mine'), 'x');
     const full = await restore('latest', '--data-dir', data);
     expect(full).toMatchObject({ code: 14 });
     expect(readdirSync(join(data, 'member'))).toEqual(['mine']);
-    const sites = await newSites(2, join(place, 'sites'));
-    const pair = ['--initial-cluster', initialClusterOf(sites), '--data-dir', join(place, 'other')];
+    const sites = await newSites(2, join(testDirectory, 'sites'));
+    const pair = ['--initial-cluster', initialClusterOf(sites), '--data-dir', join(testDirectory, 'other')];
     expect((await restore('latest', ...pair)).json().error.hint).toContain('one of m1, m2');
     expect((await restore('latest', '--member', 'm7', ...pair)).json().error).toMatchObject({
       code: 'usage',
       hint: expect.stringContaining('its members are m1, m2') as string,
     });
     expect((await restore('latest', '--name', 'm1', '--initial-advertise-peer-urls', sites[1]!.peer, ...pair)).code).toBe(2);
-    expect(existsSync(join(place, 'other'))).toBe(false);
+    expect(existsSync(join(testDirectory, 'other'))).toBe(false);
     const replaced = await restore('latest', '--data-dir', data, '--replace');
     expect(replaced).toMatchObject({ code: 0 });
     const [kept] = replaced.json().targets[0]!.kept;
@@ -370,18 +375,18 @@ describe('restore refuses', () => {
   test('the peer URLs and the data directory of a running cluster', async () => {
     const [member] = cluster.members;
     const initial = ['--initial-cluster', `m1=${member!.peer}`];
-    const said = await restore('latest', ...initial, '--data-dir', join(place, 'data'), '--endpoints', member!.endpoint);
-    expect(said).toMatchObject({ code: 14 });
-    expect(said.json().error.message).toContain('the member is already running');
+    const result = await restore('latest', ...initial, '--data-dir', join(testDirectory, 'data'), '--endpoints', member!.endpoint);
+    expect(result).toMatchObject({ code: 14 });
+    expect(result.json().error.message).toContain('the member is already running');
     const own = await restore('latest', '--data-dir', member!.dataDir, '--replace');
     expect(own).toMatchObject({ code: 14 });
     expect(member!.running()).toBe(true);
-    const plan = await restore('latest', ...initial, '--data-dir', join(place, 'data'), '--plan');
+    const plan = await restore('latest', ...initial, '--data-dir', join(testDirectory, 'data'), '--plan');
     expect(plan).toMatchObject({ code: 0 });
     expect(plan.json().refusals).toMatchObject([
       { code: 'refused', message: expect.stringContaining('the member is already running') as string },
     ]);
-    expect(existsSync(join(place, 'data'))).toBe(false);
+    expect(existsSync(join(testDirectory, 'data'))).toBe(false);
   });
 
   test('an etcd version that cannot start on the data', async () => {
@@ -390,18 +395,18 @@ describe('restore refuses', () => {
       ['3.5', 14],
       ['3.9', 2],
     ] as const)
-      expect((await restore('latest', '--etcd-version', version, '--data-dir', join(place, 'data'))).code).toBe(code);
-    expect((await restore('latest', '--etcd-version', '3.7', '--data-dir', join(place, 'data'))).code).toBe(0);
+      expect((await restore('latest', '--etcd-version', version, '--data-dir', join(testDirectory, 'data'))).code).toBe(code);
+    expect((await restore('latest', '--etcd-version', '3.7', '--data-dir', join(testDirectory, 'data'))).code).toBe(0);
   });
 
   test('a backup taken under a CORRUPT alarm, unless it is accepted, which drops the alarm', async () => {
-    const suspicious = join(place, 'suspicious');
+    const suspicious = join(testDirectory, 'suspicious');
     await using corrupt = await startCluster({ minor: MINOR });
     await corrupt.fill({ keys: 5, valueBytes: 10 });
     await corrupt.raiseAlarm('CORRUPT', corrupt.members[0]!);
     expect((await warden('backup', '--endpoints', corrupt.endpoints[0]!, '--to', suspicious)).code).toBe(13);
     const [{ id }] = manifests(suspicious) as [Manifest];
-    const from = ['--from', suspicious, '--data-dir', join(place, 'data'), '--json'];
+    const from = ['--from', suspicious, '--data-dir', join(testDirectory, 'data'), '--json'];
     expect((await warden('restore', '--latest', ...from)).json().error.hint).toContain(id);
     const refused = await warden('restore', id, ...from);
     expect(refused).toMatchObject({ code: 14 });
@@ -412,24 +417,24 @@ describe('restore refuses', () => {
   });
 
   test('an encrypted backup without its key, or with the wrong key', async () => {
-    const sealed = join(place, 'sealed');
+    const encrypted = join(testDirectory, 'sealed');
     const identity = await generateIdentity();
-    writeFileSync(join(place, 'key'), identity);
-    writeFileSync(join(place, 'other-key'), await generateIdentity());
+    writeFileSync(join(testDirectory, 'key'), identity);
+    writeFileSync(join(testDirectory, 'other-key'), await generateIdentity());
     const recipients = ['--recipients', await identityToRecipient(identity)];
-    expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', sealed, ...recipients)).code).toBe(0);
-    const from = ['--from', sealed, '--data-dir', join(place, 'data'), '--json'];
-    for (const key of [[], ['--identity-file', join(place, 'other-key')]]) {
-      const said = await warden('restore', '--latest', ...from, ...key);
-      expect(said.code).toBe(12);
-      expect(existsSync(join(place, 'data'))).toBe(false);
+    expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', encrypted, ...recipients)).code).toBe(0);
+    const from = ['--from', encrypted, '--data-dir', join(testDirectory, 'data'), '--json'];
+    for (const key of [[], ['--identity-file', join(testDirectory, 'other-key')]]) {
+      const result = await warden('restore', '--latest', ...from, ...key);
+      expect(result.code).toBe(12);
+      expect(existsSync(join(testDirectory, 'data'))).toBe(false);
     }
-    expect((await warden('restore', '--latest', ...from, '--identity-file', join(place, 'key'))).code).toBe(0);
+    expect((await warden('restore', '--latest', ...from, '--identity-file', join(testDirectory, 'key'))).code).toBe(0);
   });
 
   test('conflicting flags', async () => {
     const [plain] = manifests();
-    for (const words of [
+    for (const memberArgs of [
       ['--mark-compacted'],
       ['--no-bump', '--bump-revision', '5'],
       ['--bump-revision', '0'],
@@ -442,13 +447,13 @@ describe('restore refuses', () => {
       ['--latest'],
       ['--store', 'elsewhere'],
     ])
-      expect((await restore(plain!.id, ...words, '--data-dir', join(place, 'data'))).code, words.join(' ')).toBe(2);
-    expect(readdirSync(place)).toEqual([]);
+      expect((await restore(plain!.id, ...memberArgs, '--data-dir', join(testDirectory, 'data'))).code, memberArgs.join(' ')).toBe(2);
+    expect(readdirSync(testDirectory)).toEqual([]);
   });
 });
 
 test('applies prefix filters, a revision bump and an owner', async () => {
-  const said = await restore(
+  const result = await restore(
     'latest',
     '--only',
     '/fill/0000000',
@@ -460,34 +465,34 @@ test('applies prefix filters, a revision bump and an owner', async () => {
     '--owner',
     '12345:54321',
     '--data-dir',
-    join(place, 'data'),
+    join(testDirectory, 'data'),
   );
-  expect(said).toMatchObject({ code: 0 });
-  const raised = BigInt(manifests().at(-1)!.revision) + 1000n;
-  expect(said.json()).toMatchObject({
-    revision: String(raised),
-    compactRevision: String(raised),
+  expect(result).toMatchObject({ code: 0 });
+  const bumped = BigInt(manifests().at(-1)!.revision) + 1000n;
+  expect(result.json()).toMatchObject({
+    revision: String(bumped),
+    compactRevision: String(bumped),
     raisedFrom: manifests().at(-1)!.revision,
     keyCount: 9,
   });
-  expect(await run('stat', ['-c', '%u:%g', join(place, 'data')])).toBe('12345:54321\n');
+  expect(await run('stat', ['-c', '%u:%g', join(testDirectory, 'data')])).toBe('12345:54321\n');
 });
 
 test('warns, with a remedy, if the restore cannot be recorded in a store', async () => {
   const own = await copyOfStore();
   mkdirSync(join(own, 'default', 'checks'), { recursive: true });
   writeFileSync(join(own, 'default', 'checks', 'generations'), 'in the way');
-  const said = await warden('restore', 'latest', '--from', own, '--data-dir', join(place, 'data'), '--json');
-  expect(said).toMatchObject({ code: 0 });
-  expect(said.json().warnings).toContainEqual(expect.stringContaining('etcd-warden accept-cluster'));
+  const result = await warden('restore', 'latest', '--from', own, '--data-dir', join(testDirectory, 'data'), '--json');
+  expect(result).toMatchObject({ code: 0 });
+  expect(result.json().warnings).toContainEqual(expect.stringContaining('etcd-warden accept-cluster'));
 });
 
 test('prompts before it replaces data in an interactive session', async () => {
-  const data = join(place, 'data');
+  const data = join(testDirectory, 'data');
   mkdirSync(join(data, 'member'), { recursive: true });
   writeFileSync(join(data, 'member', 'mine'), 'x');
-  const questions: string[] = [];
-  const call = async (answer: boolean): Promise<number> =>
+  const prompts: string[] = [];
+  const call = async (confirm: boolean): Promise<number> =>
     runCli(
       [
         'restore',
@@ -500,44 +505,44 @@ test('prompts before it replaces data in an interactive session', async () => {
         '--endpoints',
         'http://127.0.0.1:1',
         '--state-dir',
-        join(folder, 'state'),
+        join(directory, 'state'),
       ],
       {
         env: { PATH: process.env['PATH'] },
         output: recordedOutput(),
-        ask: (question) => {
-          questions.push(question);
-          return Promise.resolve(answer);
+        prompt: (prompt) => {
+          prompts.push(prompt);
+          return Promise.resolve(confirm);
         },
       },
     );
   expect(await call(false)).toBe(14);
-  expect(questions).toEqual([expect.stringContaining(`replace ${data} with `)]);
+  expect(prompts).toEqual([expect.stringContaining(`replace ${data} with `)]);
   expect(readdirSync(join(data, 'member'))).toEqual(['mine']);
   expect(await call(true)).toBe(0);
 });
 
 test(
   'the commands of a plan work as pasted, with a configuration file, an encrypted backup in S3 and Kubernetes keys',
-  onFreePorts(async (place) => {
+  onFreePorts(async (testDirectory) => {
     await using gateway = await startGateway();
     await gateway.createBucket('backups');
-    const sites = await newSites(2, join(place, 'sites'));
+    const sites = await newSites(2, join(testDirectory, 'sites'));
     const identity = await generateIdentity();
-    writeFileSync(join(place, 'key'), identity, { mode: 0o600 });
+    writeFileSync(join(testDirectory, 'key'), identity, { mode: 0o600 });
     await using source = await startCluster({ minor: MINOR });
     await source.etcdctl(['put', '/registry/pods/default/a', 'x']);
     await source.etcdctl(['put', '/registry/pods/default/a', 'y']);
     const made = product({
-      folder: join(place, 'product'),
+      directory: join(testDirectory, 'product'),
       cluster: source,
       noDisk: true,
       s3: { gateway, bucket: 'backups' },
       clusterOptions: {
-        encryption: { recipients: [await identityToRecipient(identity)], identityFile: join(place, 'key') },
+        encryption: { recipients: [await identityToRecipient(identity)], identityFile: join(testDirectory, 'key') },
         restore: {
           initialCluster: initialClusterOf(sites),
-          dataDir: join(place, 'sites', '{member}'),
+          dataDir: join(testDirectory, 'sites', '{member}'),
           platform: 'plain',
           builder: 'native',
         },
@@ -546,14 +551,14 @@ test(
     expect((await made.backup()).outcome).toBe('complete');
     await source.stop();
 
-    const call = async (command: string): Promise<Said> => {
+    const call = async (command: string): Promise<CliResult> => {
       const output = recordedOutput();
       // A real shell splits the command into arguments.
-      const [program = '', ...words] = (await run('sh', ['-c', `printf '%s\\n' ${command}`])).trimEnd().split('\n');
+      const [program = '', ...memberArgs] = (await run('sh', ['-c', `printf '%s\\n' ${command}`])).trimEnd().split('\n');
       expect(program).toBe('etcd-warden');
-      const code = await runCli([...words, '--json'], { env: { PATH: process.env['PATH'] }, output });
+      const code = await runCli([...memberArgs, '--json'], { env: { PATH: process.env['PATH'] }, output });
       const stdout = output.printed.join('\n');
-      return { code, stdout, stderr: output.said.join('\n'), json: <T>() => JSON.parse(stdout) as T };
+      return { code, stdout, stderr: output.errLines.join('\n'), json: <T>() => JSON.parse(stdout) as T };
     };
     const planned = await call(`etcd-warden restore --latest --plan --config ${made.configPath}`);
     expect(planned).toMatchObject({ code: 0 });
@@ -598,13 +603,13 @@ function heavySnapshot(path: string): void {
 }
 
 test('Ctrl-C during a restore leaves nothing behind', async () => {
-  const file = join(place, 'heavy.db');
+  const file = join(testDirectory, 'heavy.db');
   heavySnapshot(file);
-  const targets = join(place, 'targets');
+  const targets = join(testDirectory, 'targets');
   mkdirSync(targets);
-  const quiet = ['--endpoints', 'http://127.0.0.1:1', '--state-dir', join(folder, 'state'), '--builder', 'native'];
+  const quiet = ['--endpoints', 'http://127.0.0.1:1', '--state-dir', join(directory, 'state'), '--builder', 'native'];
   // The process signals itself, because a signal from outside could arrive too late.
-  const preload = join(place, 'preload.mjs');
+  const preload = join(testDirectory, 'preload.mjs');
   writeFileSync(
     preload,
     `import { readdirSync } from 'node:fs';

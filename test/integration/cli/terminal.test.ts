@@ -7,19 +7,19 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seedBackup } from '../../support/backups.ts';
 import { runWarden, startWarden, WARDEN } from '../../support/run-warden.ts';
-import { seedFolder } from '../../support/seeded-folder.ts';
-import { guardProcess, removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { seedDirectory } from '../../support/seeded-folder.ts';
+import { guardProcess, removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-let folder: string;
+let directory: string;
 let store: string;
 beforeAll(() => {
-  folder = temporaryFolder('cli-terminal');
-  store = join(folder, 'store');
-  seedFolder(store, (stores) => {
+  directory = temporaryDirectory('cli-terminal');
+  store = join(directory, 'store');
+  seedDirectory(store, (stores) => {
     for (let day = 1; day <= 9; day++) seedBackup(stores, { time: `2026-11-0${day}T10:00:00.000Z`, label: 'a label of several words' });
   });
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
@@ -32,7 +32,7 @@ async function shell(
   env: Readonly<Record<string, string>> = {},
 ): Promise<{ code: number | null; stdout: string; stderr: string }> {
   const child = spawn('/bin/bash', ['-c', `warden() { ${quote(process.execPath)} ${quote(WARDEN)} "$@"; }; ${line}`], {
-    env: { PATH: process.env['PATH'], HOME: folder, TZ: 'UTC', ...env },
+    env: { PATH: process.env['PATH'], HOME: directory, TZ: 'UTC', ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   guardProcess(child);
@@ -45,8 +45,8 @@ async function shell(
 }
 
 /** Returns what a terminal of the given width receives. `script` from util-linux provides the terminal. */
-async function inTerminal(columns: number, words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
-  const command = `stty cols ${columns} rows 24; ${[process.execPath, WARDEN, ...words].map(quote).join(' ')}`;
+async function inTerminal(columns: number, args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
+  const command = `stty cols ${columns} rows 24; ${[process.execPath, WARDEN, ...args].map(quote).join(' ')}`;
   const { stdout } = await shell(`script -qec ${quote(command)} /dev/null`, { TERM: 'xterm', ...env });
   return stdout.replaceAll('\r\n', '\n');
 }
@@ -67,8 +67,8 @@ describe('a closed pipe', () => {
   });
 
   test('does not interrupt a command that changes something, and the exit code reports its result', async () => {
-    const held = join(folder, 'held');
-    seedFolder(held, (stores) => void seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' }));
+    const held = join(directory, 'held');
+    seedDirectory(held, (stores) => void seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' }));
     const { stdout, stderr } = await shell(`warden hold latest --from ${quote(held)} | exec true ${STATUS}`);
     expect({ stdout, stderr }).toEqual({ stdout: '0\n', stderr: '' });
     expect((await runWarden(['list', '--from', held])).stdout).toContain('held');
@@ -94,16 +94,16 @@ describe('a closed pipe', () => {
 
 /** On a busy host, the progress line may appear. It is erased with other escape codes. */
 // oxlint-disable-next-line no-control-regex -- these codes begin with ESC
-const COLOUR = /\u001b\[[\d;]*m/;
+const COLOR = /\u001b\[[\d;]*m/;
 
 describe('a terminal', () => {
   test('of 40 columns gets no wider table, and nothing is truncated', async () => {
-    for (const words of [
+    for (const args of [
       ['list', '--from', store],
       ['prune', '--dry-run', '--keep-last', '2', '--from', store],
       ['verify', '--all', '--level', 'stored', '--from', store],
     ]) {
-      const text = await inTerminal(40, words);
+      const text = await inTerminal(40, args);
       // Each state of the progress line counts as its own line here. A state that wraps could not be overwritten.
       expect(
         text
@@ -123,10 +123,10 @@ describe('a terminal', () => {
   });
 
   test('shows errors in red, except with NO_COLOR; redirected output is never colored', async () => {
-    const words = ['list', '--from', join(folder, 'nothing-here')];
-    expect(await inTerminal(80, words)).toContain('\u001b[31merror:');
-    expect(await inTerminal(80, words, { NO_COLOR: '1' })).not.toMatch(COLOUR);
-    expect((await runWarden(words)).stderr).not.toContain('\u001b');
+    const args = ['list', '--from', join(directory, 'nothing-here')];
+    expect(await inTerminal(80, args)).toContain('\u001b[31merror:');
+    expect(await inTerminal(80, args, { NO_COLOR: '1' })).not.toMatch(COLOR);
+    expect((await runWarden(args)).stderr).not.toContain('\u001b');
   });
 
   test('is required for any wrapping, truncation or color', async () => {
@@ -138,13 +138,13 @@ describe('a terminal', () => {
 });
 
 describe('--json', () => {
-  const notAFolder = (): string => {
-    const path = join(folder, 'not-a-folder');
+  const notADirectory = (): string => {
+    const path = join(directory, 'not-a-folder');
     writeFileSync(path, '');
     return path;
   };
   const broken = (): string => {
-    const path = join(folder, 'broken.yaml');
+    const path = join(directory, 'broken.yaml');
     writeFileSync(path, 'clusters:\n\t- x\n');
     return path;
   };
@@ -155,12 +155,16 @@ describe('--json', () => {
       [['bogus'], 2, 'usage'],
       [['config', 'check', '--config', broken()], 2, 'config-invalid'],
       [['show', 'zzz', '--from', store], 10, 'nothing-found'],
-      [['list', '--from', notAFolder()], 1, 'store-unavailable'],
-      [['backup', '--endpoints', 'http://127.0.0.1:1', '--to', join(folder, 'new')], 1, 'unreachable'],
+      [['list', '--from', notADirectory()], 1, 'store-unavailable'],
+      [['backup', '--endpoints', 'http://127.0.0.1:1', '--to', join(directory, 'new')], 1, 'unreachable'],
     ];
-    for (const [words, code, error] of failures) {
-      const result = await runWarden([...words, '--json']);
-      expect({ words, code: result.code, error: result.json<{ error: { code: string } }>().error.code }).toEqual({ words, code, error });
+    for (const [args, code, error] of failures) {
+      const result = await runWarden([...args, '--json']);
+      expect({ words: args, code: result.code, error: result.json<{ error: { code: string } }>().error.code }).toEqual({
+        words: args,
+        code,
+        error,
+      });
       expect(result.json<{ error: { message: string } }>().error.message).not.toBe('');
       expect(result.stderr).toBe('');
     }
@@ -168,12 +172,12 @@ describe('--json', () => {
 
   test('never shows secrets from the environment', async () => {
     const env = { ETCDCTL_USER: 'root:hunter2', ETCDCTL_ENDPOINTS: 'http://user:hunter2@127.0.0.1:1' };
-    for (const words of [
+    for (const args of [
       ['status', '--to', store],
       ['backup', '--to', store, '--json'],
       ['config', 'print', '--to', 's3://key:hunter2@bucket/x', '--json'],
     ]) {
-      const { stdout, stderr } = await runWarden(words, { env });
+      const { stdout, stderr } = await runWarden(args, { env });
       expect(stdout + stderr).not.toContain('hunter2');
       expect(stdout + stderr).not.toBe('');
     }
@@ -182,36 +186,38 @@ describe('--json', () => {
 
 describe('Ctrl-C', () => {
   /** Signals a command that is waiting for an etcd that accepts the connection but never responds. */
-  async function waiting(signals: readonly NodeJS.Signals[]): Promise<{ code: number | null; stderr: string; tookMs: number }> {
+  async function interruptWaitingCommand(
+    signals: readonly NodeJS.Signals[],
+  ): Promise<{ code: number | null; stderr: string; tookMs: number }> {
     const { createServer } = await import('node:net');
-    const silent = createServer().listen(0, '127.0.0.1');
-    await once(silent, 'listening');
-    const { port } = silent.address() as { port: number };
-    const connected = once(silent, 'connection');
-    const patient = ['--request-timeout', '60s', '--dial-timeout', '60s'];
-    const running = startWarden(['status', '--endpoints', `http://127.0.0.1:${port}`, '--from', store, ...patient]);
+    const unresponsive = createServer().listen(0, '127.0.0.1');
+    await once(unresponsive, 'listening');
+    const { port } = unresponsive.address() as { port: number };
+    const connected = once(unresponsive, 'connection');
+    const longTimeouts = ['--request-timeout', '60s', '--dial-timeout', '60s'];
+    const running = startWarden(['status', '--endpoints', `http://127.0.0.1:${port}`, '--from', store, ...longTimeouts]);
     await connected;
-    const began = performance.now();
+    const startedAt = performance.now();
     for (const signal of signals) running.kill(signal);
     const { code, stderr } = await running.done;
-    silent.close();
-    return { code, stderr, tookMs: performance.now() - began };
+    unresponsive.close();
+    return { code, stderr, tookMs: performance.now() - startedAt };
   }
 
   test('once stops cleanly with exit code 130 and a message', async () => {
-    const { code, stderr, tookMs } = await waiting(['SIGINT']);
+    const { code, stderr, tookMs } = await interruptWaitingCommand(['SIGINT']);
     expect(code).toBe(130);
     expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to exit immediately\nerror: stopped by SIGINT\nhint: /);
     expect(tookMs).toBeLessThan(30_000);
   });
 
   test('twice exits immediately', async () => {
-    const { code, tookMs } = await waiting(['SIGINT', 'SIGINT']);
+    const { code, tookMs } = await interruptWaitingCommand(['SIGINT', 'SIGINT']);
     expect(code).toBe(130);
     expect(tookMs).toBeLessThan(30_000);
   });
 
   test('SIGTERM has the same effect', async () => {
-    expect((await waiting(['SIGTERM'])).code).toBe(130);
+    expect((await interruptWaitingCommand(['SIGTERM'])).code).toBe(130);
   });
 });

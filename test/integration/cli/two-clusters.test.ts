@@ -6,16 +6,16 @@ import { runCli } from '../../../src/cli/run.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('two-clusters');
-const [ours, theirs] = [join(folder, 'ours'), join(folder, 'theirs')];
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('two-clusters');
+const [ours, theirs] = [join(directory, 'ours'), join(directory, 'theirs')];
+afterAll(() => removeDirectory(directory));
 
-async function warden(...words: string[]) {
+async function warden(...args: string[]) {
   const output = recordedOutput();
-  const code = await runCli([...words, '--state-dir', join(folder, 'state')], { env: { PATH: process.env['PATH'] }, output });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const code = await runCli([...args, '--state-dir', join(directory, 'state')], { env: { PATH: process.env['PATH'] }, output });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
 const backup = async (to: string, endpoint: string, ...more: string[]): Promise<string> => {
@@ -40,7 +40,7 @@ test('a backup copied next to those of a different cluster is reported, and back
 
   const third = await backup(theirs, b);
   await warden('copy', third, '--from', theirs, '--to', ours);
-  const [site] = await newSites(1, join(folder, 'sites'));
+  const [site] = await newSites(1, join(directory, 'sites'));
   const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!])];
   const plan = await warden('restore', '--latest', '--plan', '--from', ours, ...target);
   expect(`${plan.stdout}${plan.stderr}`).toMatch(new RegExp(`${third} MAY BE FROM A DIFFERENT CLUSTER[^]*${second}`));

@@ -42,7 +42,7 @@ serveJob(async (job, context) => {
       return undefined;
     case 'hurries':
       context.progress({ step: 'publish' });
-      await delay(60_000, undefined, { signal: context.hurry! }).catch(() => {});
+      await delay(60_000, undefined, { signal: context.yieldSignal! }).catch(() => {});
       return { aborted: context.signal.aborted };
     case 'stubborn':
       process.removeAllListeners('SIGTERM').on('SIGTERM', () => {});

@@ -7,12 +7,12 @@ import { describe, expect, test } from 'vitest';
 import { runInChild, type ChildOptions } from '../../../src/daemon/child.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { NO_CLUSTER, type JobRequest } from '../../../src/daemon/jobs.ts';
-import { type GuestOptions, SharedProcess } from '../../../src/daemon/shared-process.ts';
+import { type HostedJobOptions, SharedProcess } from '../../../src/daemon/shared-process.ts';
 import { version } from '../../../src/version.ts';
 import { recordingLogger } from '../../support/daemon-fakes.ts';
 import { canFreeze, mountDisk } from '../../support/frozen-disk.ts';
 import { until } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const FIXTURE = fileURLToPath(new URL('./child-fixture.ts', import.meta.url));
 
@@ -83,9 +83,9 @@ describe('a job in a child process', () => {
   });
 
   test('is notified when other jobs wait for it, before or while it runs, and finishes without being aborted', async () => {
-    expect((await run('hurries', { hurry: AbortSignal.abort() })).value).toEqual({ aborted: false });
+    expect((await run('hurries', { yieldSignal: AbortSignal.abort() })).value).toEqual({ aborted: false });
     const hurry = new AbortController();
-    expect((await run('hurries', { hurry: hurry.signal, progress: () => hurry.abort() })).value).toEqual({ aborted: false });
+    expect((await run('hurries', { yieldSignal: hurry.signal, progress: () => hurry.abort() })).value).toEqual({ aborted: false });
   });
 
   test('fails after a crash with an error that names the signal, the exit code or the exception', async () => {
@@ -127,11 +127,11 @@ describe('a job in a child process', () => {
 
   test('gets SIGTERM and then SIGKILL if it does not stop', async () => {
     const stop = new AbortController();
-    const begin = performance.now();
+    const startMs = performance.now();
     const { error } = await run('stubborn', { signal: stop.signal, progress: () => stop.abort(), stopMs: () => 200 });
     expect(error).toMatchObject({ code: 'interrupted' });
     // The job would otherwise run for a minute.
-    expect(performance.now() - begin).toBeLessThan(30_000);
+    expect(performance.now() - startMs).toBeLessThan(30_000);
   });
 
   test('does not start if its signal is already aborted', async () => {
@@ -140,7 +140,7 @@ describe('a job in a child process', () => {
 
   test('finishes independently of other jobs in a shared process, unless one of them crashes the process', async () => {
     const { logger, lines } = recordingLogger();
-    const guest = (cluster: string, stop = new AbortController()): GuestOptions => ({
+    const hostedJob = (cluster: string, stop = new AbortController()): HostedJobOptions => ({
       job: job(cluster),
       configuration: '{"clusters":{}}',
       logger: logger.child({ cluster }),
@@ -148,27 +148,27 @@ describe('a job in a child process', () => {
       signal: stop.signal,
       stopMs: () => 20_000,
     });
-    const first = guest('stops');
+    const first = hostedJob('stops');
     const shared = new SharedProcess(
-      ({ guests, signal }) =>
+      ({ hostedJobs, signal }) =>
         runInChild({
           job: { verb: 'host', request: { cluster: NO_CLUSTER } },
           configuration: '{"clusters":{}}',
           logger,
           progress: () => undefined,
           main: FIXTURE,
-          guests,
+          hostedJobs,
           signal,
         }),
       first,
     );
-    const other = shared.run(guest('silent'));
+    const other = shared.run(hostedJob('silent'));
     other.catch(() => undefined);
     await expect(shared.run(first)).rejects.toMatchObject({ code: 'interrupted' });
     expect(lines).toEqual([{ level: 'info', message: 'cleaning up', fields: { cluster: 'stops' } }]);
-    await expect(shared.run(guest('fails'))).rejects.toMatchObject({ code: 'snapshot-cut' });
+    await expect(shared.run(hostedJob('fails'))).rejects.toMatchObject({ code: 'snapshot-cut' });
     expect(shared.isOpen).toBe(true);
-    await expect(shared.run(guest('throws-later'))).rejects.toMatchObject({ code: 'job-crashed', message: /thrown too late to catch/ });
+    await expect(shared.run(hostedJob('throws-later'))).rejects.toMatchObject({ code: 'job-crashed', message: /thrown too late to catch/ });
     await expect(other).rejects.toMatchObject({ code: 'job-crashed' });
     expect(shared.isOpen).toBe(false);
   });
@@ -177,12 +177,12 @@ describe('a job in a child process', () => {
     const warnings: Error[] = [];
     const note = (warning: Error): void => void warnings.push(warning);
     process.on('warning', note);
-    const folder = temporaryFolder('quick-jobs');
-    const main = join(folder, 'job.cjs');
+    const directory = temporaryDirectory('quick-jobs');
+    const main = join(directory, 'job.cjs');
     writeFileSync(main, `process.on('message', () => process.send({ type: 'result' }, () => process.exit(0)));`);
     await Promise.all(Array.from({ length: 12 }, () => run('quick', { main })));
     process.off('warning', note);
-    removeFolder(folder);
+    removeDirectory(directory);
     expect(warnings).toEqual([]);
   });
 
@@ -191,17 +191,17 @@ describe('a job in a child process', () => {
   });
 
   test('finishes even if it left a process running', async () => {
-    const begin = performance.now();
+    const startMs = performance.now();
     const { value } = await run('leaves-a-program');
     process.kill(value as number, 'SIGKILL');
-    expect(performance.now() - begin).toBeLessThan(50_000);
+    expect(performance.now() - startMs).toBeLessThan(50_000);
   });
 
   test('refuses to start for a daemon of a different version that was not restarted after an upgrade', async () => {
     const child = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-    const answer = once(child, 'message');
+    const response = once(child, 'message');
     child.send({ type: 'start', job: job('works'), configuration: '{}', environment: {} });
-    expect((await answer)[0]).toMatchObject({ type: 'error', code: 'failed', hint: expect.stringContaining('restart the daemon') });
+    expect((await response)[0]).toMatchObject({ type: 'error', code: 'failed', hint: expect.stringContaining('restart the daemon') });
     await once(child, 'exit');
   });
 
@@ -220,23 +220,23 @@ describe('a job in a child process', () => {
     const configuration = JSON.stringify({ clusters: {}, stateDir: disk.path });
     const pids: number[] = [];
     const stop = new AbortController();
-    const [stopped, answered] = await Promise.all(
+    const [stopped, responded] = await Promise.all(
       ['hangs', 'answers-and-hangs'].map(async (cluster) =>
         run(cluster, {
           configuration,
           ...(cluster === 'hangs' ? { signal: stop.signal } : {}),
           progress: () => stop.abort(),
           stopMs: () => 200,
-          giveUpMs: () => 300,
-          givenUp: (pid) => void pids.push(pid),
+          killTimeoutMs: () => 300,
+          onAbandoned: (pid) => void pids.push(pid),
         }),
       ),
     );
     expect(stopped?.error).toMatchObject({ code: 'interrupted' });
-    expect(answered?.value).toBe('done');
+    expect(responded?.value).toBe('done');
     // The processes still exist, and exit when the disk responds.
     expect(pids.map(exists)).toEqual([true, true]);
-    await disk.thaw();
+    await disk.resume();
     await until(
       () => !pids.some(exists),
       () => 'the processes did not exit',

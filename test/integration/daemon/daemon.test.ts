@@ -3,13 +3,13 @@ import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { endLease, LEADER, LOCK } from '../../support/leases.ts';
+import { expireLease, LEADER, LOCK } from '../../support/leases.ts';
 import { freePorts, processesWith, until } from '../../support/processes.ts';
 import { runWarden, startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { temporaryFolder, removeFolder } from '../../support/watchdog.ts';
+import { temporaryDirectory, removeDirectory } from '../../support/watchdog.ts';
 
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 200, valueBytes: 1000, seed: 3 });
@@ -26,7 +26,7 @@ function config(part: Record<string, unknown> = {}, backup: Record<string, unkno
         retention: { keepLast: 2 },
       },
     },
-    stores: { local: { type: 'local', path: join(folder, 'store') } },
+    stores: { local: { type: 'local', path: join(directory, 'store') } },
     ...part,
   };
 }
@@ -38,11 +38,11 @@ async function backups(daemon: Daemon, atLeast: number): Promise<void> {
   );
 }
 
-const manifests = (): string[] => readdirSync(join(folder, 'store', 'main')).filter((name) => name.endsWith('.json'));
+const manifests = (): string[] => readdirSync(join(directory, 'store', 'main')).filter((name) => name.endsWith('.json'));
 
 describe('the daemon, with a real etcd', () => {
-  beforeAll(() => (folder = temporaryFolder('daemon-test')));
-  afterAll(() => removeFolder(folder));
+  beforeAll(() => (directory = temporaryDirectory('daemon-test')));
+  afterAll(() => removeDirectory(directory));
 
   test('backs up on schedule, prunes after each backup, becomes ready, and exits cleanly on SIGTERM', async () => {
     await using daemon = await startDaemon(config());
@@ -63,23 +63,23 @@ describe('the daemon, with a real etcd', () => {
     expect(await daemon.metric('etcd_warden_backup_last_revision')).toBeGreaterThan(1);
     const result = await daemon.stop();
     expect({ code: result.code, signal: result.signal }).toEqual({ code: 0, signal: null });
-    const listed = await runWarden(['list', '--from', join(folder, 'store'), '--json']);
+    const listed = await runWarden(['list', '--from', join(directory, 'store'), '--json']);
     expect(listed.code).toBe(0);
   });
 
   test('starts and takes backups after its state directory was corrupted or deleted', async () => {
-    const stateDir = join(folder, 'state');
+    const stateDir = join(directory, 'state');
     {
       await using daemon = await startDaemon(config({ stateDir }));
       await backups(daemon, 1);
       await daemon.stop();
     }
     expect(readdirSync(join(stateDir, 'schedule'))).toEqual(['main.json']);
-    for (const spoil of [
+    for (const corrupt of [
       () => writeFileSync(join(stateDir, 'schedule', 'main.json'), '{"schema":99}'),
       () => rmSync(stateDir, { recursive: true }),
     ]) {
-      spoil();
+      corrupt();
       await using daemon = await startDaemon(config({ stateDir }));
       await backups(daemon, 1);
       expect((await daemon.stop()).code).toBe(0);
@@ -129,15 +129,15 @@ describe('the daemon, with a real etcd', () => {
 
   test('the API starts a backup and reports its outcome, and the token appears in no log or process list', async () => {
     const token = 'a-long-and-random-token-of-this-test';
-    const tokenFile = join(folder, 'token');
+    const tokenFile = join(directory, 'token');
     writeFileSync(tokenFile, `${token}\n`, { mode: 0o600 });
     const [port] = await freePorts(1);
     await using daemon = await startDaemon(
       config({ api: { listen: `127.0.0.1:${port}`, tokenFile } }, { schedule: '0 0 1 1 *', catchUp: '0s' }),
     );
     const call = async (method: string, path: string): Promise<{ status: number; body: Record<string, unknown> }> => {
-      const answer = await fetch(`http://127.0.0.1:${port}/api/v1${path}`, { method, headers: { authorization: `Bearer ${token}` } });
-      return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
+      const response = await fetch(`http://127.0.0.1:${port}/api/v1${path}`, { method, headers: { authorization: `Bearer ${token}` } });
+      return { status: response.status, body: (await response.json()) as Record<string, unknown> };
     };
     let started = await call('POST', '/clusters/main/backup');
     // The probes respond shortly before the clusters are set up.
@@ -187,7 +187,7 @@ describe('the daemon, with a real etcd', () => {
       () => daemon.output(),
     );
     const before = (await daemon.metric('etcd_warden_backups_total', { outcome: 'complete' })) ?? 0;
-    await endLease(cluster, LOCK);
+    await expireLease(cluster, LOCK);
     await backups(daemon, before + 1);
     await daemon.stop();
   });
@@ -208,50 +208,50 @@ describe('the daemon, with a real etcd', () => {
       () => Promise.resolve(children.every((pid) => !alive(pid))),
       () => `jobs ${children.join(', ')} are still running`,
     );
-    await endLease(cluster, LEADER, LOCK);
+    await expireLease(cluster, LEADER, LOCK);
   });
 
   test('a daemon evicted during a backup leaves nothing visible, and its overlapping replacement takes the slot', async () => {
-    rmSync(join(folder, 'store'), { recursive: true, force: true });
+    rmSync(join(directory, 'store'), { recursive: true, force: true });
     const slow = config({}, { maxRate: '5KiB' }); // 200 kB take 40 s, which exceeds the grace period of a pod and the startup time of another daemon.
     const quick = config();
-    await using leaving = await startDaemon(slow);
+    await using evicted = await startDaemon(slow);
     await until(
-      () => Promise.resolve(leaving.output().includes('member chosen')),
-      () => leaving.output(),
+      () => Promise.resolve(evicted.output().includes('member chosen')),
+      () => evicted.output(),
     );
-    await using coming = await startDaemon(quick);
-    leaving.kill('SIGTERM');
+    await using replacement = await startDaemon(quick);
+    evicted.kill('SIGTERM');
     await until(
-      () => Promise.resolve(leaving.output().includes('"message":"stopping"')),
-      () => leaving.output(),
+      () => Promise.resolve(evicted.output().includes('"message":"stopping"')),
+      () => evicted.output(),
     );
-    const refused = await leaving.get('/readyz');
+    const refused = await evicted.get('/readyz');
     expect(JSON.parse(refused.body)).toMatchObject({
       ready: false,
       reasons: expect.arrayContaining([expect.objectContaining({ code: 'stopping' })]) as unknown,
     });
     await new Promise((resolve) => setTimeout(resolve, 2_000)); // The kubelet, not the daemon, decides how much of the grace period remains.
-    leaving.kill('SIGKILL');
-    await leaving.done;
-    const visible = existsSync(join(folder, 'store', 'main')) ? manifests() : [];
+    evicted.kill('SIGKILL');
+    await evicted.done;
+    const visible = existsSync(join(directory, 'store', 'main')) ? manifests() : [];
     expect(visible).toEqual([]);
-    await endLease(cluster, LEADER, LOCK);
-    await backups(coming, 1);
-    const { backups: listed } = (await runWarden(['list', '--from', join(folder, 'store'), '--json'])).json<{
+    await expireLease(cluster, LEADER, LOCK);
+    await backups(replacement, 1);
+    const { backups: listed } = (await runWarden(['list', '--from', join(directory, 'store'), '--json'])).json<{
       backups: { state: string }[];
     }>();
     expect(listed.every(({ state }) => state === 'complete')).toBe(true);
     expect(listed.length).toBeGreaterThan(0);
-    await coming.stop();
+    await replacement.stop();
   });
 
   test('fails to start with exit code 1 and an explanation if its port is in use', async () => {
     await using daemon = await startDaemon(config());
-    const taken = join(folder, 'taken.yaml');
+    const taken = join(directory, 'taken.yaml');
     writeFileSync(
       taken,
-      JSON.stringify({ ...config({ stateDir: join(folder, 'state-2') }), http: { listen: daemon.url.replace('http://', '') } }),
+      JSON.stringify({ ...config({ stateDir: join(directory, 'state-2') }), http: { listen: daemon.url.replace('http://', '') } }),
     );
     const second = await runWarden(['run', '--config', taken]);
     expect(second.code).toBe(1);

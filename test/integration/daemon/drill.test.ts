@@ -7,19 +7,19 @@ import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { processesWith, until } from '../../support/processes.ts';
 import { startDaemon, type WardenConfig } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const etcd = program('etcd', '3.6');
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 40, valueBytes: 100, seed: 4 });
 });
 afterAll(() => cluster.stop());
 beforeEach(() => {
-  folder = temporaryFolder('daemon-drill');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('daemon-drill');
+  return () => removeDirectory(directory);
 });
 
 function config(drill: Readonly<Record<string, unknown>>): WardenConfig {
@@ -32,8 +32,8 @@ function config(drill: Readonly<Record<string, unknown>>): WardenConfig {
         drill: { schedule: '* * * * * *', sharedDisk: true, etcd, ...drill },
       },
     },
-    stores: { disk: { type: 'local', path: join(folder, 'backups') } },
-    stateDir: join(folder, 'state'),
+    stores: { disk: { type: 'local', path: join(directory, 'backups') } },
+    stateDir: join(directory, 'state'),
   };
 }
 
@@ -52,11 +52,11 @@ test('the daemon runs drills on schedule and is not ready after a failed drill, 
     expect(await daemon.metric('etcd_warden_drill_recovery_seconds')).toBeGreaterThan(0);
     expect(await daemon.metric('etcd_warden_drill_overdue')).toBe(0);
     expect((await daemon.get('/readyz')).status).toBe(200);
-    expect(readFileSync(join(folder, 'state/drills/main.json'), 'utf8')).toContain('"outcome":"ok"');
+    expect(readFileSync(join(directory, 'state/drills/main.json'), 'utf8')).toContain('"outcome":"ok"');
     const data = join(
-      folder,
+      directory,
       'backups/main',
-      readdirSync(join(folder, 'backups/main')).find((name) => name.endsWith('.db.zst'))!,
+      readdirSync(join(directory, 'backups/main')).find((name) => name.endsWith('.db.zst'))!,
     );
     const bytes = readFileSync(data);
     bytes[bytes.length - 100]! ^= 1;
@@ -70,17 +70,17 @@ test('the daemon runs drills on schedule and is not ready after a failed drill, 
     expect(ready.status).toBe(503);
     expect(ready.body).toContain('drill-failed');
   }
-  await using again = await startDaemon(config({ schedule: '0 0 1 1 *' }));
+  await using restarted = await startDaemon(config({ schedule: '0 0 1 1 *' }));
   await until(
-    async () => (await again.get('/readyz')).body.includes('drill-failed'),
-    () => `the failed drill was lost in the restart:\n${again.output()}`,
+    async () => (await restarted.get('/readyz')).body.includes('drill-failed'),
+    () => `the failed drill was lost in the restart:\n${restarted.output()}`,
   );
 });
 
 test('a daemon killed with SIGKILL during a drill leaves no etcd process or directory behind', async () => {
-  const slow = join(folder, 'slow');
+  const slow = join(directory, 'slow');
   writeFileSync(slow, `#!/bin/sh\n[ "$1" = --version ] || sleep 5\nexec ${etcd} "$@"\n`, { mode: 0o755 });
-  const parent = join(folder, 'state/drill');
+  const parent = join(directory, 'state/drill');
   await using daemon = await startDaemon(config({ etcd: slow }));
   await until(
     () => existsSync(parent) && readdirSync(parent).some((name) => existsSync(join(parent, name, 'etcd.pid'))),

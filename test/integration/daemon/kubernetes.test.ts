@@ -58,16 +58,16 @@ function configOf(file: string): ReturnType<typeof loadConfig>['config'] {
     env: {},
     uid: 65532,
     files: {
-      read: (asked) => {
-        if (asked === path) return text;
+      read: (requested) => {
+        if (requested === path) return text;
         expect(
-          mounts.some((mount) => asked.startsWith(`${mount}/`)),
-          `${asked} is mounted`,
+          mounts.some((mount) => requested.startsWith(`${mount}/`)),
+          `${requested} is mounted`,
         ).toBe(true);
         return 'content';
       },
-      stat: (asked) =>
-        asked === path || mounts.some((mount) => asked.startsWith(`${mount}/`)) ? { kind: 'file', mode: 0o440 } : undefined,
+      stat: (requested) =>
+        requested === path || mounts.some((mount) => requested.startsWith(`${mount}/`)) ? { kind: 'file', mode: 0o440 } : undefined,
     },
   }).config;
 }
@@ -103,10 +103,10 @@ describe.each(FILES)('deploy/kubernetes/%s', (file) => {
   });
 
   test('every mounted volume exists, and the pod uses the ConfigMap from the same file', () => {
-    const claims = (resources(file).find(({ kind }) => kind === 'StatefulSet')?.spec['volumeClaimTemplates'] ?? []) as {
+    const pvcs = (resources(file).find(({ kind }) => kind === 'StatefulSet')?.spec['volumeClaimTemplates'] ?? []) as {
       metadata: { name: string };
     }[];
-    const names = [...pod.volumes.map(({ name }) => name), ...claims.map(({ metadata }) => metadata.name)];
+    const names = [...pod.volumes.map(({ name }) => name), ...pvcs.map(({ metadata }) => metadata.name)];
     for (const container of pod.containers) for (const { name } of container.volumeMounts) expect(names).toContain(name);
     const map = resources(file).find(({ kind }) => kind === 'ConfigMap')!;
     expect(pod.volumes.flatMap(({ configMap }) => configMap?.name ?? [])).toEqual([map.metadata.name]);

@@ -2,27 +2,34 @@
 /** The daemon automatically keeps a real cluster within its quota. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { LASTING_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
-import { exhaustByHistory, expectCareful, expectHealthy, makeGarbage, watchDefrags, type DefragWatch } from '../../support/maintained.ts';
-import { endLease, LEADER } from '../../support/leases.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
+import {
+  exhaustByHistory,
+  expectSafeDefrags,
+  expectHealthy,
+  makeGarbage,
+  watchDefrags,
+  type DefragWatch,
+} from '../../support/maintained.ts';
+import { expireLease, LEADER } from '../../support/leases.ts';
 import { until } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { temporaryFolder, removeFolder } from '../../support/watchdog.ts';
+import { temporaryDirectory, removeDirectory } from '../../support/watchdog.ts';
 
 const MIB = 1 << 20;
 const QUOTA = 48 * MIB;
 
 let cluster: Cluster;
-let watching: DefragWatch;
-let folder: string;
+let defragWatch: DefragWatch;
+let directory: string;
 beforeAll(async () => {
-  folder = temporaryFolder('daemon-maintenance');
-  cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true, flags: LASTING_LEADER });
-  watching = watchDefrags(cluster);
+  directory = temporaryDirectory('daemon-maintenance');
+  cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true, flags: STABLE_LEADER });
+  defragWatch = watchDefrags(cluster);
 });
 afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Sets low thresholds and no waits. Nothing is scheduled unless `part` schedules it. */
@@ -45,14 +52,14 @@ function config(part: Record<string, unknown> = {}, name = 'store'): Record<stri
         },
       },
     },
-    stores: { local: { type: 'local', path: join(folder, name) } },
+    stores: { local: { type: 'local', path: join(directory, name) } },
   };
 }
 
 const actions = async (daemon: Daemon, action: string): Promise<number> =>
   (await daemon.metric('etcd_warden_maintenance_actions_total', { action })) ?? 0;
 
-async function frozen(count: number, ...daemons: Daemon[]): Promise<void> {
+async function waitForDefrags(count: number, ...daemons: Daemon[]): Promise<void> {
   await until(
     async () => {
       const done = await Promise.all(daemons.map((daemon) => actions(daemon, 'defrag')));
@@ -63,7 +70,7 @@ async function frozen(count: number, ...daemons: Daemon[]): Promise<void> {
 }
 
 /** Deletes the maintenance record. Only one disarm per hour is allowed, and all daemons share that record in etcd. */
-async function forget(): Promise<void> {
+async function deleteMaintenanceRecord(): Promise<void> {
   await cluster.etcdctl(['del', '/etcd-warden/maintenance/main']);
 }
 
@@ -73,10 +80,10 @@ describe('the daemon and maintenance, with a real etcd', () => {
     const before = await Promise.all(cluster.members.map(async (member) => (await member.status()).dbSize));
     await using first = await startDaemon(config());
     await using second = await startDaemon(config());
-    await frozen(3, first, second);
+    await waitForDefrags(3, first, second);
     const done = [await actions(first, 'defrag'), await actions(second, 'defrag')];
     expect(done.toSorted((a, b) => a - b)).toEqual([0, 3]);
-    const [acted, idle] = done[0] === 3 ? [first, second] : [second, first];
+    const [active, idle] = done[0] === 3 ? [first, second] : [second, first];
     // The standby may only now be joining the election.
     await until(
       async () => (await idle.metric('etcd_warden_leader', { cluster: 'main' })) === 0,
@@ -84,25 +91,25 @@ describe('the daemon and maintenance, with a real etcd', () => {
     );
     expect((await idle.metric('etcd_warden_maintenance_rounds_total')) ?? 0).toBe(0);
 
-    expectCareful(watching);
-    expect(watching.frozen.map(({ member }) => member).toSorted()).toEqual(['m1', 'm2', 'm3']);
+    expectSafeDefrags(defragWatch);
+    expect(defragWatch.calls.map(({ member }) => member).toSorted()).toEqual(['m1', 'm2', 'm3']);
     const after = await Promise.all(cluster.members.map(async (member) => (await member.status()).dbSize));
     for (const [at, bytes] of after.entries()) expect(bytes).toBeLessThan(before[at]! * 0.7);
-    expect(await acted.metric('etcd_warden_defrag_reclaimed_bytes_total')).toBeGreaterThan(12 * MIB);
-    expect(await acted.metric('etcd_warden_defrag_seconds_count')).toBe(3);
+    expect(await active.metric('etcd_warden_defrag_reclaimed_bytes_total')).toBeGreaterThan(12 * MIB);
+    expect(await active.metric('etcd_warden_defrag_seconds_count')).toBe(3);
     await until(
-      async () => (await acted.metric('etcd_warden_maintenance_rounds_total', { outcome: 'done' })) === 1,
-      () => acted.output(),
+      async () => (await active.metric('etcd_warden_maintenance_rounds_total', { outcome: 'done' })) === 1,
+      () => active.output(),
     );
-    expect(await acted.metric('etcd_warden_etcd_quota_bytes', { source: 'status' })).toBe(QUOTA);
-    await acted.stop();
+    expect(await active.metric('etcd_warden_etcd_quota_bytes', { source: 'status' })).toBe(QUOTA);
+    await active.stop();
     await idle.stop();
     await expectHealthy(cluster);
   });
 
   test('disabled maintenance only observes, and a reload that enables it acts on those observations', async () => {
     await makeGarbage(cluster, { seed: 2 });
-    const before = watching.frozen.length;
+    const before = defragWatch.calls.length;
     await using daemon = await startDaemon(config({ enabled: false, schedule: '* * * * * *' }));
     await until(
       async () => (await daemon.metric('etcd_warden_etcd_quota_share')) !== undefined,
@@ -110,14 +117,14 @@ describe('the daemon and maintenance, with a real etcd', () => {
     );
     expect((await daemon.metric('etcd_warden_jobs_total', { verb: 'maintain' })) ?? 0).toBe(0);
     daemon.reload(config());
-    await frozen(3, daemon);
+    await waitForDefrags(3, daemon);
     await daemon.stop();
-    expect(watching.frozen).toHaveLength(before + 3);
-    expectCareful(watching);
+    expect(defragWatch.calls).toHaveLength(before + 3);
+    expectSafeDefrags(defragWatch);
   });
 
   test('the active daemon keeps its role under NOSPACE and recovers the cluster while writes continue', async () => {
-    await forget();
+    await deleteMaintenanceRecord();
     await using daemon = await startDaemon(config({ schedule: '* * * * * *' }));
     await until(
       async () => (await daemon.metric('etcd_warden_leader')) === 1 && (await daemon.metric('etcd_warden_coordinated')) === 1,
@@ -146,12 +153,12 @@ describe('the daemon and maintenance, with a real etcd', () => {
       () => daemon.output(),
     );
     await daemon.stop();
-    expectCareful(watching);
+    expectSafeDefrags(defragWatch);
     await expectHealthy(cluster);
   });
 
   test('a standby leaves NOSPACE to the active daemon, and recovers without an election when that daemon dies', async () => {
-    await forget();
+    await deleteMaintenanceRecord();
     await using elected = await startDaemon(config({ enabled: false }));
     await until(
       async () => (await elected.metric('etcd_warden_leader')) === 1,
@@ -176,7 +183,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     expect(await cluster.alarms()).not.toEqual([]);
     elected.kill('SIGKILL');
     await elected.done;
-    await endLease(cluster, LEADER);
+    await expireLease(cluster, LEADER);
     await until(
       async () => (await cluster.alarms()).length === 0,
       () => `NOSPACE is still active:\n${standby.output().slice(-6000)}`,
@@ -188,7 +195,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
       () => standby.output(),
     );
     await standby.stop();
-    expectCareful(watching);
+    expectSafeDefrags(defragWatch);
     await expectHealthy(cluster);
   });
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { coverage, listSegments, type RevisionRange, type Segment } from '../../../src/changes/segments.ts';
-import { Users } from '../../../src/changes/users.ts';
+import { AuthMonitor } from '../../../src/changes/users.ts';
 import { withMember } from '../../../src/etcd/member.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
@@ -12,41 +12,41 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { recordsOnly } from '../../support/recorded-changes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('daemon-recording');
-mkdirSync(join(folder, 'store'));
-const store = openLocalStore({ type: 'local', name: 'local', path: join(folder, 'store') }, { stateDir: folder });
+const directory = temporaryDirectory('daemon-recording');
+mkdirSync(join(directory, 'store'));
+const store = openLocalStore({ type: 'local', name: 'local', path: join(directory, 'store') }, { stateDir: directory });
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
 });
 afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** The etcd of the cluster named `second`. All other configured clusters share one etcd. */
 let other: Cluster | undefined;
 
 const configOf = (...names: string[]) => {
-  const recorded = recordsOnly(join(folder, 'changes'));
+  const recorded = recordsOnly(join(directory, 'changes'));
   return {
     clusters: Object.fromEntries(names.map((name) => [name, { ...recorded, endpoints: (name === 'second' ? other! : cluster).endpoints }])),
-    stores: { local: { type: 'local', path: join(folder, 'store') } },
+    stores: { local: { type: 'local', path: join(directory, 'store') } },
     log: { format: 'json' },
-    stateDir: join(folder, 'state'),
+    stateDir: join(directory, 'state'),
   };
 };
 const start = (...names: string[]): Promise<Daemon> => startDaemon(configOf('main', ...names));
 const segments = (name: string): Promise<Segment[]> => listSegments(store, name, { signal: AbortSignal.timeout(5000) });
-const rows = async (name = 'main'): Promise<RevisionRange[]> => coverage(await segments(name));
+const storedRanges = async (name = 'main'): Promise<RevisionRange[]> => coverage(await segments(name));
 const revision = async (of = cluster): Promise<bigint> =>
   (await withMember(of.access(), of.endpoints[0]!, (client) => client.status())).revision;
 
-async function stored(atLeast: bigint, daemon: Daemon, name = 'main'): Promise<void> {
+async function waitUntilStored(atLeast: bigint, daemon: Daemon, name = 'main'): Promise<void> {
   await until(
-    async () => ((await rows(name)).at(-1)?.last ?? 0n) >= atLeast,
+    async () => ((await storedRanges(name)).at(-1)?.last ?? 0n) >= atLeast,
     () => `revision ${atLeast} is not stored:\n${daemon.output()}`,
   );
 }
@@ -62,18 +62,18 @@ describe('a daemon that records a change log', () => {
     const writer = cluster.writer({ perSecond: 100 });
     for (let round = 0; round < 2; round += 1) {
       await using daemon = await start();
-      await stored((await revision()) + 1n, daemon);
+      await waitUntilStored((await revision()) + 1n, daemon);
       daemon.kill('SIGKILL');
       await daemon.done;
       await sleep(500);
     }
     await using daemon = await start();
-    await stored((await revision()) + 1n, daemon);
+    await waitUntilStored((await revision()) + 1n, daemon);
     await writer.stop();
     expect((await daemon.stop()).code).toBe(0);
     // The daemon uploaded the last changes when it stopped.
-    await stored(await revision(), daemon);
-    expect(await rows()).toHaveLength(1);
+    await waitUntilStored(await revision(), daemon);
+    expect(await storedRanges()).toHaveLength(1);
   });
 
   test('reports a gap if etcd compacted unrecorded changes, and starts over with a backup', async () => {
@@ -82,8 +82,8 @@ describe('a daemon that records a change log', () => {
     await cluster.etcdctl(['compact', String(compacted)]);
     await cluster.etcdctl(['put', 'a', '4']);
     await using daemon = await start();
-    await stored(compacted + 1n, daemon);
-    const [before, after] = await rows();
+    await waitUntilStored(compacted + 1n, daemon);
+    const [before, after] = await storedRanges();
     expect(after!.first).toBe(compacted);
     await until(
       async () => (await daemon.metric('etcd_warden_finding', { code: 'changes-gap' })) === 1,
@@ -101,10 +101,10 @@ describe('a daemon that records a change log', () => {
     const lag = async (daemon: Daemon): Promise<number> => {
       const startMs = performance.now();
       const next = (await revision(second)) + 1n;
-      await Promise.all([stored((await revision()) + 1n, daemon), stored(next, daemon, 'second')]);
+      await Promise.all([waitUntilStored((await revision()) + 1n, daemon), waitUntilStored(next, daemon, 'second')]);
       return performance.now() - startMs;
     };
-    const beginnings = (name: string, daemon: Daemon): number =>
+    const countStarts = (name: string, daemon: Daemon): number =>
       daemon.log().filter(({ message, cluster: of }) => message === 'recording the change log' && of === name).length;
     await using daemon = await start('second');
     await lag(daemon);
@@ -114,26 +114,26 @@ describe('a daemon that records a change log', () => {
     const flood = cluster.fill({ keys: 50_000, valueBytes: 200 });
     const next = (await revision(second)) + 1n;
     const startMs = performance.now();
-    await stored(next, daemon, 'second');
+    await waitUntilStored(next, daemon, 'second');
     expect(performance.now() - startMs).toBeLessThan(10_000);
     await flood;
 
     process.kill(recorder!, 'SIGKILL');
     expect(await lag(daemon)).toBeLessThan(30_000);
-    expect(await rows('second')).toHaveLength(1);
+    expect(await storedRanges('second')).toHaveLength(1);
 
     // The killed recorder and its successor each log one start. The log line can arrive after the stored changes.
     await until(
-      () => beginnings('main', daemon) === 2,
+      () => countStarts('main', daemon) === 2,
       () => daemon.output(),
     );
     daemon.reload(configOf('main', 'third'));
     await until(
-      () => beginnings('third', daemon) > 0,
+      () => countStarts('third', daemon) > 0,
       () => daemon.output(),
     );
-    await stored((await revision()) + 1n, daemon);
-    expect(beginnings('main', daemon)).toBe(2);
+    await waitUntilStored((await revision()) + 1n, daemon);
+    expect(countStarts('main', daemon)).toBe(2);
     expect(recorders(daemon)).toHaveLength(1);
     for (const writer of writers) await writer.stop();
     await daemon.stop();
@@ -141,10 +141,10 @@ describe('a daemon that records a change log', () => {
 
   test('detects a new etcd user', async () => {
     const signal = AbortSignal.timeout(10_000);
-    const look = (saved?: bigint) =>
-      new Users(cluster.access(), { logger: silentLogger, now: () => new Date() }).look(saved, undefined, signal);
-    expect(await look()).toBe(1n);
+    const check = (saved?: bigint) =>
+      new AuthMonitor(cluster.access(), { logger: silentLogger, now: () => new Date() }).poll(saved, undefined, signal);
+    expect(await check()).toBe(1n);
     await cluster.etcdctl(['user', 'add', 'someone', '--no-password']);
-    expect(await look(1n)).toMatchObject({ reason: 'users-changed' });
+    expect(await check(1n)).toMatchObject({ reason: 'users-changed' });
   });
 });

@@ -10,14 +10,15 @@ import { startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { recordsOnly } from '../../support/recorded-changes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('replaced-recorder');
-const path = join(folder, 'store');
-const store = openLocalStore({ type: 'local', name: 'local', path }, { stateDir: folder });
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('replaced-recorder');
+const path = join(directory, 'store');
+const store = openLocalStore({ type: 'local', name: 'local', path }, { stateDir: directory });
+afterAll(() => removeDirectory(directory));
 
-const rows = async (): Promise<RevisionRange[]> => coverage(await listSegments(store, 'main', { signal: AbortSignal.timeout(5000) }));
+const storedRanges = async (): Promise<RevisionRange[]> =>
+  coverage(await listSegments(store, 'main', { signal: AbortSignal.timeout(5000) }));
 
 /** This test takes half a minute, mostly for elections. */
 test.runIf(isEveryVariantTested())(
@@ -25,10 +26,10 @@ test.runIf(isEveryVariantTested())(
   async () => {
     mkdirSync(path);
     await using cluster = await startCluster({ minor: '3.6' });
-    const start = (machine: string): Promise<Daemon> =>
+    const start = (host: string): Promise<Daemon> =>
       startDaemon({
         clusters: {
-          main: { endpoints: cluster.endpoints, ...recordsOnly(join(folder, machine)), coordinate: true },
+          main: { endpoints: cluster.endpoints, ...recordsOnly(join(directory, host)), coordinate: true },
         },
         stores: { local: { type: 'local', path } },
       });
@@ -37,24 +38,26 @@ test.runIf(isEveryVariantTested())(
       return (await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status())).revision;
     };
     const recordedBy = (daemon: Daemon, revision: bigint): Promise<void> =>
-      until(async () => (await write()) > 0n && (await rows()).some(({ last }) => last > revision), daemon.output, { everyMs: 500 });
-    const waiting = (): string[] => readdirSync(join(folder, 'first/main')).filter((name) => name.endsWith('.zst'));
+      until(async () => (await write()) > 0n && (await storedRanges()).some(({ last }) => last > revision), daemon.output, {
+        everyMs: 500,
+      });
+    const localSegments = (): string[] => readdirSync(join(directory, 'first/main')).filter((name) => name.endsWith('.zst'));
 
     const first = await start('first');
     await recordedBy(first, 0n);
     renameSync(path, `${path}-away`);
     const during = await write();
-    await until(async () => (await write()) > 0n && waiting().length > 0, first.output, { everyMs: 500 });
+    await until(async () => (await write()) > 0n && localSegments().length > 0, first.output, { everyMs: 500 });
     await first.stop();
     await cluster.etcdctl(['compact', String(await write())]);
     renameSync(`${path}-away`, path);
     const second = await start('second');
     await recordedBy(second, during);
-    const holds = async (): Promise<boolean> => (await rows()).some((row) => row.first <= during && during <= row.last);
-    expect(await holds()).toBe(false);
-    const again = await start('first');
-    await until(() => waiting().length === 0, again.output, { everyMs: 200 });
-    expect(await holds()).toBe(true);
-    await Promise.all([again.stop(), second.stop()]);
+    const isCovered = async (): Promise<boolean> => (await storedRanges()).some((row) => row.first <= during && during <= row.last);
+    expect(await isCovered()).toBe(false);
+    const restarted = await start('first');
+    await until(() => localSegments().length === 0, restarted.output, { everyMs: 200 });
+    expect(await isCovered()).toBe(true);
+    await Promise.all([restarted.stop(), second.stop()]);
   },
 );

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freePorts } from '../../support/ports.ts';
 import { startDaemon } from '../../support/run-warden.ts';
-import { temporaryFolder } from '../../support/watchdog.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
 
 test('a daemon that has not read its state yet is not ready, according to its probe, metrics and status page', async () => {
-  const folder = temporaryFolder('start');
-  const stateDir = join(folder, 'state');
+  const directory = temporaryDirectory('start');
+  const stateDir = join(directory, 'state');
   mkdirSync(join(stateDir, 'schedule'), { recursive: true });
   execFileSync('mkfifo', [join(stateDir, 'schedule/main.json')]);
   const [port] = await freePorts(1);
   await using daemon = await startDaemon({
     clusters: { main: { endpoints: [`http://127.0.0.1:${port}`] } },
-    stores: { disk: { type: 'local', path: join(folder, 'store') } },
+    stores: { disk: { type: 'local', path: join(directory, 'store') } },
     stateDir,
   });
   const { status, body } = await daemon.get('/readyz');

@@ -9,11 +9,11 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden, startDaemon, WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 
 let cluster: Cluster;
-let folder: string;
+let directory: string;
 let of: Product;
 
 beforeAll(async () => {
@@ -22,13 +22,13 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 beforeEach(() => {
-  folder = temporaryFolder('missing');
+  directory = temporaryDirectory('missing');
   of = product({
-    folder,
+    directory,
     cluster,
     clusterOptions: { backup: { schedule: '*/2 * * * * *', retryDelay: '100ms' }, retention: { keepLast: 100 } },
   });
-  return () => removeFolder(folder);
+  return () => removeDirectory(directory);
 });
 
 const manifests = (at = of.disk): string[] => {
@@ -57,11 +57,13 @@ describe('the directory of a local store is missing', () => {
       expect(manifests()).toEqual([]);
       // Every other process with the same state directory also detects the missing store.
       const backup = (): ReturnType<typeof runWarden> => runWarden(['backup', '--config', of.configPath, '--json']);
-      let beside = await backup();
+      let concurrent = await backup();
       // Exit code 11 means that the daemon is currently attempting a backup itself.
-      await until(async () => beside.code !== 11 || ((beside = await backup()), false), daemon.output);
-      expect(beside.code).toBe(1);
-      expect(beside.stderr + beside.stdout).toContain(`etcd-warden accept-store ${of.disk} --state-dir ${join(folder, 'state')}`);
+      await until(async () => concurrent.code !== 11 || ((concurrent = await backup()), false), daemon.output);
+      expect(concurrent.code).toBe(1);
+      expect(concurrent.stderr + concurrent.stdout).toContain(
+        `etcd-warden accept-store ${of.disk} --state-dir ${join(directory, 'state')}`,
+      );
 
       if (how === 'empty') rmSync(of.disk, { recursive: true });
       const before = manifests(`${of.disk}-away`);
@@ -74,7 +76,7 @@ describe('the directory of a local store is missing', () => {
   );
 
   test('the command suggested by the error starts an empty store, even without a configuration', async () => {
-    const fresh = ['--cluster', 'main', '--endpoints', cluster.endpoints.join(','), '--state-dir', join(folder, 'state')];
+    const fresh = ['--cluster', 'main', '--endpoints', cluster.endpoints.join(','), '--state-dir', join(directory, 'state')];
     const backup = (): ReturnType<typeof runWarden> => runWarden(['backup', '--to', of.disk, ...fresh]);
     expect((await backup()).code).toBe(0);
     rmSync(of.disk, { recursive: true });
@@ -85,24 +87,24 @@ describe('the directory of a local store is missing', () => {
     expect(accepted.code, accepted.stderr).toBe(0);
     expect((await backup()).code).toBe(0);
     expect(manifests()).toHaveLength(1);
-    expect((await runWarden(['accept-store', '/nowhere', '--state-dir', join(folder, 'state')])).code).toBe(10);
+    expect((await runWarden(['accept-store', '/nowhere', '--state-dir', join(directory, 'state')])).code).toBe(10);
   });
 
   test.runIf(canMount)('backups that a mount point hides are listed, and the suggested way to reach them works', () => {
-    const warden = (...args: string[]): string => [process.execPath, WARDEN, ...args].map((word) => `'${word}'`).join(' ');
+    const warden = (...args: string[]): string => [process.execPath, WARDEN, ...args].map((arg) => `'${arg}'`).join(' ');
     const backup = `${warden('backup', '--config', of.configPath)} 2>&1`;
     mkdirSync(of.disk);
-    mkdirSync(join(folder, 'mnt'));
+    mkdirSync(join(directory, 'mnt'));
     // The script runs in its own namespace, where this user may mount. The state directory starts empty, and the disk starts unmounted.
     const script = [
       `set -e; ${backup}; echo; echo MOUNTED`,
       `mount -t tmpfs tmpfs '${of.disk}'`,
       // The disk has its own backups.
-      `mkdir -p '${of.disk}/main'; for each in '${join(folder, 'other')}'/main/*; do cp "$each" '${of.disk}/main'; done`,
+      `mkdir -p '${of.disk}/main'; for each in '${join(directory, 'other')}'/main/*; do cp "$each" '${of.disk}/main'; done`,
       backup,
-      `echo REACHED; mount --bind '${folder}' '${join(folder, 'mnt')}'; ls '${join(folder, 'mnt/backups/main')}'`,
+      `echo REACHED; mount --bind '${directory}' '${join(directory, 'mnt')}'; ls '${join(directory, 'mnt/backups/main')}'`,
     ].join('\n');
-    const made = spawnSync(
+    const otherBackup = spawnSync(
       process.execPath,
       [
         WARDEN,
@@ -112,21 +114,21 @@ describe('the directory of a local store is missing', () => {
         '--cluster',
         'main',
         '--to',
-        join(folder, 'other'),
+        join(directory, 'other'),
         '--state-dir',
-        join(folder, 'state-2'),
+        join(directory, 'state-2'),
       ],
       { encoding: 'utf8' },
     );
-    expect(made.status, made.stderr).toBe(0);
+    expect(otherBackup.status, otherBackup.stderr).toBe(0);
     const { stdout, stderr, status } = spawnSync('unshare', ['-rm', 'sh', '-c', script], { encoding: 'utf8', timeout: 120_000 });
     expect(status, stdout + stderr).toBe(0);
     const [, after = ''] = stdout.split('MOUNTED');
-    const [said = '', reached = ''] = after.split('REACHED');
+    const [output = '', reached = ''] = after.split('REACHED');
     const lost = /^(\S+)\.r\d+\.json$/m.exec(reached)?.[1];
     expect(lost).toBeDefined();
-    expect(said).toContain('a mount point hides these backups');
-    expect(said).toContain(lost);
-    expect(said).toContain(`mount --bind ${folder} /mnt`);
+    expect(output).toContain('a mount point hides these backups');
+    expect(output).toContain(lost);
+    expect(output).toContain(`mount --bind ${directory} /mnt`);
   });
 });

@@ -11,7 +11,7 @@ import { startProcess } from '../../support/processes.ts';
 const run = promisify(execFile);
 const UNITS = ['etcd-warden.service', 'etcd-warden-backup.service', 'etcd-warden-backup.timer'] as const;
 const SERVICES = UNITS.filter((unit) => unit.endsWith('.service'));
-const MOST_EXPOSED = 1.5;
+const MAX_EXPOSURE = 1.5;
 
 /** Maps each exposure that systemd-analyze reports to the comment in the unit that explains it. */
 const EXPLAINED: Readonly<Record<string, RegExp>> = {
@@ -28,36 +28,36 @@ const EXPLAINED: Readonly<Record<string, RegExp>> = {
 };
 
 describe('the systemd units', () => {
-  let folder = '';
+  let directory = '';
   let analyze = '';
   let env: NodeJS.ProcessEnv;
 
   // verify requires the ExecStart= binary to exist, but the package may not be installed, so the copies name an existing binary.
   beforeAll(() => {
     analyze = program('systemd-analyze');
-    folder = mkdtempSync(join(tmpdir(), 'units-'));
+    directory = mkdtempSync(join(tmpdir(), 'units-'));
     // Our units need sysinit.target. On a host without systemd, it is in the package that setup unpacked. A final `:`
     // adds the default directories.
     const root = dirname(analyze).replace(/(?:\/usr)?\/bin$/, '');
-    env = { ...process.env, SYSTEMD_UNIT_PATH: `${folder}:${root}/lib/systemd/system:${root}/usr/lib/systemd/system:` };
+    env = { ...process.env, SYSTEMD_UNIT_PATH: `${directory}:${root}/lib/systemd/system:${root}/usr/lib/systemd/system:` };
     for (const unit of UNITS)
-      writeFileSync(join(folder, unit), text(unit).replaceAll('ExecStart=etcd-warden', `ExecStart=${process.execPath}`));
+      writeFileSync(join(directory, unit), text(unit).replaceAll('ExecStart=etcd-warden', `ExecStart=${process.execPath}`));
   });
-  afterAll(() => rmSync(folder, { recursive: true }));
+  afterAll(() => rmSync(directory, { recursive: true }));
 
   test.each(UNITS)('systemd-analyze verify reports nothing for %s', async (unit) => {
-    const { stdout, stderr } = await run(analyze, ['verify', '--man=no', join(folder, unit)], { env });
+    const { stdout, stderr } = await run(analyze, ['verify', '--man=no', join(directory, unit)], { env });
     expect(stdout + stderr).toBe('');
   });
 
   test.each(SERVICES)(
-    `systemd-analyze security rates %s at ${MOST_EXPOSED} or better, and each relaxation is explained by a comment`,
+    `systemd-analyze security rates %s at ${MAX_EXPOSURE} or better, and each relaxation is explained by a comment`,
     async (unit) => {
-      const { stdout } = await run(analyze, ['security', '--offline=true', '--no-pager', join(folder, unit)], {
+      const { stdout } = await run(analyze, ['security', '--offline=true', '--no-pager', join(directory, unit)], {
         env: { ...process.env, LC_ALL: 'C.UTF-8' },
       });
       const exposure = Number(/Overall exposure level for \S+: ([\d.]+)/.exec(stdout)?.[1]);
-      expect(exposure).toBeLessThanOrEqual(MOST_EXPOSED);
+      expect(exposure).toBeLessThanOrEqual(MAX_EXPOSURE);
       const relaxed = stdout.split('\n').flatMap((line) => /^\S*✗\S*\s+(\S+)/.exec(line)?.[1] ?? []);
       expect(relaxed.length).toBeGreaterThan(0);
       for (const name of relaxed) {
@@ -70,11 +70,11 @@ describe('the systemd units', () => {
   test.each(['kubeadm', 'RKE2', 'k3s'])('systemd-analyze accepts the drop-in of docs/install.md for %s', async (platform) => {
     const manual = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
     const [, dropIn = ''] = new RegExp(`^# ${platform}\\n(\\[Service\\]\\n(?:LoadCredential=.*\\n)+)`, 'm').exec(manual) ?? [];
-    const folders = join(folder, 'etcd-warden.service.d');
-    mkdirSync(folders, { recursive: true });
-    writeFileSync(join(folders, 'etcd.conf'), dropIn);
-    const { stdout, stderr } = await run(analyze, ['verify', '--man=no', join(folder, 'etcd-warden.service')], { env });
-    rmSync(folders, { recursive: true });
+    const directories = join(directory, 'etcd-warden.service.d');
+    mkdirSync(directories, { recursive: true });
+    writeFileSync(join(directories, 'etcd.conf'), dropIn);
+    const { stdout, stderr } = await run(analyze, ['verify', '--man=no', join(directory, 'etcd-warden.service')], { env });
+    rmSync(directories, { recursive: true });
     expect(stdout + stderr).toBe('');
     const named = [...dropIn.matchAll(/^LoadCredential=([^:]+):\/(.*)$/gm)].map(([, name]) => `credential:${name}`);
     expect(named).toHaveLength(3);
@@ -104,10 +104,10 @@ describe('the systemd units', () => {
   test('the services load every secret that the manual lists for /etc/credstore', () => {
     const manual = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
     const [, names = ''] = /^\| secrets \(systemd 252\) \|.* NAME is (.*) \|$/m.exec(manual) ?? [];
-    const promised = [...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);
-    expect(promised).toContain('azure-account-key');
+    const documented = [...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);
+    expect(documented).toContain('azure-account-key');
     for (const unit of SERVICES)
-      for (const name of promised.filter((each) => each !== 'api-token' || unit === 'etcd-warden.service'))
+      for (const name of documented.filter((each) => each !== 'api-token' || unit === 'etcd-warden.service'))
         expect(text(unit).split('\n')).toContain(`LoadCredential=${name}:etcd-warden.${name}`);
   });
 

@@ -6,24 +6,24 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { startPlainEtcd, type PlainEtcd } from '../../support/plain-etcd.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const FIXTURE = join(import.meta.dirname, '../../fixtures/release-0.1.0');
 /** The backups that the first release had taken when it was stopped. */
 const BEFORE = ['20261218T051746719Z-q5f540', '20261218T051752404Z-fmhghy'];
 
-let folder: string;
+let directory: string;
 let etcd: PlainEtcd;
 let config: string;
 beforeEach(async () => {
-  folder = temporaryFolder('upgrade');
-  cpSync(FIXTURE, folder, { recursive: true });
-  etcd = await startPlainEtcd('3.5', join(folder, 'etcd'));
-  config = join(folder, 'config.yaml');
+  directory = temporaryDirectory('upgrade');
+  cpSync(FIXTURE, directory, { recursive: true });
+  etcd = await startPlainEtcd('3.5', join(directory, 'etcd'));
+  config = join(directory, 'config.yaml');
   const [port] = await freePorts(1);
   writeFileSync(
     config,
-    `stateDir: ${folder}/state
+    `stateDir: ${directory}/state
 http:
   listen: 127.0.0.1:${port}
 clusters:
@@ -36,13 +36,13 @@ clusters:
 stores:
   disk:
     type: local
-    path: ${folder}/store
+    path: ${directory}/store
 `,
   );
 });
 afterEach(async () => {
   await etcd?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 interface Listed {
@@ -70,9 +70,9 @@ test('backups, retention and restore continue without a new generation or a prom
   expect(await list()).toMatchObject({ generations: [{ accepted: true }], seams: [] });
 
   await etcd.stop();
-  const restored = await runWarden(['restore', '--latest', '--config', config, '--data-dir', join(folder, 'restored'), '--yes']);
+  const restored = await runWarden(['restore', '--latest', '--config', config, '--data-dir', join(directory, 'restored'), '--yes']);
   expect(restored).toMatchObject({ code: 0 });
-  etcd = await startPlainEtcd('3.5', join(folder, 'restored'));
+  etcd = await startPlainEtcd('3.5', join(directory, 'restored'));
   expect(await etcd.etcdctl('get', '/shop/item7', '--print-value-only')).toBe('value7\n');
 });
 
@@ -82,6 +82,6 @@ test('backups of the first release are verified and restored without migration',
   const read = await runWarden(['get', first, '/shop/item12', '--raw', '--config', config]);
   expect(read).toMatchObject({ code: 0, stdout: 'value12' });
   await etcd.stop();
-  const target = join(folder, 'old');
+  const target = join(directory, 'old');
   expect(await runWarden(['restore', first, '--config', config, '--data-dir', target, '--yes'])).toMatchObject({ code: 0 });
 });

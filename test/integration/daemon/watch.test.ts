@@ -5,24 +5,24 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { program } from '../../../tools/programs.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { backupIn, copyAs, type FoundBackup } from '../../support/many-clusters.ts';
 import { run, until } from '../../support/processes.ts';
 import { startReceiver } from '../../support/receiver.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 const CLUSTERS = 300;
 /** The first inventory takes long on a busy host. */
-const PATIENT = { timeoutMs: 200_000, everyMs: 250 };
+const LONG_WAIT = { timeoutMs: 200_000, everyMs: 250 };
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 
-let folder: string;
+let directory: string;
 let gateway: Gateway;
 let receiver: Awaited<ReturnType<typeof startReceiver>>;
 let backup: FoundBackup;
@@ -32,23 +32,23 @@ let config: Record<string, unknown>;
 const hourly = (newestMs: number): number[] => [2, 1, 0].map((back) => newestMs - back * HOUR);
 
 beforeAll(async () => {
-  folder = temporaryFolder('watch');
+  directory = temporaryDirectory('watch');
   gateway = await startGateway();
   await gateway.createBucket('shared');
   receiver = await startReceiver();
   const { endpoint, accessKey, secretKey, region } = gateway;
   const secret = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text, { mode: 0o600 });
-    return join(folder, name);
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
   };
   const keys = { accessKeyIdFile: secret('id', accessKey), secretAccessKeyFile: secret('key', secretKey) };
   config = {
     watch: true,
     stores: { shared: { type: 's3', bucket: 'shared', endpoint, region, pathStyle: true, ...keys } },
-    stateDir: join(folder, 'state'),
+    stateDir: join(directory, 'state'),
     notify: { webhookUrlFile: secret('url', receiver.url), after: '0s' },
   };
-  writeFileSync(join(folder, 'config.yaml'), JSON.stringify(config));
+  writeFileSync(join(directory, 'config.yaml'), JSON.stringify(config));
   // Take one real backup as a CronJob would, without a configuration or a daemon.
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 20, valueBytes: 100, seed: 3 });
@@ -58,8 +58,10 @@ beforeAll(async () => {
     ETCD_WARDEN_S3_REGION: region,
     ETCD_WARDEN_S3_ENDPOINT: endpoint,
   };
-  const taken = await called(['backup', '--endpoints', cluster.endpoints.join(), '--to', 's3://shared', '--cluster', 'team-0'], { env });
-  if (taken.code !== 0) throw new Error(taken.stderr);
+  const result = await runInProcess(['backup', '--endpoints', cluster.endpoints.join(), '--to', 's3://shared', '--cluster', 'team-0'], {
+    env,
+  });
+  if (result.code !== 0) throw new Error(result.stderr);
   backup = backupIn(join(gateway.root, 'shared'), 'team-0');
   const nowMs = Date.now();
   for (let index = 1; index < CLUSTERS; index += 1)
@@ -70,7 +72,7 @@ afterAll(async () => {
   await daemon?.[Symbol.asyncDispose]();
   await receiver?.close();
   await gateway?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 interface Notice {
@@ -82,13 +84,13 @@ interface Notice {
 const notices = (): Notice[] => receiver.heard.flatMap(({ body }) => (JSON.parse(body) as { notices: Notice[] }).notices);
 const readyz = async () =>
   JSON.parse((await daemon.get('/readyz')).body) as { reasons: { cluster?: string; code: string }[]; clusters: object };
-const told = (): string => daemon.output().slice(-3000);
+const logTail = (): string => daemon.output().slice(-3000);
 
 describe('a daemon that only watches a bucket', () => {
   test('finds all clusters without any etcd, and sends one notification for the cluster without recent backups', async () => {
-    await until(async () => Object.keys((await readyz()).clusters).length === CLUSTERS, told, PATIENT);
+    await until(async () => Object.keys((await readyz()).clusters).length === CLUSTERS, logTail, LONG_WAIT);
     expect((await readyz()).reasons).toMatchObject([{ cluster: 'team-50', code: 'too-old' }]);
-    await until(() => notices().length > 0, told, PATIENT);
+    await until(() => notices().length > 0, logTail, LONG_WAIT);
     expect(notices()).toMatchObject([{ cluster: 'team-50', code: 'too-old', status: 'firing' }]);
     const { body } = await daemon.get('/');
     expect(body).toContain('team-50 is not protected');
@@ -99,9 +101,9 @@ describe('a daemon that only watches a bucket', () => {
 
   test('exports metrics on which exactly one alert fires', async () => {
     const { groups } = parse(readFileSync(RULES, 'utf8')) as { groups: { name: string; rules: object[] }[] };
-    const rules = join(folder, 'rules.yaml');
+    const rules = join(directory, 'rules.yaml');
     writeFileSync(rules, stringify({ groups: groups.filter(({ name }) => name.startsWith('etcd-warden')) }));
-    const file = join(folder, 'alerts.test.yaml');
+    const file = join(directory, 'alerts.test.yaml');
     const atMs = Date.now();
     // Time in promtool starts in 1970, and the evaluation time is later than most rules wait.
     const endS = 10_000;
@@ -124,19 +126,19 @@ describe('a daemon that only watches a bucket', () => {
   });
 
   test('stops watching a dismissed cluster, and resumes when that cluster writes again', async () => {
-    const configFile = join(folder, 'config.yaml');
-    const listed = await called(['status', '--config', configFile]);
+    const configFile = join(directory, 'config.yaml');
+    const listed = await runInProcess(['status', '--config', configFile]);
     expect(listed.code).toBe(1);
     expect(listed.stdout.split('\n')[1]).toMatch(/^team-50 +30d.* the newest backup is too old/);
-    const dismissed = await called(['dismiss', 'team-50', '--config', configFile, '--json']);
+    const dismissed = await runInProcess(['dismiss', 'team-50', '--config', configFile, '--json']);
     expect(dismissed.json()).toMatchObject({ cluster: 'team-50', dismissed: true, stores: [{ store: 'shared', error: null }] });
     daemon.reload(config);
-    await until(() => notices().length > 1, told, PATIENT);
+    await until(() => notices().length > 1, logTail, LONG_WAIT);
     expect(notices()[1]).toMatchObject({ cluster: 'team-50', status: 'resolved' });
     expect((await daemon.get('/')).body).toContain('All 299 clusters are protected');
     copyAs(backup, 'team-50', [Date.now()]);
     daemon.reload(config);
-    await until(async () => Object.keys((await readyz()).clusters).includes('team-50'), told, PATIENT);
+    await until(async () => Object.keys((await readyz()).clusters).includes('team-50'), logTail, LONG_WAIT);
     expect((await readyz()).reasons).toEqual([]);
   });
 
@@ -145,7 +147,7 @@ describe('a daemon that only watches a bucket', () => {
     await gateway.createBucket('read');
     copyAs(backup, 'payments', [nowMs - 2 * HOUR, nowMs - HOUR], join(gateway.root, 'read'));
     await using reader = await startGateway({ readOnly: gateway });
-    const stateDir = join(folder, 'reader');
+    const stateDir = join(directory, 'reader');
     const stores = { read: { ...(config['stores'] as { shared: object }).shared, bucket: 'read', endpoint: reader.endpoint } };
     await using watcher = await startDaemon({
       watch: true,
@@ -172,14 +174,14 @@ describe('a daemon that only watches a bucket', () => {
         return ((await succeeded('verifications')) ?? 0) > 0 && ((await succeeded('drills')) ?? 0) > 0;
       },
       () => watcher.output().slice(-3000),
-      PATIENT,
+      LONG_WAIT,
     );
     expect([resultsOf('verify').length > 0, resultsOf('drill').length > 0]).toEqual([true, true]);
     expect(readdirSync(join(gateway.root, 'read/payments'))).not.toContain('checks');
-    const file = join(folder, 'reader.yaml');
+    const file = join(directory, 'reader.yaml');
     writeFileSync(file, JSON.stringify({ watch: true, stores, stateDir }));
-    const dismissed = await called(['dismiss', 'payments', '--config', file]);
+    const dismissed = await runInProcess(['dismiss', 'payments', '--config', file]);
     expect(dismissed.stdout).toContain('the dismissal is recorded only on this host, because access to read is read-only');
-    expect((await called(['status', '--config', file])).stdout).toContain('dismissed until they write again: payments');
+    expect((await runInProcess(['status', '--config', file])).stdout).toContain('dismissed until they write again: payments');
   });
 });

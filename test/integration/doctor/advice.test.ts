@@ -6,13 +6,13 @@ import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts
 import { majorityGone } from '../../support/advice/disasters/majority-gone.ts';
 import { memberDown } from '../../support/advice/disasters/member-down.ts';
 import { foreignData } from '../../support/advice/disasters/foreign-data.ts';
-import { play } from '../../support/advice/play.ts';
+import { runScenario } from '../../support/advice/play.ts';
 import { seeded } from '../../support/random.ts';
 
 const SEED = 3;
 
 for (const disasters of variants([[fullOfHistory, memberDown], [majorityGone]], [[foreignData]]))
   test.concurrent(`the printed commands help if ${disasters.map(({ name }) => name).join(', and ')}`, async () => {
-    const { violations, told } = await play(disasters, seeded(SEED));
-    expect(violations, told.join('\n')).toEqual([]);
+    const { violations, entries } = await runScenario(disasters, seeded(SEED));
+    expect(violations, entries.join('\n')).toEqual([]);
   });

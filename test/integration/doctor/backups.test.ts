@@ -2,17 +2,17 @@
 import { PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { examine } from '../../../src/doctor/examine.ts';
-import type { Memory, Scene } from '../../../src/doctor/types.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
+import type { DoctorState, CheckContext } from '../../../src/doctor/types.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { product, type Product } from '../../support/product.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const BUCKETS = ['plain', 'versioned', 'locked'] as const;
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let gateway: Gateway;
 let proxy: S3FaultProxy;
@@ -20,7 +20,7 @@ let proxy: S3FaultProxy;
 let lifecycle: { status: number; code: string } | undefined;
 
 beforeAll(async () => {
-  folder = temporaryFolder('doctor-backups');
+  directory = temporaryDirectory('doctor-backups');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway({ versioning: true })]);
   proxy = await startS3FaultProxy(gateway.endpoint, ({ path }) => (/[?&]lifecycle/.test(path) ? lifecycle : undefined));
   await Promise.all(BUCKETS.map((bucket) => gateway.createBucket(bucket, { objectLock: bucket === 'locked' })));
@@ -37,12 +37,12 @@ beforeEach(() => {
 afterAll(async () => {
   await Promise.all([cluster?.stop(), proxy?.close()]);
   await gateway?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 function storedIn(bucket: (typeof BUCKETS)[number]): Product {
   return product({
-    folder: join(folder, bucket),
+    directory: join(directory, bucket),
     cluster,
     noDisk: true,
     s3: { gateway: { ...gateway, endpoint: proxy.url }, bucket },
@@ -51,12 +51,12 @@ function storedIn(bucket: (typeof BUCKETS)[number]): Product {
   });
 }
 
-async function examined(
+async function runCheck(
   { config, context }: Product,
-  { by = 'hand', newestBackup, learned = {} }: { by?: Scene['by']; newestBackup?: string; learned?: Memory['learned'] } = {},
+  { by = 'hand', newestBackup, learned = {} }: { by?: CheckContext['by']; newestBackup?: string; learned?: DoctorState['learned'] } = {},
 ) {
   const requests = proxy.requests.length;
-  const { checks, memory } = await examine(
+  const { checks, memory } = await runDoctor(
     config.clusters['main']!,
     { by, checks: ['backups'], memory: { figures: {}, learned }, newestBackup },
     context(),
@@ -66,7 +66,7 @@ async function examined(
 
 describe('the doctor and an S3 bucket', () => {
   test('a bucket that accepts writes and deletes has no findings', async () => {
-    const { report, verbs } = await examined(storedIn('plain'));
+    const { report, verbs } = await runCheck(storedIn('plain'));
     expect(report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
     expect(report.measured).toMatch(/^newest complete backup .+ ago \(limit .+\), proved .+ ago, no drill$/);
     expect(verbs).toContain('PutObject');
@@ -74,14 +74,14 @@ describe('the doctor and an S3 bucket', () => {
 
   test('a bucket that rejects new objects is a finding', async () => {
     proxy.fail({ verb: 'PutObject', times: Infinity, action: { status: 403, code: 'AccessDenied' } });
-    const { report } = await examined(storedIn('plain'));
+    const { report } = await runCheck(storedIn('plain'));
     expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'store-refuses', subject: 's3' }] });
     expect(report.findings[0]!.measured).toMatch(/^store s3: .*was denied: AccessDenied/);
   });
 
   test('a bucket that cannot be listed is a finding and a gap', async () => {
     proxy.fail({ verb: 'List', times: Infinity, action: { status: 403, code: 'AccessDenied' } });
-    const { report, verbs } = await examined(storedIn('plain'));
+    const { report, verbs } = await runCheck(storedIn('plain'));
     expect(report).toMatchObject({
       verdict: 'bad',
       findings: [{ code: 'store-refuses' }],
@@ -92,7 +92,7 @@ describe('the doctor and an S3 bucket', () => {
 
   test('a versioned bucket without a rule that removes old versions is a warning', async () => {
     lifecycle = { status: 404, code: 'NoSuchLifecycleConfiguration' };
-    const { report } = await examined(storedIn('versioned'));
+    const { report } = await runCheck(storedIn('versioned'));
     expect(report).toMatchObject({
       verdict: 'warn',
       findings: [
@@ -106,7 +106,7 @@ describe('the doctor and an S3 bucket', () => {
   });
 
   test('a versioned bucket whose server does not support lifecycle rules is a finding', async () => {
-    const { report } = await examined(storedIn('versioned'));
+    const { report } = await runCheck(storedIn('versioned'));
     expect(report.findings).toMatchObject([
       { code: 'old-versions-stay', measured: expect.stringContaining('its server does not support lifecycle rules') },
     ]);
@@ -114,7 +114,7 @@ describe('the doctor and an S3 bucket', () => {
 
   test('unreadable lifecycle rules are a gap, not a finding', async () => {
     lifecycle = { status: 403, code: 'AccessDenied' };
-    const { report } = await examined(storedIn('versioned'));
+    const { report } = await runCheck(storedIn('versioned'));
     expect(report).toMatchObject({
       verdict: 'unknown',
       findings: [],
@@ -124,7 +124,7 @@ describe('the doctor and an S3 bucket', () => {
 
   test('no test object is written to a bucket with Object Lock', async () => {
     lifecycle = { status: 404, code: 'NoSuchLifecycleConfiguration' };
-    const { report, verbs } = await examined(storedIn('locked'));
+    const { report, verbs } = await runCheck(storedIn('locked'));
     expect(report.findings.map(({ code }) => code)).toEqual(['no-backup', 'old-versions-stay']);
     expect(report.gaps).toEqual(['whether s3 accepts new backups: the bucket has Object Lock, which could keep a test object for years']);
     expect(verbs).not.toContain('PutObject');
@@ -132,32 +132,32 @@ describe('the doctor and an S3 bucket', () => {
 
   test('a scheduled run only reads the bucket settings, once per backup', async () => {
     const stored = storedIn('plain');
-    const first = await examined(stored, { by: 'schedule', newestBackup: 'a' });
+    const first = await runCheck(stored, { by: 'schedule', newestBackup: 'a' });
     expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
     expect(first.verbs).toEqual(['Other']);
-    expect((await examined(stored, { by: 'schedule', newestBackup: 'a', learned: first.learned })).verbs).toEqual([]);
-    expect((await examined(stored, { by: 'schedule', newestBackup: 'b', learned: first.learned })).verbs).toEqual(['Other']);
+    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'a', learned: first.learned })).verbs).toEqual([]);
+    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', learned: first.learned })).verbs).toEqual(['Other']);
   });
 });
 
 test("the doctor detects backups that are stored on etcd's disk", async () => {
   const { dataDir } = cluster.members[0]!;
-  const stored = product({ folder: join(folder, 'disk'), cluster, clusterOptions: { dataDir } });
+  const stored = product({ directory: join(directory, 'disk'), cluster, clusterOptions: { dataDir } });
   await stored.backup();
-  const { report } = await examined(stored);
+  const { report } = await runCheck(stored);
   expect(report.findings).toMatchObject([{ code: 'shared-device', subject: 'disk', measured: expect.stringContaining(dataDir) }]);
 });
 
 test('the doctor counts the backups in one store while the other store is unreadable', async () => {
-  const of = product({
-    folder: join(folder, 'two'),
+  const twoStores = product({
+    directory: join(directory, 'two'),
     cluster,
     s3: { gateway: { ...gateway, endpoint: proxy.url }, bucket: 'plain', prefix: 'two' },
     s3Options: { retries: 0 },
   });
-  await of.backup();
+  await twoStores.backup();
   proxy.fail({ verb: 'List', times: Infinity, action: { status: 503, code: 'ServiceUnavailable' } });
-  const { report } = await examined(of);
+  const { report } = await runCheck(twoStores);
   expect(report.findings.map(({ code }) => code)).toEqual(['store-unreachable', 'shared-device']);
   expect(report.measured).toMatch(/^newest verified backup .+ ago/);
 });

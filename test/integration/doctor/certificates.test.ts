@@ -1,37 +1,37 @@
 // @programs etcd-3.6
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { configuredCertificates } from '../../../src/doctor/checks/certificates.ts';
-import { examine } from '../../../src/doctor/examine.ts';
-import type { CheckReport, Memory } from '../../../src/doctor/types.ts';
+import { checkConfiguredCertificates } from '../../../src/doctor/checks/certificates.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
+import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { writeCertificates, type TestCertificates } from '../../support/certificates.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { freePorts, startProcess, until, type Running } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const HOUR_MS = 3_600_000;
 
-let folder: string;
+let directory: string;
 let certificates: TestCertificates;
 
 beforeAll(() => {
-  folder = temporaryFolder('doctor-certificates');
-  certificates = writeCertificates(folder, { clientCertRequired: true });
+  directory = temporaryDirectory('doctor-certificates');
+  certificates = writeCertificates(directory, { clientCertRequired: true });
 });
 
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
 function configured(endpoints: readonly string[], tls: Readonly<Record<string, unknown>> = {}): Product {
   const { caFile, certFile, keyFile } = certificates.tls;
-  return product({ folder, cluster: { endpoints }, clusterOptions: { tls: { caFile, certFile, keyFile, ...tls } } });
+  return product({ directory, cluster: { endpoints }, clusterOptions: { tls: { caFile, certFile, keyFile, ...tls } } });
 }
 
-async function examined({ config, context }: Product, by: 'hand' | 'schedule' = 'hand', learned: Memory['learned'] = {}) {
+async function runCheck({ config, context }: Product, by: 'hand' | 'schedule' = 'hand', learned: DoctorState['learned'] = {}) {
   // With a metrics sample in the state, the doctor does not wait for a second sample.
-  const { checks, memory } = await examine(
+  const { checks, memory } = await runDoctor(
     config.clusters['main']!,
     { by, checks: ['certificates'], memory: { figures: {}, learned } },
     context(),
@@ -61,12 +61,12 @@ describe('three members with TLS', () => {
   afterAll(() => cluster.stop());
 
   test('have no findings, and the daemon does not probe their ports again for some hours', async () => {
-    const { report, memory } = await examined(configured(cluster.endpoints), 'schedule');
+    const { report, memory } = await runCheck(configured(cluster.endpoints), 'schedule');
     expect(report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
     expect(report.measured).toMatch(/^3 certificates, the first expires on \d{4}-\d\d-\d\d \d\d:\d\d UTC, in 36[45]d/);
     expect(Object.keys(report.expiries ?? {}).toSorted()).toEqual(['ca', 'client', 'server']);
 
-    const again = await examined(configured(cluster.endpoints), 'schedule', memory.learned);
+    const again = await runCheck(configured(cluster.endpoints), 'schedule', memory.learned);
     expect(again.report).toEqual(report);
     // A second probe of the ports would have changed the timestamp.
     expect(again.memory.learned).toEqual(memory.learned);
@@ -85,7 +85,7 @@ describe('three members with TLS', () => {
       third!,
       certificates.write('other', certificates.authority.issue({ commonName: 'other', names: ['m9.example', '10.0.0.9'] })),
     );
-    const { report } = await examined(configured(cluster.endpoints));
+    const { report } = await runCheck(configured(cluster.endpoints));
     expect(report).toMatchObject({
       verdict: 'bad',
       findings: [
@@ -119,7 +119,7 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
     const { caFile } = certificates.tls;
     etcd = startProcess(program('etcd', '3.6'), [
       '--name=m1',
-      `--data-dir=${join(folder, version)}`,
+      `--data-dir=${join(directory, version)}`,
       `--listen-client-urls=${endpoint}`,
       `--advertise-client-urls=${endpoint}`,
       `--listen-peer-urls=${peer}`,
@@ -139,7 +139,7 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
   afterAll(() => etcd.stop());
 
   test('is reported for both ports, although both require a client certificate', async () => {
-    const { report } = await examined(configured([endpoint], { insecureSkipVerify: true }));
+    const { report } = await runCheck(configured([endpoint], { insecureSkipVerify: true }));
     expect(report.findings).toMatchObject([
       {
         code: 'certificate-expired',
@@ -150,15 +150,15 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
 
   test('is reported even when no client can reach it', async () => {
     const { config, context } = configured([endpoint]);
-    const report: CheckReport = await configuredCertificates(config.clusters['main']!, context());
+    const report: CheckReport = await checkConfiguredCertificates(config.clusters['main']!, context());
     expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'certificate-expired', subject: endpoint }] });
   });
 });
 
 test('without TLS there is nothing to check', async () => {
   await using cluster = await startCluster({ minor: '3.6' });
-  const { config, context } = product({ folder, cluster });
-  const { checks } = await examine(
+  const { config, context } = product({ directory, cluster });
+  const { checks } = await runDoctor(
     config.clusters['main']!,
     { by: 'hand', checks: ['certificates'], memory: { figures: {}, learned: {} } },
     context(),

@@ -1,25 +1,25 @@
 // @programs etcd
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { examine } from '../../../src/doctor/examine.ts';
-import type { CheckReport, Memory } from '../../../src/doctor/types.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
+import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Writer } from '../../support/load.ts';
 import type { Member } from '../../support/member.ts';
 import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 /** This exceeds the longest election timeout, which is random between 1 and 2 s. */
-const TOO_LONG_MS = 2_300;
+const ELECTION_TRIGGER_MS = 2_300;
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let writer: Writer;
 
 beforeAll(async () => {
-  folder = temporaryFolder('doctor-leadership');
+  directory = temporaryDirectory('doctor-leadership');
   // Since 3.7 the first round-trip measurement is correct. Earlier releases smoothed it with a zero.
   cluster = await startCluster({ minor: '3.7', members: 3, fsync: true, wires: true });
   writer = cluster.writer({ perSecond: 50 });
@@ -28,20 +28,20 @@ beforeAll(async () => {
 afterAll(async () => {
   await writer?.stop();
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Runs the check before and after `act`, and returns the second report. */
-async function examinedWhile(act: () => Promise<void>, by: 'hand' | 'schedule' = 'hand'): Promise<CheckReport> {
-  const { config, context } = product({ folder, cluster });
-  const ask = (memory: Memory) => examine(config.clusters['main']!, { by, checks: ['leadership'], memory }, context());
+async function runCheckAround(act: () => Promise<void>, by: 'hand' | 'schedule' = 'hand'): Promise<CheckReport> {
+  const { config, context } = product({ directory, cluster });
+  const runCheck = (memory: DoctorState) => runDoctor(config.clusters['main']!, { by, checks: ['leadership'], memory }, context());
   // With a metrics sample in the state, the doctor does not wait for a second sample.
-  const { memory } = await ask({ figures: {}, learned: {} });
+  const { memory } = await runCheck({ figures: {}, learned: {} });
   await act();
-  return (await ask(memory)).checks[0]!;
+  return (await runCheck(memory)).checks[0]!;
 }
 
-async function giveLead(member: Member): Promise<void> {
+async function transferLeadership(member: Member): Promise<void> {
   const leader = await cluster.leader();
   const id = (await member.status()).memberId.toString(16);
   if (leader !== member) await cluster.etcdctl(['move-leader', id], { endpoints: [leader.direct] });
@@ -50,17 +50,17 @@ async function giveLead(member: Member): Promise<void> {
   await delay(300);
 }
 
-async function metricsOf(member: Member): Promise<string> {
+async function fetchMetrics(member: Member): Promise<string> {
   return (await fetch(`${member.metrics}/metrics`)).text();
 }
 
 test('a follower that is paused repeatedly is not a leadership problem', async () => {
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
-  const report = await examinedWhile(async () => {
+  const report = await runCheckAround(async () => {
     for (let round = 0; round < 2; round++) {
       follower!.pause();
-      await delay(TOO_LONG_MS);
+      await delay(ELECTION_TRIGGER_MS);
       follower!.resume();
       await delay(500);
     }
@@ -72,10 +72,10 @@ test('a follower that is paused repeatedly is not a leadership problem', async (
 });
 
 test('delayed peer messages are attributed to the network', async () => {
-  const report = await examinedWhile(async () => {
+  const report = await runCheckAround(async () => {
     for (let round = 0; round < 4; round++) {
       await cluster.delayPeers(await cluster.leader(), Infinity);
-      await delay(TOO_LONG_MS);
+      await delay(ELECTION_TRIGGER_MS);
       cluster.healNetwork();
       await delay(300);
     }
@@ -95,11 +95,11 @@ test('delayed peer messages are attributed to the network', async () => {
 test('high latency to one member calls for different timings', async () => {
   const far = await cluster.leader();
   const [near] = await cluster.followers();
-  const report = await examinedWhile(async () => {
+  const report = await runCheckAround(async () => {
     await cluster.delayPeers(far, 150);
     // A member measures its first round trips 5 s after it starts, and then every 30 s.
     await near!.restart();
-    await until(async () => /round_trip_time_seconds_count\{.*\} [1-9]/.test(await metricsOf(near!)), 'no round trip was measured');
+    await until(async () => /round_trip_time_seconds_count\{.*\} [1-9]/.test(await fetchMetrics(near!)), 'no round trip was measured');
   }, 'schedule');
   cluster.healNetwork();
   const [finding] = report.findings;
@@ -112,22 +112,22 @@ test('high latency to one member calls for different timings', async () => {
 
 test('the suspect is a leader that misses its heartbeats, not the followers that start the elections', async () => {
   const suspect = cluster.members[1]!;
-  const examined = (): Promise<CheckReport> =>
-    examinedWhile(async () => {
+  const checkPausedLeader = (): Promise<CheckReport> =>
+    runCheckAround(async () => {
       for (let round = 0; round < 3; round++) {
-        await giveLead(suspect);
+        await transferLeadership(suspect);
         suspect.pause();
-        await delay(TOO_LONG_MS);
+        await delay(ELECTION_TRIGGER_MS);
         suspect.resume();
         await delay(300);
       }
     });
   const namesProcess = ({ findings: [first] }: CheckReport): boolean =>
     first?.evidence?.[0]?.startsWith(`the suspect is ${suspect.name}: etcd stalls repeatedly`) === true;
-  let report = await examined();
+  let report = await checkPausedLeader();
   // A leader that is deposed during a pause sometimes counts no late heartbeat. Then only its late responses show,
   // which resembles a slow network. On a busy host other members are late too, and are correctly named.
-  for (let again = 0; again < 5 && !namesProcess(report); again++) report = await examined();
+  for (let again = 0; again < 5 && !namesProcess(report); again++) report = await checkPausedLeader();
   const [finding] = report.findings;
   expect(report.verdict).toBe('bad');
   expect(finding).toMatchObject({ code: 'leader-changes', subject: 'm2' });
@@ -141,16 +141,16 @@ test('the suspect is a leader that misses its heartbeats, not the followers that
 
 test.each(minorsUnderTest())('etcd %s exposes all series that the doctor compares', async (minor) => {
   await using single = await startCluster({ minor, members: 1 });
-  const { config, context } = product({ folder, cluster: single });
-  const { memory } = await examine(
+  const { config, context } = product({ directory, cluster: single });
+  const { memory } = await runDoctor(
     config.clusters['main']!,
     { by: 'schedule', checks: [], memory: { figures: {}, learned: {} } },
     context(),
   );
-  const [figures] = Object.values(memory.figures ?? {});
+  const [sample] = Object.values(memory.figures ?? {});
   const histogram = { buckets: expect.any(Array), count: expect.any(Number), sum: expect.any(Number) };
   const counter = expect.any(Number);
-  expect(figures).toEqual({
+  expect(sample).toEqual({
     atMs: counter,
     busyMs: counter,
     clockAheadMs: 0,

@@ -6,7 +6,7 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder } from '../../support/watchdog.ts';
+import { removeDirectory } from '../../support/watchdog.ts';
 
 interface Report {
   readonly verdict: string;
@@ -45,10 +45,10 @@ test('a member with a damaged WAL and a member of a different cluster are named,
   await cluster.etcdctl(['put', 'key', value]);
   await until(async () => (await m3.status()).revision > 1n, 'm3 did not get the key');
   await m3.stop();
-  const folder = join(m3.dataDir, 'member/wal');
+  const directory = join(m3.dataDir, 'member/wal');
   const wal = join(
-    folder,
-    readdirSync(folder).find((name) => name.endsWith('.wal'))!,
+    directory,
+    readdirSync(directory).find((name) => name.endsWith('.wal'))!,
   );
   const bytes = readFileSync(wal);
   bytes[bytes.indexOf(value)]! ^= 1;
@@ -57,16 +57,16 @@ test('a member with a damaged WAL and a member of a different cluster are named,
   await until(() => !m3.running(), 'etcd runs with a damaged WAL');
   expect(await explain(m3.output())).toEqual({ code: 15, verdict: 'bad', members: ['m3'], findings: [['wal-damaged', 'm3', replace]] });
 
-  removeFolder(m3.dataDir);
+  removeDirectory(m3.dataDir);
   const initialCluster = cluster.members.map(({ name, peer }) => `${name}=${peer}`).join(',');
   await m3.restart({ flags: [`--initial-cluster=${initialCluster}`, '--initial-cluster-token=another'], wait: false });
-  const refused = 'request sent was ignored by remote peer due to cluster ID mismatch';
-  const refusers = (member: Member): number => {
+  const mismatch = 'request sent was ignored by remote peer due to cluster ID mismatch';
+  const rejectingPeers = (member: Member): number => {
     const lines = member.output().split('\n');
-    return new Set(lines.flatMap((line) => (line.includes(refused) ? (/"remote-peer-id":"(\w+)"/.exec(line)?.[1] ?? []) : []))).size;
+    return new Set(lines.flatMap((line) => (line.includes(mismatch) ? (/"remote-peer-id":"(\w+)"/.exec(line)?.[1] ?? []) : []))).size;
   };
   await until(
-    () => refusers(m1) === 1 && refusers(m3) === 2,
+    () => rejectingPeers(m1) === 1 && rejectingPeers(m3) === 2,
     () => `no cluster ID mismatch was logged:\n${m3.output().slice(-4_000)}`,
   );
   const found = { code: 15, verdict: 'bad', findings: [['other-cluster', 'm3', replace]] };

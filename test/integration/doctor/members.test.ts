@@ -2,23 +2,23 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { examine } from '../../../src/doctor/examine.ts';
-import type { Memory } from '../../../src/doctor/types.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
+import type { DoctorState } from '../../../src/doctor/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { freePorts, startProcess, until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
-let folder: string;
+let directory: string;
 /** m3 runs a newer etcd than the others, with a smaller quota. */
 let cluster: Cluster;
 
 beforeAll(async () => {
-  folder = temporaryFolder('doctor-members');
-  const etcd = join(folder, 'etcd');
+  directory = temporaryDirectory('doctor-members');
+  const etcd = join(directory, 'etcd');
   const [old, fresh] = [program('etcd', '3.5'), program('etcd', '3.6')];
   writeFileSync(
     etcd,
@@ -30,19 +30,19 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await cluster.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Runs only the members check. With a metrics sample in the state, the doctor does not wait for a second sample. */
-async function examined({
+async function runCheck({
   by = 'hand',
   inMs = 0,
   learned = {},
   clusterOptions = {},
-}: { by?: 'hand' | 'schedule'; inMs?: number; learned?: Memory['learned']; clusterOptions?: object } = {}) {
-  const { config, context } = product({ folder, cluster, clusterOptions: { ...clusterOptions } });
+}: { by?: 'hand' | 'schedule'; inMs?: number; learned?: DoctorState['learned']; clusterOptions?: object } = {}) {
+  const { config, context } = product({ directory, cluster, clusterOptions: { ...clusterOptions } });
   const now = (): Date => new Date(Date.now() + inMs);
-  const { checks, memory } = await examine(
+  const { checks, memory } = await runDoctor(
     config.clusters['main']!,
     { by, checks: ['members'], memory: { figures: {}, learned } },
     context({ now }),
@@ -51,7 +51,7 @@ async function examined({
 }
 
 test('mixed versions and quotas are reported immediately in a manual run, and after a day by the daemon', async () => {
-  const { report } = await examined();
+  const { report } = await runCheck();
   expect(report).toMatchObject({
     verdict: 'warn',
     measured: expect.stringMatching(/^3 of 3 voters respond; etcd 3\.5\.\d+ and 3\.6\.\d+$/),
@@ -62,17 +62,17 @@ test('mixed versions and quotas are reported immediately in a manual run, and af
   });
   expect(JSON.stringify(report.findings[1]?.steps)).toContain('quota-backend-bytes=2147483648');
 
-  const first = await examined({ by: 'schedule' });
+  const first = await runCheck({ by: 'schedule' });
   expect(first.report.verdict).toBe('ok');
-  expect((await examined({ by: 'schedule', learned: first.learned, inMs: DAY_MS / 2 })).codes).toEqual([]);
-  expect((await examined({ by: 'schedule', learned: first.learned, inMs: DAY_MS })).codes).toEqual(['mixed-versions', 'quotas-differ']);
+  expect((await runCheck({ by: 'schedule', learned: first.learned, inMs: DAY_MS / 2 })).codes).toEqual([]);
+  expect((await runCheck({ by: 'schedule', learned: first.learned, inMs: DAY_MS })).codes).toEqual(['mixed-versions', 'quotas-differ']);
 });
 
 test('a paused follower leaves no spare member', async () => {
   const [, follower] = await cluster.followers();
   follower!.pause();
   try {
-    const { report } = await examined({ clusterOptions: { dialTimeout: '3s', requestTimeout: '5s' } });
+    const { report } = await runCheck({ clusterOptions: { dialTimeout: '3s', requestTimeout: '5s' } });
     expect(report.verdict).toBe('bad');
     expect(report.findings[0]).toMatchObject({
       code: 'no-spare-member',
@@ -88,7 +88,7 @@ test('a paused follower leaves no spare member', async () => {
 test('a member that was added but never started counts as missing', async () => {
   const [port] = await freePorts(1);
   await cluster.etcdctl(['member', 'add', 'm4', `--peer-urls=http://127.0.0.1:${port}`]);
-  const { report, codes } = await examined();
+  const { report, codes } = await runCheck();
   const id = report.findings[0]?.subject ?? '';
   expect(codes).toEqual(['no-spare-member', 'mixed-versions', 'quotas-differ']);
   expect(report.findings[0]?.measured).toBe(
@@ -104,9 +104,9 @@ test('a member that was started as a new cluster is found at its old address', a
   await cluster.leader();
   const [port] = await freePorts(1);
   const peer = `http://127.0.0.1:${port}`;
-  const stranger = startProcess(program('etcd', '3.6'), [
+  const foreign = startProcess(program('etcd', '3.6'), [
     '--name=m3',
-    `--data-dir=${join(folder, 'stranger')}`,
+    `--data-dir=${join(directory, 'stranger')}`,
     `--listen-client-urls=${member.endpoint}`,
     `--advertise-client-urls=${member.endpoint}`,
     `--listen-peer-urls=${peer}`,
@@ -115,10 +115,10 @@ test('a member that was started as a new cluster is found at its old address', a
   ]);
   try {
     await until(
-      () => stranger.output().includes('serving client traffic'),
-      () => stranger.output(),
+      () => foreign.output().includes('serving client traffic'),
+      () => foreign.output(),
     );
-    const { report, codes } = await examined();
+    const { report, codes } = await runCheck();
     expect(codes).toEqual(['foreign-member']);
     expect(report.findings[0]).toMatchObject({
       subject: 'm3',
@@ -128,6 +128,6 @@ test('a member that was started as a new cluster is found at its old address', a
       steps: [{}, { commands: [expect.stringMatching(/^etcd-warden member replace m3\b/)] }],
     });
   } finally {
-    await stranger.stop();
+    await foreign.stop();
   }
 });

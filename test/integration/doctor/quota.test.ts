@@ -3,51 +3,55 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ownCatalog } from '../../../src/catalog/load.ts';
-import { examine } from '../../../src/doctor/examine.ts';
-import type { CheckReport, Finding, Memory } from '../../../src/doctor/types.ts';
+import { readTrustedCatalog } from '../../../src/catalog/load.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
+import type { CheckReport, Finding, DoctorState } from '../../../src/doctor/types.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MIB = 1024 * 1024;
 const QUOTA = 24 * MIB;
 
-const folder = temporaryFolder('doctor-quota');
+const directory = temporaryDirectory('doctor-quota');
 const clusters: Cluster[] = [];
 
-interface Patient {
+interface Subject {
   readonly cluster: Cluster;
   readonly warden: Product;
 }
 
-async function start(name: string): Promise<Patient> {
+async function start(name: string): Promise<Subject> {
   const cluster = await startCluster({ minor: '3.6', quotaBackendBytes: QUOTA });
   clusters.push(cluster);
   return {
     cluster,
-    warden: product({ folder: join(folder, name), cluster, clusterOptions: { maintenance: { minGain: '4MiB' }, changes: { keep: '1h' } } }),
+    warden: product({
+      directory: join(directory, name),
+      cluster,
+      clusterOptions: { maintenance: { minGain: '4MiB' }, changes: { keep: '1h' } },
+    }),
   };
 }
 
-let live: Patient;
-let history: Patient;
+let live: Subject;
+let history: Subject;
 beforeAll(async () => {
   [live, history] = await Promise.all([start('live'), start('history')]);
 });
 afterAll(async () => {
   await Promise.all(clusters.map((cluster) => cluster.stop()));
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
-async function examined({ warden }: Patient, by: 'hand' | 'schedule' = 'hand', memory?: Memory, newestBackup?: string) {
+async function runCheck({ warden }: Subject, by: 'hand' | 'schedule' = 'hand', memory?: DoctorState, newestBackup?: string) {
   const { clusters: known } = warden.config;
-  const options = { by, checks: ['quota'], apartMs: 1, memory, newestBackup } as const;
-  const { checks, memory: after } = await examine(known['main']!, options, warden.context());
+  const options = { by, checks: ['quota'], sampleIntervalMs: 1, memory, newestBackup } as const;
+  const { checks, memory: after } = await runDoctor(known['main']!, options, warden.context());
   return { report: checks[0]!, memory: after };
 }
 
@@ -58,7 +62,7 @@ function commandsOf(finding: Finding | undefined): string[] {
 const codes = ({ findings }: CheckReport): string[] => findings.map(({ code }) => code);
 
 test('a cluster with little data has no findings', async () => {
-  const { report } = await examined(live);
+  const { report } = await runCheck(live);
   expect(report).toEqual({
     check: 'quota',
     verdict: 'ok',
@@ -71,7 +75,7 @@ test('a cluster with little data has no findings', async () => {
 test('live data that fills the quota calls for a larger quota', async () => {
   await live.cluster.fill({ keys: 2_000, valueBytes: 10_000, prefix: '/app/orders/' });
   await live.warden.backup();
-  const { report } = await examined(live);
+  const { report } = await runCheck(live);
   expect(codes(report)).toEqual(['full-of-data']);
   expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; [\d.]+m?s ago the largest prefix was \/app\/orders\/$/);
   const [finding] = report.findings;
@@ -90,31 +94,31 @@ test('history that fills the quota can be compacted', async () => {
   for (let seed = 0; seed < 20; seed += 1) await change(seed);
   const { id, revision } = await warden.backup();
   // The same amount of live data would be a finding.
-  expect(codes((await examined(history)).report)).toEqual([]);
+  expect(codes((await runCheck(history)).report)).toEqual([]);
   for (let seed = 20; seed < 24; seed += 1) await change(seed);
   // etcd reports the new size after its next commit.
   await until(async () => (await cluster.members[0]!.status()).dbSize > 0.96 * QUOTA, 'the database did not grow');
-  const { report, memory } = await examined(history);
+  const { report, memory } = await runCheck(history);
   expect(codes(report)).toEqual(['quota-near']);
   const [finding] = report.findings;
   expect(finding!.evidence).toContainEqual(expect.stringMatching(/^a compaction can free up to 1\d.\d MiB of history$/));
-  const own = `--config ${warden.configPath}`;
-  expect(commandsOf(finding)).toEqual([`etcd-warden compact --keep 10 --yes ${own}`, `etcd-warden defrag --all --yes ${own}`]);
+  const configArg = `--config ${warden.configPath}`;
+  expect(commandsOf(finding)).toEqual([`etcd-warden compact --keep 10 --yes ${configArg}`, `etcd-warden defrag --all --yes ${configArg}`]);
   const { lineage } = await withStores(warden.config, ['disk'], silentLogger, (stores) =>
-    ownCatalog(stores, 'main', warden.context()),
+    readTrustedCatalog(stores, 'main', warden.context()),
   ).then(({ backups }) => backups[0]!.manifest);
   const recorded = await recordChanges(cluster.access(), { cluster: 'main', from: BigInt(revision), lineage });
   mkdirSync(dirname(join(warden.disk, recorded.key)), { recursive: true });
   writeFileSync(join(warden.disk, recorded.key), recorded.body);
   const written =
     /^from [\d.]+m?s ago until [\d.]+m?s ago, most data was written to \/jobs\/: 3.8\d MiB of 3.8\d MiB; `etcd-warden changes --summary --since 1h --config /;
-  expect((await examined(history)).report.findings[0]!.evidence).toContainEqual(expect.stringMatching(written));
+  expect((await runCheck(history)).report.findings[0]!.evidence).toContainEqual(expect.stringMatching(written));
   // The daemon caches what it learned from this backup, and does not list any store again.
   expect(memory.learned.quota).toMatchObject({ backup: id });
   const learned = {
     quota: { backup: id, value: { ...(memory.learned.quota!.value as object), prefixes: [{ prefix: '/kept/', bytes: 1 }] } },
   };
-  const again = await examined(history, 'schedule', { ...memory, learned }, id);
+  const again = await runCheck(history, 'schedule', { ...memory, learned }, id);
   expect(again.report.findings[0]!.evidence).toContainEqual(expect.stringContaining('/kept/'));
   expect(again.report.measured).not.toContain('/kept/');
 });

@@ -6,27 +6,27 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runBackup } from '../../../src/backup/backup.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { upgrade } from '../../../src/doctor/checks/upgrade.ts';
-import { examine } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/examine.ts';
 import { storedSource } from '../../../src/doctor/stored.ts';
-import type { CheckReport, Memory } from '../../../src/doctor/types.ts';
+import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import type { UpgradeReport } from '../../../src/doctor/upgrade/by-hand.ts';
 import { REMOVED_SETTINGS } from '../../../src/doctor/upgrade/removed-settings.ts';
 import { accessOf } from '../../../src/etcd/access.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('doctor-upgrade');
+const directory = temporaryDirectory('doctor-upgrade');
 const clusters = new Set<Cluster>();
-const dataDir = join(folder, 'restored');
+const dataDir = join(directory, 'restored');
 
 beforeAll(restoreWithOldTool);
 afterAll(async () => {
   await Promise.all([...clusters].map((cluster) => cluster.stop()));
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 async function start(options: Parameters<typeof startCluster>[0]): Promise<Cluster> {
@@ -38,42 +38,42 @@ async function start(options: Parameters<typeof startCluster>[0]): Promise<Clust
 /** etcdctl 3.4 leaves the members of the old cluster in the database that it restores. */
 async function restoreWithOldTool(): Promise<void> {
   const before = await start({ minor: '3.4' });
-  const snapshot = join(folder, 'snapshot.db');
+  const snapshot = join(directory, 'snapshot.db');
   await before.etcdctl(['put', 'k', 'v']);
   await before.etcdctl(['snapshot', 'save', snapshot]);
   await before.stop();
   const peer = 'http://127.0.0.1:1';
-  const place = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`, `--data-dir=${dataDir}`];
-  await run(program('etcdctl', '3.4'), ['snapshot', 'restore', snapshot, ...place], { env: { ETCDCTL_API: '3' } });
+  const memberFlags = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`, `--data-dir=${dataDir}`];
+  await run(program('etcdctl', '3.4'), ['snapshot', 'restore', snapshot, ...memberFlags], { env: { ETCDCTL_API: '3' } });
 }
 
-async function examined(cluster: Cluster, upgradeTo: string) {
+async function runCheck(cluster: Cluster, upgradeTo: string) {
   const { config, context } = wardenOf(cluster);
-  const said: ProgressEvent[] = [];
+  const events: ProgressEvent[] = [];
   const options = { by: 'hand', checks: ['upgrade'], upgradeTo, memory: { figures: {}, learned: {} } } as const;
-  const { checks } = await examine(config.clusters['main']!, options, context({ progress: (event) => void said.push(event) }));
+  const { checks } = await runDoctor(config.clusters['main']!, options, context({ progress: (event) => void events.push(event) }));
   const report = checks[0] as UpgradeReport;
-  return { report, said, codes: report.findings.map(({ code }) => code) };
+  return { report, said: events, codes: report.findings.map(({ code }) => code) };
 }
 
 function wardenOf(cluster: Cluster): Product {
-  return product({ folder, cluster });
+  return product({ directory, cluster });
 }
 
 test('a member that an old restore left in the database is detected before it reappears, and etcd 3.5 removes it', async () => {
   const old = await start({ minor: '3.4', dataDir });
-  const { report, said, codes } = await examined(old, 'v3.6');
+  const { report, said: events, codes } = await runCheck(old, 'v3.6');
   expect(codes).toContain('member-returns');
   const found = report.findings.find(({ code }) => code === 'member-returns');
   expect(found?.measured).toMatch(/^m1 \([0-9a-f]+\) is not a member, but is still listed in the database of m1$/);
   expect(found?.remedy).toContain('etcd 3.5.32 or later');
-  expect(said.find(({ step }) => step === 'announce')?.message).toMatch(/^reading up to .* from m1, for the member list/);
+  expect(events.find(({ step }) => step === 'announce')?.message).toMatch(/^reading up to .* from m1, for the member list/);
   expect(report.gaps).toEqual([]);
 
-  await backupJudgedLater(old);
+  await expectScheduledCheckUsesBackup(old);
   await old.stop();
   const repaired = await start({ minor: '3.5', dataDir });
-  const later = await examined(repaired, '3.6');
+  const later = await runCheck(repaired, '3.6');
   expect(later.report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
   expect(later.report.measured).toMatch(
     /^the member runs etcd 3\.5\.\d+, and the stored member list is correct; nothing was found that prevents an upgrade to etcd 3\.6$/,
@@ -82,36 +82,36 @@ test('a member that an old restore left in the database is detected before it re
 });
 
 /** Overrides the version that etcd-warden observes, because no binary of a release with this bug is available. */
-async function backupJudgedLater(cluster: Cluster): Promise<void> {
+async function expectScheduledCheckUsesBackup(cluster: Cluster): Promise<void> {
   const { config, context } = wardenOf(cluster);
   const main = config.clusters['main']!;
   const access = accessOf(main);
-  const seen = await lookAtCluster(access, { reads: true });
-  const view = { ...seen, members: seen.members.map((member) => ({ ...member, status: { ...member.status!, version: '3.5.20' } })) };
+  const probed = await probeCluster(access, { reads: true });
+  const view = { ...probed, members: probed.members.map((member) => ({ ...member, status: { ...member.status!, version: '3.5.20' } })) };
   const { id } = await runBackup({ cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' }, context());
-  async function judged(memory: Memory, stored = storedSource(main, context())): Promise<CheckReport> {
-    const own = { cluster: main, access, view, figures: new Map(), by: 'schedule', upgradeTo: undefined, lookedAtMs: 0 } as const;
+  async function runScheduled(memory: DoctorState, stored = storedSource(main, context())): Promise<CheckReport> {
+    const checkContext = { cluster: main, access, view, samples: new Map(), by: 'schedule', upgradeTo: undefined, probedAtMs: 0 } as const;
     const maintenance = () => Promise.reject(new Error('the check must not need database sizes'));
-    const report = await upgrade.run({ ...own, maintenance, newestBackup: id, stored, memory, context: context() });
+    const report = await upgrade.run({ ...checkContext, maintenance, newestBackup: id, stored, state: memory, context: context() });
     await stored.close();
     return report;
   }
   // The member may have been removed after the backup.
-  expect(await judged({ learned: {} })).toMatchObject({
+  expect(await runScheduled({ learned: {} })).toMatchObject({
     verdict: 'unknown',
     findings: [],
     gaps: [expect.stringContaining('the next backup will show which')],
   });
   const live = Object.fromEntries(view.members.map((member) => [member.id.toString(16), false]));
-  const memory: Memory = { learned: { upgrade: { backup: 'an earlier one', value: { returning: [], demoted: [], live } } } };
-  const report = await judged(memory);
+  const memory: DoctorState = { learned: { upgrade: { backup: 'an earlier one', value: { returning: [], demoted: [], live } } } };
+  const report = await runScheduled(memory);
   expect(report).toMatchObject({ verdict: 'warn', findings: [{ code: 'stored-members-differ' }], gaps: [] });
   const unread = { read: () => Promise.reject(new Error('the stores were listed again')), close: () => Promise.resolve() };
-  expect(await judged(JSON.parse(JSON.stringify(memory)) as Memory, unread)).toEqual(report);
+  expect(await runScheduled(JSON.parse(JSON.stringify(memory)) as DoctorState, unread)).toEqual(report);
 }
 
 test('a partial upgrade from 3.4 to 3.5 must be finished before 3.6, and settings that 3.6 lacks must be removed', async () => {
-  const etcd = join(folder, 'etcd');
+  const etcd = join(directory, 'etcd');
   const [old, fresh] = [program('etcd', '3.4'), program('etcd', '3.5')];
   writeFileSync(etcd, `#!/bin/sh\ncase "$*" in *--name=m3*) exec '${fresh}' "$@" ;; *) exec '${old}' "$@" ;; esac\n`);
   chmodSync(etcd, 0o755);
@@ -121,15 +121,15 @@ test('a partial upgrade from 3.4 to 3.5 must be finished before 3.6, and setting
   expect(written.status).toBe(201);
 
   let leader = await cluster.leader();
-  let found = await examined(cluster, '3.6');
+  let found = await runCheck(cluster, '3.6');
   // The leader comes last, and an election may change the leader in the meantime.
-  while (leader !== (leader = await cluster.leader())) found = await examined(cluster, '3.6');
+  while (leader !== (leader = await cluster.leader())) found = await runCheck(cluster, '3.6');
   const { report, codes } = found;
   expect(codes.toSorted()).toEqual(['minor-skipped', 'setting-refused', 'upgrade-unfinished', 'v2-api-used']);
-  const places = report.steps.flatMap(({ where }) => where ?? []);
-  expect(places).toHaveLength(5);
-  expect(places.at(-1)).toContain(leader.name);
-  await expect(examined(cluster, '3.4')).rejects.toMatchObject({ code: 'usage', message: expect.stringContaining('downgrade') });
+  const locations = report.steps.flatMap(({ where }) => where ?? []);
+  expect(locations).toHaveLength(5);
+  expect(locations.at(-1)).toContain(leader.name);
+  await expect(runCheck(cluster, '3.4')).rejects.toMatchObject({ code: 'usage', message: expect.stringContaining('downgrade') });
   await cluster.stop();
 });
 

@@ -2,42 +2,42 @@
 /** Tests a member whose data was silently corrupted. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { called, type Called } from '../../support/called.ts';
+import { runInProcess, type CliResult } from '../../support/called.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { changeValue } from '../../support/replacing.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-interface Advised {
+interface AdviceJson {
   readonly findings?: readonly { readonly code: string }[];
   readonly steps: readonly { readonly commands: readonly string[] }[];
 }
 
 describe('a member whose data differs from the others', () => {
   let cluster: Cluster;
-  let folder: string;
+  let directory: string;
   let wrong: Member;
   let newest: string;
-  const warden = (...words: string[]): Promise<Called> => called([...words, '--endpoints', cluster.endpoints.join(',')]);
-  const from = (): string[] => ['--from', join(folder, 'backups')];
+  const warden = (...args: string[]): Promise<CliResult> => runInProcess([...args, '--endpoints', cluster.endpoints.join(',')]);
+  const from = (): string[] => ['--from', join(directory, 'backups')];
 
   beforeAll(async () => {
-    folder = temporaryFolder('wrong-data');
+    directory = temporaryDirectory('wrong-data');
     cluster = await startCluster({ minor: '3.6', members: 3 });
     await cluster.fill({ keys: 50, valueBytes: 100 });
     wrong = (await cluster.followers())[1]!;
     await changeValue(wrong, cluster);
-    await warden('backup', '--to', join(folder, 'backups'), '--proof-members', 'all');
+    await warden('backup', '--to', join(directory, 'backups'), '--proof-members', 'all');
     newest = (await warden('show', 'latest', ...from(), '--json')).json<{ id: string }>().id;
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   test('is named by status and doctor, which print the command that replaces it', async () => {
     for (const command of ['status', 'doctor']) {
-      const { steps } = (await warden(command, ...from(), '--json')).json<Advised>();
+      const { steps } = (await warden(command, ...from(), '--json')).json<AdviceJson>();
       const commands = steps.flatMap((step) => step.commands).filter((line) => line.includes('member replace'));
       expect(commands, command).toEqual([expect.stringContaining(`etcd-warden member replace ${wrong.name} `)]);
     }

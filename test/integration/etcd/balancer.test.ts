@@ -2,14 +2,14 @@
 /** The only endpoint is a load balancer that routes each new connection to the next member. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { chooseMembers } from '../../../src/etcd/choose.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { statusesOf } from '../../../src/etcd/view.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { type EtcdGateway, startEtcdGateway } from '../../support/etcd-gateway.ts';
 import { startFakeMember } from '../../support/fake-member.ts';
 import { ALL, maintained } from '../../support/maintained.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SNAPSHOT = 'etcdserverpb.Maintenance/Snapshot';
 
@@ -28,32 +28,32 @@ describe.each(minorsUnderTest())('etcd %s behind etcd gateway', (minor) => {
 
   test('each member is queried at its own address', async () => {
     const access = cluster.access({ endpoints: [gateway.endpoint] });
-    const view = await lookAtCluster(access);
+    const view = await probeCluster(access);
     expect(view.notes).toEqual([]);
     expect(view.members.map(({ endpoint }) => endpoint ?? '').toSorted()).toEqual(cluster.endpoints.toSorted());
   });
 
   test("an alias of a member's address is not mistaken for a load balancer, and is used as configured", async () => {
     const alias = cluster.endpoints[0]!.replace('127.0.0.1', 'localhost');
-    const { members } = await lookAtCluster(cluster.access({ endpoints: [alias] }));
+    const { members } = await probeCluster(cluster.access({ endpoints: [alias] }));
     expect(members.map(({ endpoint }) => endpoint ?? '').toSorted()).toEqual([alias, ...cluster.endpoints.slice(1)].toSorted());
   });
 
   test('the manifest names the member that served the snapshot, and every member can be defragmented', async () => {
-    const folder = temporaryFolder('balancer');
+    const directory = temporaryDirectory('balancer');
     try {
-      const subject = maintained({ folder, cluster: { endpoints: [gateway.endpoint] } });
+      const subject = maintained({ directory, cluster: { endpoints: [gateway.endpoint] } });
       for (let time = 0; time < 3; time++) {
         const before = cluster.members.map((member) => cluster.proxyOf(member).calls(SNAPSHOT));
         const result = await subject.backup();
-        const giver = cluster.members.find((member, index) => cluster.proxyOf(member).calls(SNAPSHOT) > before[index]!);
-        expect(result).toMatchObject({ outcome: 'complete', member: giver!.name });
+        const source = cluster.members.find((member, index) => cluster.proxyOf(member).calls(SNAPSHOT) > before[index]!);
+        expect(result).toMatchObject({ outcome: 'complete', member: source!.name });
       }
       const { outcome, actions } = await subject.maintain(ALL);
       expect(outcome).toBe('done');
       expect(actions.filter(({ action }) => action === 'defrag')).toHaveLength(3);
     } finally {
-      removeFolder(folder);
+      removeDirectory(directory);
     }
   });
 });
@@ -67,7 +67,7 @@ test('if the members advertise no usable address, a warning says that the snapsh
   ];
   await using gateway = await startEtcdGateway('3.6', [a.endpoint, b.endpoint]);
   const limits = { requestTimeoutMs: 2_000, dialTimeoutMs: 1_000, streamIdleTimeoutMs: 1_000, discover: true };
-  const view = await lookAtCluster({ name: 'fake', endpoints: [gateway.endpoint], ...limits });
+  const view = await probeCluster({ name: 'fake', endpoints: [gateway.endpoint], ...limits });
   expect(statusesOf(view)).toMatchObject([{ endpoint: gateway.endpoint, balanced: true }]);
   expect(view.notes).toContainEqual(expect.stringMatching(/is a load balancer.*does not respond at its own address/));
   expect(chooseMembers(view, 'leader')[0]?.secondRate).toContainEqual(expect.stringContaining('is a load balancer'));

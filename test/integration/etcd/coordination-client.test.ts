@@ -3,10 +3,10 @@ import { afterEach, expect, test } from 'vitest';
 import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { CoordinationClient } from '../../../src/etcd/coordination-client.ts';
+import { FailoverClient } from '../../../src/etcd/coordination-client.ts';
 import { openCoordination } from '../../../src/etcd/coordination.ts';
 import { readKey } from '../../../src/etcd/single-key.ts';
-import { openUpkeep } from '../../../src/etcd/upkeep.ts';
+import { openMaintenanceClient } from '../../../src/etcd/upkeep.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 
 const REAL = 0xaan;
@@ -38,13 +38,13 @@ function access(endpoints: readonly (FakeMember | string)[], changes: Partial<Cl
   };
 }
 
-function clientOf(...of: Parameters<typeof access>): CoordinationClient {
-  const client = new CoordinationClient(access(...of));
+function clientOf(...of: Parameters<typeof access>): FailoverClient {
+  const client = new FailoverClient(access(...of));
   open.push(client);
   return client;
 }
 
-function read(client: CoordinationClient): Promise<bigint> {
+function read(client: FailoverClient): Promise<bigint> {
   return client.run('reading a key', undefined, async (attempt) => {
     await readKey(attempt, 'key');
     return attempt.clusterId;
@@ -52,7 +52,7 @@ function read(client: CoordinationClient): Promise<bigint> {
 }
 
 /** Asserts that the stray received only Status requests, which identify it. */
-function askedOnlyForItself(stray: FakeMember): void {
+function expectOnlyStatusCalls(stray: FakeMember): void {
   expect([...new Set(stray.calls.map(({ method }) => method))]).toEqual([STATUS]);
 }
 
@@ -63,7 +63,7 @@ test('a stray that is listed first receives only a Status request', async () => 
   expect(await read(client)).toBe(REAL);
   expect(await read(client)).toBe(REAL);
   expect(a.count(READ) + b.count(READ)).toBe(2);
-  askedOnlyForItself(stray);
+  expectOnlyStatusCalls(stray);
   expect([stray, a, b].map((one) => one.count(STATUS))).toEqual([1, 1, 1]);
 });
 
@@ -78,27 +78,27 @@ test('without a majority each endpoint gets a read, nothing is written, and the 
 
 test('without a majority the only cluster with quorum is chosen, as in a probe', async () => {
   const [stray, a] = [await member(STRAY, 9n), await member(REAL, 1n)];
-  stray.answers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: no leader')));
+  stray.handlers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: no leader')));
   expect(await read(clientOf([stray, a]))).toBe(REAL);
 });
 
 test('a cluster ID from the caller overrides the majority of the endpoints', async () => {
   const [stray, other, a] = [await member(STRAY, 8n), await member(STRAY, 9n), await member(REAL, 1n)];
-  const client = new CoordinationClient(access([stray, other, a]), { clusterId: REAL });
+  const client = new FailoverClient(access([stray, other, a]), { clusterId: REAL });
   open.push(client);
   expect(await read(client)).toBe(REAL);
-  askedOnlyForItself(stray);
+  expectOnlyStatusCalls(stray);
   await a.close();
   await expect(read(client)).rejects.toMatchObject({ code: 'unreachable' });
-  askedOnlyForItself(other);
+  expectOnlyStatusCalls(other);
 });
 
 test('an unresponsive member is not awaited when the others form a majority', async () => {
-  const [a, b, silent] = [await member(REAL, 1n), await member(REAL, 2n), await member(REAL, 3n)];
-  silent.answers.set(STATUS, () => new Promise<never>(() => {}));
-  const client = clientOf([silent, a, b], { requestTimeoutMs: 60_000 });
+  const [a, b, unresponsive] = [await member(REAL, 1n), await member(REAL, 2n), await member(REAL, 3n)];
+  unresponsive.handlers.set(STATUS, () => new Promise<never>(() => {}));
+  const client = clientOf([unresponsive, a, b], { requestTimeoutMs: 60_000 });
   expect(await read(client)).toBe(REAL);
-  expect(silent.count(READ)).toBe(0);
+  expect(unresponsive.count(READ)).toBe(0);
 });
 
 test('members that come back outvote a stray that was chosen while it alone was reachable', async () => {
@@ -132,11 +132,11 @@ test('briefly unreachable members still count, so a stray does not become the ma
   expect(await read(client)).toBe(REAL);
   await a.close();
   await b.close();
-  const silence = { code: expect.stringMatching(/unreachable|timeout/) as string };
-  await expect(read(client)).rejects.toMatchObject(silence);
+  const noResponse = { code: expect.stringMatching(/unreachable|timeout/) as string };
+  await expect(read(client)).rejects.toMatchObject(noResponse);
   client.chooseAgain();
-  await expect(read(client)).rejects.toMatchObject(silence);
-  askedOnlyForItself(stray);
+  await expect(read(client)).rejects.toMatchObject(noResponse);
+  expectOnlyStatusCalls(stray);
 });
 
 test('after a broken connection, an endpoint is identified again before anything else is sent to it', async () => {
@@ -153,7 +153,7 @@ test('after a broken connection, an endpoint is identified again before anything
   }, 'the stray was not queried');
   for (let again = 0; again < 3; again++) expect(await read(client)).toBe(REAL);
   expect(b.count(READ)).toBeGreaterThanOrEqual(3);
-  askedOnlyForItself(stray);
+  expectOnlyStatusCalls(stray);
 });
 
 test('a response from a different cluster, such as through a per-call proxy, is rejected', async () => {
@@ -177,20 +177,20 @@ test('when a majority of the endpoints move to a different cluster, the lock is 
   const logger = { debug() {}, info() {}, error() {}, warn: (fields: object) => void warnings.push({ ...fields }), child: () => logger };
   const coordination = openCoordination(access([toA.endpoint, toB.endpoint]), { keyPrefix: '/w', lockTtlSeconds: 1, logger });
   open.push(coordination);
-  const taken = await coordination.lock('a test');
-  if (taken.outcome !== 'held') throw new Error(JSON.stringify(taken));
-  expect(taken.lock.clusterId).toBe(REAL);
-  const told: unknown[] = [];
-  taken.lock.onLost((holder) => told.push(holder));
+  const result = await coordination.lock('a test');
+  if (result.outcome !== 'held') throw new Error(JSON.stringify(result));
+  expect(result.lock.clusterId).toBe(REAL);
+  const reported: unknown[] = [];
+  result.lock.onLost((holder) => reported.push(holder));
   toA.switchTo(one.endpoint);
   toB.switchTo(other.endpoint);
-  await until(() => told.length > 0, 'the loss was not reported');
-  expect(told).toEqual([undefined]);
-  expect(taken.lock.held).toBe(false);
-  await expect(taken.lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
+  await until(() => reported.length > 0, 'the loss was not reported');
+  expect(reported).toEqual([undefined]);
+  expect(result.lock.held).toBe(false);
+  await expect(result.lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
   await until(() => warnings.some(({ reason }) => /belong.* to/.test(String(reason))), 'no warning was logged');
-  askedOnlyForItself(one);
-  askedOnlyForItself(other);
+  expectOnlyStatusCalls(one);
+  expectOnlyStatusCalls(other);
 });
 
 test('when the endpoints move to a different cluster, the active daemon reports an unknown role and is then re-elected there', async () => {
@@ -216,14 +216,15 @@ test('when the endpoints move to a different cluster, the active daemon reports 
 test('a compaction is never sent to a stray, although the stray has its own quorum', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
-  const upkeep = openUpkeep(access([stray, a, b]));
-  open.push(upkeep);
-  expect(await upkeep.compact(10n, { timeoutMs: 2_000 })).toBe('compacted');
+  const maintenanceClient = openMaintenanceClient(access([stray, a, b]));
+  open.push(maintenanceClient);
+  expect(await maintenanceClient.compact(10n, { timeoutMs: 2_000 })).toBe('compacted');
   expect(a.count('etcdserverpb.KV/Compact') + b.count('etcdserverpb.KV/Compact')).toBe(1);
   // The error comes from the members, not from the mismatch of the stray.
-  for (const one of [a, b]) one.answers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: request timed out')));
-  await expect(upkeep.compact(11n, { timeoutMs: 2_000 })).rejects.toMatchObject({ code: 'request-timed-out' });
-  askedOnlyForItself(stray);
+  for (const one of [a, b])
+    one.handlers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: request timed out')));
+  await expect(maintenanceClient.compact(11n, { timeoutMs: 2_000 })).rejects.toMatchObject({ code: 'request-timed-out' });
+  expectOnlyStatusCalls(stray);
 });
 
 test('with authentication, an endpoint that rejects the shared token is authenticated separately', async () => {

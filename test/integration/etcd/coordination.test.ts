@@ -8,7 +8,7 @@ import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { run, startProcess, until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const PREFIX = '/etcd-warden';
 /** The lease is renewed after a third of its TTL. An etcdctl call and brief CPU starvation must fit into the rest. */
@@ -51,14 +51,14 @@ describe('two daemons on one cluster', () => {
 
   test('a lost lock is reported with its new holder', async () => {
     const lock = lockOf(await a.lock('ours'));
-    const told: (string | undefined)[] = [];
-    lock.onLost((holder) => told.push(holder));
+    const reported: (string | undefined)[] = [];
+    lock.onLost((holder) => reported.push(holder));
     // Revoking the lease has the same effect as its expiry: the key is deleted with it.
     const [lease] = /^[0-9a-f]{8,}$/m.exec(await cluster.etcdctl(['lease', 'list']))!;
     await cluster.etcdctl(['lease', 'revoke', lease]);
     const other = lockOf(await b.lock('theirs'));
     expect(await lock.heldByOther()).toContain('(theirs)');
-    await until(() => told.some((holder) => holder?.includes('(theirs)')), 'the loss was not reported');
+    await until(() => reported.some((holder) => holder?.includes('(theirs)')), 'the loss was not reported');
     await other.release();
   });
 
@@ -92,13 +92,13 @@ describe('two daemons on one cluster', () => {
 
   test('a lock whose key was deleted is lost although its lease is alive, and is reacquired', async () => {
     const lock = lockOf(await a.lock('ours'));
-    const told: (string | undefined)[] = [];
-    lock.onLost((holder) => told.push(holder));
+    const reported: (string | undefined)[] = [];
+    lock.onLost((holder) => reported.push(holder));
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
     // The loss is detected at the next renewal, which succeeds because the lease is alive.
-    await until(() => told.length > 0, 'the loss was not reported');
+    await until(() => reported.length > 0, 'the loss was not reported');
     await until(() => lock.held, 'the lock was not reacquired');
-    expect(told).toEqual([undefined]);
+    expect(reported).toEqual([undefined]);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
     expect(await lock.heldByOther()).toBeUndefined();
     expect(lock.held).toBe(false);
@@ -169,10 +169,10 @@ describe.concurrent('across lease renewals', () => {
   });
 
   test('a dead endpoint and a hung endpoint cost time, but not the lock', async () => {
-    const frozen = (await cluster.followers())[0]!;
-    const proxy = await startTcpProxy(frozen.endpoint);
+    const hung = (await cluster.followers())[0]!;
+    const proxy = await startTcpProxy(hung.endpoint);
     proxy.pause();
-    const healthy = cluster.members.find((member) => member !== frozen)!.endpoint;
+    const healthy = cluster.members.find((member) => member !== hung)!.endpoint;
     const c = open(
       cluster.access({ endpoints: ['http://127.0.0.1:1', proxy.endpoint, healthy], requestTimeoutMs: 3_000 }),
       '/dead',
@@ -212,22 +212,22 @@ describe.concurrent('across lease renewals', () => {
     const proxy = await startTcpProxy(cluster.endpoints[0]!);
     const c = open(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 1_000, dialTimeoutMs: 600 }), '/cut-off', SECONDS);
     const lock = lockOf(await c.lock('cut off'));
-    const told: (string | undefined)[] = [];
-    lock.onLost((holder) => told.push(holder));
+    const reported: (string | undefined)[] = [];
+    lock.onLost((holder) => reported.push(holder));
     proxy.blackhole();
-    await until(() => told.length > 0, 'the loss was not reported');
+    await until(() => reported.length > 0, 'the loss was not reported');
     expect(lock.held).toBe(false);
     proxy.heal();
     await until(() => lock.held, 'the lock was not reacquired');
-    expect(told).toEqual([undefined]);
+    expect(reported).toEqual([undefined]);
     await c.close();
     await proxy.close();
   });
 });
 
 test('a lock that a restore brought back blocks no process, although its lease restarts', async () => {
-  const folder = temporaryFolder('restored-lock');
-  const [snapshot, dataDir] = [join(folder, 'snapshot.db'), join(folder, 'data')];
+  const directory = temporaryDirectory('restored-lock');
+  const [snapshot, dataDir] = [join(directory, 'snapshot.db'), join(directory, 'data')];
   {
     await using cluster = await startCluster({ minor: '3.6' });
     const before = open(cluster.access());
@@ -241,7 +241,7 @@ test('a lock that a restore brought back blocks no process, although its lease r
   const after = open(restored.access());
   expect(await after.lock('defrag')).toMatchObject({ outcome: 'held' });
   await after.close();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 describe.each(minorsUnderTest())('while NOSPACE is active on etcd %s', { concurrent: true }, (minor) => {

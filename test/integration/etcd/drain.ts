@@ -8,7 +8,7 @@ export interface Drained {
   readonly announced: number;
   readonly version: string | undefined;
   /** True if the last 32 bytes are the SHA-256 of all preceding bytes. */
-  readonly whole: boolean;
+  readonly intact: boolean;
 }
 
 /** Reads a snapshot to the end and verifies it against its trailer. */
@@ -29,5 +29,5 @@ export async function drain(batches: AsyncIterable<readonly SnapshotMessage[]>, 
     }
     onBytes?.(bytes);
   }
-  return { bytes, announced: announced ?? 0, version, whole: last.length === 32 && hash.digest().equals(last) };
+  return { bytes, announced: announced ?? 0, version, intact: last.length === 32 && hash.digest().equals(last) };
 }

@@ -3,7 +3,7 @@ import { status as Code } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
-import { openUpkeep } from '../../../src/etcd/upkeep.ts';
+import { openMaintenanceClient } from '../../../src/etcd/upkeep.ts';
 import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
 import { encode } from '../../support/wire.ts';
 
@@ -25,10 +25,10 @@ function access(requestTimeoutMs: number): ClusterAccess {
 }
 
 /** Rejects the next `times` calls, then responds as usual. */
-function refuse(method: string, times: number, details = 'raft proposal dropped', code = Code.UNKNOWN, by = member): void {
+function rejectCalls(method: string, times: number, details = 'raft proposal dropped', code = Code.UNKNOWN, by = member): void {
   const usual = by.count(method) + times;
-  by.answers.set(method, () => {
-    if (by.count(method) === usual) by.answers.delete(method);
+  by.handlers.set(method, () => {
+    if (by.count(method) === usual) by.handlers.delete(method);
     throw new GrpcFailure(code, details);
   });
 }
@@ -41,9 +41,9 @@ describe('during an election', () => {
   afterEach(() => client.close());
 
   test('requests for alarms, the member list and a linearizable read are retried until they succeed', async () => {
-    refuse(ALARM, 2);
-    refuse(MEMBER_LIST, 1, 'etcdserver: leader changed', Code.UNAVAILABLE);
-    refuse(RANGE, 1, 'etcdserver: no leader', Code.UNAVAILABLE);
+    rejectCalls(ALARM, 2);
+    rejectCalls(MEMBER_LIST, 1, 'etcdserver: leader changed', Code.UNAVAILABLE);
+    rejectCalls(RANGE, 1, 'etcdserver: no leader', Code.UNAVAILABLE);
     expect(await client.alarms()).toEqual([]);
     expect((await client.memberList({ linearizable: true })).members).toHaveLength(1);
     expect(await client.linearizableRead()).toBeGreaterThan(0);
@@ -52,17 +52,17 @@ describe('during an election', () => {
 
   test('authentication is retried, because it also goes through raft', async () => {
     member.token = 'token.7';
-    const known = new MemberClient({ ...access(10_000), user: 'root', password: () => 'secret' }, member.endpoint);
-    refuse(AUTHENTICATE, 2);
-    expect(await known.alarms()).toEqual([]);
+    const authenticated = new MemberClient({ ...access(10_000), user: 'root', password: () => 'secret' }, member.endpoint);
+    rejectCalls(AUTHENTICATE, 2);
+    expect(await authenticated.alarms()).toEqual([]);
     expect(member.count(AUTHENTICATE)).toBe(3);
-    known.close();
+    authenticated.close();
   });
 
   test('requests that change state are not retried', async () => {
-    refuse(COMPACT, 1);
+    rejectCalls(COMPACT, 1);
     await expect(client.compact(5n, { timeoutMs: 10_000 })).rejects.toMatchObject({ code: 'no-quorum' });
-    refuse(ALARM, 1);
+    rejectCalls(ALARM, 1);
     await expect(client.disarmNoSpace(7n)).rejects.toMatchObject({ code: 'no-quorum' });
     expect([COMPACT, ALARM].map((method) => member.count(method))).toEqual([1, 1]);
   });
@@ -71,16 +71,19 @@ describe('during an election', () => {
 test('a request that any member can serve is tried on each in turn until it succeeds, even if one is dead', async () => {
   await using other = await startFakeMember({ memberId: 2n, status: { leader: member.memberId } });
   const members = [member, other];
-  const upkeep = openUpkeep({ ...access(10_000), endpoints: [member.endpoint, 'http://127.0.0.1:1', other.endpoint] });
-  for (const one of members) refuse(RANGE, 2, 'raft proposal dropped', Code.UNKNOWN, one);
-  expect(await upkeep.readKey('/key')).toBeUndefined();
+  const maintenanceClient = openMaintenanceClient({
+    ...access(10_000),
+    endpoints: [member.endpoint, 'http://127.0.0.1:1', other.endpoint],
+  });
+  for (const one of members) rejectCalls(RANGE, 2, 'raft proposal dropped', Code.UNKNOWN, one);
+  expect(await maintenanceClient.readKey('/key')).toBeUndefined();
   expect(members.map((one) => one.count(RANGE)).toSorted((a, b) => a - b)).toEqual([2, 3]);
-  upkeep.close();
+  maintenanceClient.close();
 });
 
 test('an election that never completes is reported within a single deadline', async () => {
   const client = new MemberClient(access(2_000), member.endpoint);
-  refuse(ALARM, 1_000);
+  rejectCalls(ALARM, 1_000);
   await expect(client.alarms()).rejects.toMatchObject({
     code: 'no-quorum',
     message: expect.stringContaining('raft proposal dropped') as string,
@@ -97,7 +100,7 @@ test('Defragment is not sent until the member has applied the authentication', a
     const methods = member.calls.map(({ method }) => method);
     return methods.lastIndexOf(AUTHENTICATE) > methods.lastIndexOf(RANGE);
   };
-  member.answers.set('etcdserverpb.Maintenance/Defragment', () => {
+  member.handlers.set('etcdserverpb.Maintenance/Defragment', () => {
     if (lags()) throw new GrpcFailure(Code.UNAUTHENTICATED, 'etcdserver: invalid auth token');
     return encode([1, member.header()]);
   });

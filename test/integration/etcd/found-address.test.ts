@@ -5,59 +5,62 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import { accessThrough } from '../../../src/etcd/access.ts';
-import { CoordinationClient } from '../../../src/etcd/coordination-client.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { FailoverClient } from '../../../src/etcd/coordination-client.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { watchMember } from '../../../src/etcd/watch.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 
-const LOGIN = 'etcdserverpb.Auth/Authenticate';
+const AUTHENTICATE = 'etcdserverpb.Auth/Authenticate';
 
 describe.each(['3.4', '3.6'] as const)('members of etcd %s that were discovered in the member list', (minor) => {
-  let folder: string;
+  let directory: string;
   let cluster: Cluster;
   let first: Member;
-  let found: Member;
+  let discovered: Member;
 
   beforeAll(async () => {
-    folder = temporaryFolder('found-address');
-    writeFileSync(join(folder, 'password'), 'root', { mode: 0o600 });
+    directory = temporaryDirectory('found-address');
+    writeFileSync(join(directory, 'password'), 'root', { mode: 0o600 });
     cluster = await startCluster({ minor, members: 3, auth: true, proxies: true });
-    [first, found] = cluster.members as [Member, Member];
+    [first, discovered] = cluster.members as [Member, Member];
     await cluster.fill({ keys: 10, valueBytes: 100 });
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   /** Kills the discovered member and waits for a leader, because the member list is unavailable during an election. */
-  async function endFound(): Promise<void> {
-    if (found.running()) await found.kill();
+  async function killDiscovered(): Promise<void> {
+    if (discovered.running()) await discovered.kill();
     await cluster.leader();
   }
 
-  async function warden(...words: readonly string[]): Promise<{ code: number; text: string }> {
+  async function warden(...args: readonly string[]): Promise<{ code: number; text: string }> {
     const output = recordedOutput();
-    const login = ['--endpoints', first.endpoint, '--user', 'root', '--password-file', join(folder, 'password')];
-    const code = await runCli([...words, ...login, '--state-dir', join(folder, 'state'), '--request-timeout', '2s'], { env: {}, output });
-    return { code, text: [...output.printed, ...output.said].join('\n') };
+    const authArgs = ['--endpoints', first.endpoint, '--user', 'root', '--password-file', join(directory, 'password')];
+    const code = await runCli([...args, ...authArgs, '--state-dir', join(directory, 'state'), '--request-timeout', '2s'], {
+      env: {},
+      output,
+    });
+    return { code, text: [...output.printed, ...output.errLines].join('\n') };
   }
 
   test("a member that shares the cluster's raft log gets the token, but never the password", async () => {
     const access = cluster.access({ endpoints: [first.endpoint] });
-    const view = await lookAtCluster(access, { reads: true });
+    const view = await probeCluster(access, { reads: true });
     expect(view.notes).toEqual([]);
     expect(view.members.map(({ readMs }) => typeof readMs)).toEqual(['number', 'number', 'number']);
-    const client = new MemberClient(access, found.endpoint);
-    expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+    const client = new MemberClient(access, discovered.endpoint);
+    expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     client.close();
-    expect(cluster.proxyOf(found).tokens.size).toBe(1);
-    expect(cluster.proxyOf(found).calls(LOGIN)).toBe(0);
+    expect(cluster.proxyOf(discovered).tokens.size).toBe(1);
+    expect(cluster.proxyOf(discovered).calls(AUTHENTICATE)).toBe(0);
   });
 
   test('a member that cannot prove that it shares the raft log gets no token, and the output names its address', async () => {
@@ -73,26 +76,26 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were discovered 
   test.each([true, false])(
     "a different etcd at a member's address gets neither token nor password (authentication there: %s)",
     async (auth) => {
-      await using stranger = await startCluster({ minor, auth });
-      const proxy = cluster.proxyOf(found);
+      await using foreign = await startCluster({ minor, auth });
+      const proxy = cluster.proxyOf(discovered);
       const before = [...proxy.tokens];
-      await endFound();
-      proxy.switchTo(stranger.members[0]!.direct);
+      await killDiscovered();
+      proxy.switchTo(foreign.members[0]!.direct);
 
       const access = cluster.access({ endpoints: [first.endpoint], requestTimeoutMs: 2_000 });
-      const view = await lookAtCluster(access, { reads: true });
-      const { clusterId } = await stranger.members[0]!.status();
-      expect(view.strays).toMatchObject([{ endpoint: found.endpoint, clusterId, advertisedBy: 'm2' }]);
+      const view = await probeCluster(access, { reads: true });
+      const { clusterId } = await foreign.members[0]!.status();
+      expect(view.strays).toMatchObject([{ endpoint: discovered.endpoint, clusterId, advertisedBy: 'm2' }]);
 
-      const client = new MemberClient(access, found.endpoint);
-      const through = new CoordinationClient(accessThrough(access, [found.endpoint, first.endpoint]), { clusterId: view.clusterId });
+      const client = new MemberClient(access, discovered.endpoint);
+      const through = new FailoverClient(accessThrough(access, [discovered.endpoint, first.endpoint]), { clusterId: view.clusterId });
       const signal = AbortSignal.timeout(5_000);
       try {
         if (auth) await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'refused' });
         await Promise.allSettled([
           client.linearizableRead(),
           through.run('a read', signal, () => Promise.resolve()),
-          watchMember(access, { endpoint: found.endpoint, from: 1n, signal, onAnswer: () => 'stop', askEveryMs: 500 }),
+          watchMember(access, { endpoint: discovered.endpoint, from: 1n, signal, onResponse: () => 'stop', progressIntervalMs: 500 }),
         ]);
       } finally {
         client.close();
@@ -100,17 +103,17 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were discovered 
       }
 
       expect([...proxy.tokens]).toEqual(before);
-      expect(proxy.calls(LOGIN)).toBe(0);
+      expect(proxy.calls(AUTHENTICATE)).toBe(0);
     },
   );
 
   test.runIf(minor === '3.6')('no command sends credentials to a different etcd', async () => {
-    await using stranger = await startCluster({ minor, auth: true });
-    const proxy = cluster.proxyOf(found);
+    await using foreign = await startCluster({ minor, auth: true });
+    const proxy = cluster.proxyOf(discovered);
     const before = [...proxy.tokens];
-    await endFound();
-    proxy.switchTo(stranger.members[0]!.direct);
-    const store = join(folder, 'store');
+    await killDiscovered();
+    proxy.switchTo(foreign.members[0]!.direct);
+    const store = join(directory, 'store');
     const printed = [
       await warden('status', '--from', store),
       await warden('member', 'list'),
@@ -119,9 +122,9 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were discovered 
       await warden('member', 'replace', 'm2', '--dry-run'),
       await warden('defrag', '--all', '--dry-run'),
     ];
-    expect(printed[1]!.text).toContain(`${found.endpoint}, an address of m2, belongs to a different cluster`);
+    expect(printed[1]!.text).toContain(`${discovered.endpoint}, an address of m2, belongs to a different cluster`);
     expect(printed[2]!.code, printed[2]!.text).toBe(0);
     expect([...proxy.tokens]).toEqual(before);
-    expect(proxy.calls(LOGIN)).toBe(0);
+    expect(proxy.calls(AUTHENTICATE)).toBe(0);
   });
 });

@@ -2,7 +2,7 @@ import { status as Code } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
 import { compareHashes, type HashComparison } from '../../../src/etcd/hashes.ts';
 import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
-import { memberOf, sightOf } from '../../support/membership.ts';
+import { memberOf, clusterViewOf } from '../../support/membership.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { encode, integer } from '../../support/wire.ts';
 
@@ -11,19 +11,19 @@ const HASH_KV = 'etcdserverpb.Maintenance/HashKV';
 const open: FakeMember[] = [];
 afterEach(() => Promise.all(open.splice(0).map((member) => member.close())));
 
-interface Answer {
+interface HashResponse {
   readonly hash?: number;
   readonly compactRevision?: bigint;
   readonly fails?: GrpcFailure;
 }
 
 /** @param script the responses of each member in order; the last response is repeated */
-async function compare(script: readonly (readonly Answer[])[], version = '3.6.16'): Promise<HashComparison & { asked: bigint[][] }> {
+async function compare(script: readonly (readonly HashResponse[])[], version = '3.6.16'): Promise<HashComparison & { asked: bigint[][] }> {
   const asked: bigint[][] = script.map(() => []);
-  for (const [index, answers] of script.entries()) {
+  for (const [index, responses] of script.entries()) {
     const member = await startFakeMember({ memberId: BigInt(index + 1), revision: 100n, status: { leader: 1n, version } });
-    member.answers.set(HASH_KV, (request) => {
-      const { hash = 7, compactRevision = 40n, fails } = answers[Math.min(asked[index]!.length, answers.length - 1)]!;
+    member.handlers.set(HASH_KV, (request) => {
+      const { hash = 7, compactRevision = 40n, fails } = responses[Math.min(asked[index]!.length, responses.length - 1)]!;
       asked[index]!.push(integer(request, 1));
       if (fails !== undefined) throw fails;
       return encode([1, member.header()], [2, hash], [3, compactRevision]);
@@ -38,7 +38,7 @@ async function compare(script: readonly (readonly Answer[])[], version = '3.6.16
       return client.status().finally(() => client.close());
     }),
   );
-  const view = sightOf(statuses.map((status, index) => memberOf({ ...status, name: `m${index + 1}` })));
+  const view = clusterViewOf(statuses.map((status, index) => memberOf({ ...status, name: `m${index + 1}` })));
   const result = await compareHashes(view, { access, context: { signal: new AbortController().signal, progress: () => {} } });
   return { ...result, asked };
 }
@@ -60,7 +60,7 @@ test('without new writes, the second round requests the latest revision, whose h
 });
 
 test('members that are compacted between the responses of every round are not reported as different', async () => {
-  const moving = (first: bigint): Answer[] => [0n, 1n, 2n, 3n].map((step) => ({ compactRevision: first + step }));
+  const moving = (first: bigint): HashResponse[] => [0n, 1n, 2n, 3n].map((step) => ({ compactRevision: first + step }));
   expect(await compare([moving(40n), moving(41n)])).toMatchObject({ verdict: 'unclear' });
 });
 

@@ -1,9 +1,9 @@
 // @programs etcd-3.5 etcd-3.6
 /** The only endpoint that the operator specifies is a learner. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { knownQuorum } from '../../../src/etcd/quorum.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 
@@ -18,7 +18,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
   afterAll(() => cluster?.stop());
 
   test('is used to discover the voters, which report whether there is quorum', async () => {
-    const view = await lookAtCluster(cluster.access({ endpoints: [learner.endpoint] }), { reads: true });
+    const view = await probeCluster(cluster.access({ endpoints: [learner.endpoint] }), { reads: true });
     expect(view).toMatchObject({ quorum: true, voters: 3, listed: 'quorum', notes: [] });
     expect(
       view.members
@@ -29,7 +29,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
   });
 
   test('names the voters that may not be queried, and does not report quorum loss', async () => {
-    const view = await lookAtCluster(cluster.access({ endpoints: [learner.endpoint], discover: false }), { reads: true });
+    const view = await probeCluster(cluster.access({ endpoints: [learner.endpoint], discover: false }), { reads: true });
     expect(knownQuorum(view)).toBeUndefined();
     expect(view.notes).toEqual([
       expect.stringMatching(/cannot determine whether .*The voters are m1 \(http.*m3 \(http.*: specify them with --endpoints$/),
@@ -38,7 +38,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
 
   test('does not make status, doctor or member list report quorum loss or suggest a restore', async () => {
     for (const command of ['status --cluster-only', 'doctor', 'member list']) {
-      const { stdout } = await called([...command.split(' '), '--endpoints', learner.endpoint, '--no-discover']);
+      const { stdout } = await runInProcess([...command.split(' '), '--endpoints', learner.endpoint, '--no-discover']);
       expect(stdout, command).toMatch(/only learners respond[^]*The voters are m1/);
       expect(stdout, command).not.toMatch(/NO QUORUM|has no quorum|restore --latest/);
     }
@@ -48,7 +48,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
     const voters = cluster.members.filter((member) => member !== learner);
     await Promise.all(voters.map((member) => member.kill()));
     const access = cluster.access({ endpoints: [learner.endpoint], requestTimeoutMs: 2_000, dialTimeoutMs: 1_000 });
-    const view = await lookAtCluster(access, { reads: true });
+    const view = await probeCluster(access, { reads: true });
     expect({ quorum: knownQuorum(view), voters: view.voters }).toEqual({ quorum: false, voters: 3 });
   });
 });
@@ -56,7 +56,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
 test('a learner cannot authenticate users, so the error asks for a voter', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, learner: true, auth: true, proxies: true });
   const learner = cluster.members.at(-1)!;
-  await expect(lookAtCluster(cluster.access({ endpoints: [learner.endpoint] }))).rejects.toMatchObject({
+  await expect(probeCluster(cluster.access({ endpoints: [learner.endpoint] }))).rejects.toMatchObject({
     code: 'learner',
     hint: expect.stringContaining('specify a voter with --endpoints') as string,
   });

@@ -1,7 +1,7 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { startFakeMember } from '../../support/fake-member.ts';
-import { CoordinationClient } from '../../../src/etcd/coordination-client.ts';
+import { FailoverClient } from '../../../src/etcd/coordination-client.ts';
 import { LeasedKey } from '../../../src/etcd/leased-key.ts';
 import { encode, integer } from '../../support/wire.ts';
 
@@ -9,7 +9,7 @@ const HOLDER = { holder: 'us', purpose: 'test', since: '' };
 
 test('renewing a key does not leak abort signals', async () => {
   await using member = await startFakeMember();
-  const client = new CoordinationClient({
+  const client = new FailoverClient({
     name: 'prod',
     endpoints: [member.endpoint],
     requestTimeoutMs: 60_000,
@@ -23,7 +23,7 @@ test('renewing a key does not leak abort signals', async () => {
     expect(await key.acquire(signal)).toEqual({ outcome: 'held' });
     const granted = member.calls.find(({ method }) => method === 'etcdserverpb.Lease/LeaseGrant')!.request;
     const kept = encode([1, '/k'], [3, 2], [5, JSON.stringify(HOLDER)], [6, integer(granted, 2)]);
-    member.answers.set('etcdserverpb.KV/Range', () => encode([1, member.header()], [2, kept]));
+    member.handlers.set('etcdserverpb.KV/Range', () => encode([1, member.header()], [2, kept]));
     await key.renew(signal);
     const before = queryObjects(AbortSignal, { format: 'count' });
     for (let renewal = 0; renewal < 20; renewal++) {

@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 
 /** The lifetime of an unused token, in seconds. */
@@ -31,7 +31,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
 
   test('a user with the root role takes a snapshot', async () => {
     await withClient(cluster.access(), async (client) => {
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
@@ -48,14 +48,14 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
 
   test('a wrong password is rejected, and the error does not contain it', async () => {
     const access = cluster.access({ password: () => 'hunter2' });
-    const error: unknown = await lookAtCluster(access).then(
+    const error: unknown = await probeCluster(access).then(
       () => undefined,
       (thrown: unknown) => thrown,
     );
     // etcd 3.4 and early 3.5 serve Status without authentication, so only the snapshot fails there.
-    const refused = error ?? (await withClient(access, (client) => drain(client.snapshot())).catch((thrown: unknown) => thrown));
-    expect(refused).toMatchObject({ code: 'login-failed', message: expect.stringContaining('rejected user root') as string });
-    expect(JSON.stringify(refused, Object.getOwnPropertyNames(refused))).not.toContain('hunter2');
+    const rejection = error ?? (await withClient(access, (client) => drain(client.snapshot())).catch((thrown: unknown) => thrown));
+    expect(rejection).toMatchObject({ code: 'login-failed', message: expect.stringContaining('rejected user root') as string });
+    expect(JSON.stringify(rejection, Object.getOwnPropertyNames(rejection))).not.toContain('hunter2');
   });
 
   test('a trailing space is sent as part of the password, and the hint mentions it on rejection', async () => {
@@ -63,7 +63,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     await cluster.etcdctl(['user', 'grant-role', 'spacious', 'root']);
     const snapshotAs = (user: string, password: string): Promise<unknown> =>
       withClient(cluster.access({ user, password: () => password }), (client) => drain(client.snapshot()));
-    expect(await snapshotAs('spacious', 'secret ')).toMatchObject({ whole: true });
+    expect(await snapshotAs('spacious', 'secret ')).toMatchObject({ intact: true });
     await expect(snapshotAs('root', 'root ')).rejects.toMatchObject({
       code: 'login-failed',
       hint: expect.stringContaining('ends with a space') as string,
@@ -107,7 +107,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
       await client.linearizableRead();
       expect(logins).toBe(2);
       await delay(TOKEN_TTL * 1000 + 1500);
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
       expect(logins).toBe(3);
     });
   });
@@ -118,7 +118,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
       const started = performance.now();
       const rate = size / (TOKEN_TTL + 2);
       const drained = await drain(client.snapshot({ maxRate: rate }));
-      expect(drained.whole).toBe(true);
+      expect(drained.intact).toBe(true);
       expect(performance.now() - started).toBeGreaterThan(TOKEN_TTL * 1000 + 500);
     });
   });
@@ -127,7 +127,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     await withClient(cluster.access(), async (client) => {
       await client.linearizableRead();
       await cluster.members[0]!.restart();
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
@@ -136,7 +136,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
       await client.linearizableRead();
       await cluster.etcdctl(['user', 'add', `other-${createHash('sha1').update(minor).digest('hex').slice(0, 6)}:secret`]);
       expect(await client.linearizableRead()).toBeGreaterThan(0);
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 });
@@ -150,9 +150,9 @@ test('password authentication without quorum has its own error, and a valid toke
     await client.linearizableRead();
     await cluster.members[1]!.kill();
     await cluster.members[2]!.kill();
-    expect(await drain(client.snapshot())).toMatchObject({ whole: true });
-    await withClient(cluster.access({ requestTimeoutMs: 2_000, endpoints: [survivor.endpoint] }), async (stranger) => {
-      await expect(drain(stranger.snapshot())).rejects.toMatchObject({
+    expect(await drain(client.snapshot())).toMatchObject({ intact: true });
+    await withClient(cluster.access({ requestTimeoutMs: 2_000, endpoints: [survivor.endpoint] }), async (other) => {
+      await expect(drain(other.snapshot())).rejects.toMatchObject({
         code: 'login-needs-quorum',
         hint: expect.stringContaining('client certificate') as string,
       });
@@ -163,8 +163,8 @@ test('password authentication without quorum has its own error, and a valid toke
 });
 
 test('a token from before a restore, to which etcd never responds, is replaced after the first timeout', async () => {
-  const folder = temporaryFolder('restored-login');
-  const [snapshot, dataDir] = [join(folder, 'snapshot.db'), join(folder, 'data')];
+  const directory = temporaryDirectory('restored-login');
+  const [snapshot, dataDir] = [join(directory, 'snapshot.db'), join(directory, 'data')];
   await using cluster = await startCluster({ minor: '3.6', auth: true });
   await using proxy = await startTcpProxy(cluster.endpoints[0]!);
   await withClient(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 2_000 }), async (client) => {
@@ -175,9 +175,9 @@ test('a token from before a restore, to which etcd never responds, is replaced a
     await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, '--data-dir', dataDir]);
     await using restored = await startCluster({ minor: '3.6', dataDir });
     proxy.switchTo(restored.endpoints[0]!);
-    const answers: string[] = [];
+    const outcomes: string[] = [];
     for (let call = 0; call < 3; call++) {
-      answers.push(
+      outcomes.push(
         await client.linearizableRead().then(
           () => 'read',
           ({ code }: { code: string }) => code,
@@ -186,15 +186,15 @@ test('a token from before a restore, to which etcd never responds, is replaced a
       await delay(500);
     }
     // The first call only detects that the connection was closed.
-    expect(answers, answers.join()).toEqual(['unreachable', expect.stringMatching(/^(timeout|read)$/), 'read']);
+    expect(outcomes, outcomes.join()).toEqual(['unreachable', expect.stringMatching(/^(timeout|read)$/), 'read']);
   });
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 test('a configured user is harmless while authentication is disabled', async () => {
   await using cluster = await startCluster({ minor: '3.6' });
   await withClient(cluster.access({ user: 'root', password: () => 'root' }), async (client) => {
-    expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+    expect(await drain(client.snapshot())).toMatchObject({ intact: true });
   });
 });
 
@@ -202,24 +202,24 @@ test.each([false, true])(
   'an endpoint of a different cluster does not break authentication, even if it is listed first (authentication there: %s)',
   async (auth) => {
     await using cluster = await startCluster({ minor: '3.6', auth: true });
-    await using stranger = await startCluster({ minor: '3.6', auth });
+    await using other = await startCluster({ minor: '3.6', auth });
     // A member blocks on a token with a raft index above its own, and a new cluster is behind.
     await cluster.fill({ keys: 100, valueBytes: 10 });
-    const endpoints = [stranger.endpoints[0]!, cluster.endpoints[0]!];
+    const endpoints = [other.endpoints[0]!, cluster.endpoints[0]!];
     const access = cluster.access({ endpoints });
     const [theirs, ours] = endpoints.map((endpoint) => new MemberClient(access, endpoint)) as [MemberClient, MemberClient];
     try {
       for (let turn = 0; turn < 2; turn++) {
         await Promise.all([theirs.linearizableRead(), ours.linearizableRead(), ours.memberList(), theirs.status()]);
-        expect(await drain(ours.snapshot())).toMatchObject({ whole: true });
+        expect(await drain(ours.snapshot())).toMatchObject({ intact: true });
       }
       // The same holds when no endpoint has been queried before.
       await withClient(cluster.access({ endpoints: endpoints.toReversed() }), async (client) => {
         expect(client.endpoint).toBe(cluster.endpoints[0]);
-        expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+        expect(await drain(client.snapshot())).toMatchObject({ intact: true });
       });
       const fresh = new MemberClient(cluster.access({ endpoints }), cluster.endpoints[0]!);
-      expect(await drain(fresh.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(fresh.snapshot())).toMatchObject({ intact: true });
       fresh.close();
     } finally {
       theirs.close();
@@ -230,16 +230,16 @@ test.each([false, true])(
 
 test('an endpoint of a different cluster that does not know the user does not prevent authentication', async () => {
   await using cluster = await startCluster({ minor: '3.6', auth: true });
-  await using stranger = await startCluster({ minor: '3.6', auth: true });
+  await using other = await startCluster({ minor: '3.6', auth: true });
   await cluster.etcdctl(['user', 'add', 'operator:secret']);
   await cluster.etcdctl(['user', 'grant-role', 'operator', 'root']);
-  const endpoints = [stranger.endpoints[0]!, cluster.endpoints[0]!];
+  const endpoints = [other.endpoints[0]!, cluster.endpoints[0]!];
   const named = { endpoints, user: 'operator', password: () => 'secret' };
   const client = new MemberClient(cluster.access(named), endpoints[1]!);
   const wrong = new MemberClient(cluster.access({ ...named, password: () => 'another' }), endpoints[1]!);
   try {
     expect(await client.linearizableRead()).toBeGreaterThan(0);
-    expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+    expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     await expect(wrong.linearizableRead()).rejects.toMatchObject({ code: 'login-failed' });
   } finally {
     client.close();

@@ -1,8 +1,8 @@
 // @programs etcd-3.5 etcd-3.6
 import { describe, expect, test } from 'vitest';
 import { chooseMembers } from '../../../src/etcd/choose.ts';
-import { absentOf, remarksOf, statusesOf } from '../../../src/etcd/view.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { absentOf, notesOf, statusesOf } from '../../../src/etcd/view.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { startCluster } from '../../support/cluster.ts';
@@ -15,28 +15,28 @@ test('healthy members and a learner are used, and a dead member is reported once
   const dead = (await cluster.followers())[0]!;
   await dead.kill();
   const access = cluster.access();
-  const view = await lookAtCluster(access);
+  const view = await probeCluster(access);
   expect(view.quorum).toBe(true);
   expect(view.members).toHaveLength(4);
-  expect(remarksOf(view).filter((remark) => remark.includes(dead.endpoint))).toHaveLength(1);
-  expect(remarksOf(view)[0]).toMatch(new RegExp(`^${dead.name} does not respond`));
+  expect(notesOf(view).filter((note) => note.includes(dead.endpoint))).toHaveLength(1);
+  expect(notesOf(view)[0]).toMatch(new RegExp(`^${dead.name} does not respond`));
   expect(chooseMembers(view, 'leader').map((candidate) => candidate.status.role)).toEqual(['leader', 'follower', 'learner']);
   const [learner] = chooseMembers(view, 'learner');
   expect(learner).toMatchObject({ status: { role: 'learner' }, secondRate: [] });
   const client = new MemberClient(access, learner!.status.endpoint);
-  expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+  expect(await drain(client.snapshot())).toMatchObject({ intact: true });
   client.close();
 });
 
 test('one configured endpoint is enough to discover all members, unless discovery is off', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const endpoints = [cluster.endpoints[0]!];
-  const all = await lookAtCluster(cluster.access({ endpoints }));
+  const all = await probeCluster(cluster.access({ endpoints }));
   expect(names(all)).toEqual(['m1', 'm2', 'm3']);
-  const alone = await lookAtCluster(cluster.access({ endpoints, discover: false }));
+  const alone = await probeCluster(cluster.access({ endpoints, discover: false }));
   expect(names(alone)).toEqual(['m1']);
   // A member with two addresses counts once.
-  const twice = await lookAtCluster(
+  const twice = await probeCluster(
     cluster.access({ endpoints: [endpoints[0]!, endpoints[0]!.replace('127.0.0.1', 'localhost')], discover: false }),
   );
   expect(names(twice)).toEqual(['m1']);
@@ -44,16 +44,16 @@ test('one configured endpoint is enough to discover all members, unless discover
 
 test('a hung member costs a single deadline', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
-  const frozen = (await cluster.followers())[0]!;
-  frozen.pause();
+  const hung = (await cluster.followers())[0]!;
+  hung.pause();
   const started = performance.now();
   const deadlineMs = 4_000;
-  const view = await lookAtCluster(cluster.access({ requestTimeoutMs: deadlineMs, dialTimeoutMs: 2 * deadlineMs }));
+  const view = await probeCluster(cluster.access({ requestTimeoutMs: deadlineMs, dialTimeoutMs: 2 * deadlineMs }));
   expect(performance.now() - started).toBeLessThan(2 * deadlineMs);
   expect(view.members.filter((member) => !member.reachable)).toMatchObject([
-    { askedAt: frozen.endpoint, name: frozen.name, error: { code: 'timeout' } },
+    { askedAt: hung.endpoint, name: hung.name, error: { code: 'timeout' } },
   ]);
-  frozen.resume();
+  hung.resume();
 });
 
 test('a partitioned member is not mistaken for quorum loss', async () => {
@@ -77,16 +77,16 @@ describe('with fake members', () => {
     await using a = await startFakeMember({ clusterId: 0xaan, memberId: 1n });
     await using b = await startFakeMember({ clusterId: 0xaan, memberId: 2n, status: { leader: 1n } });
     await using c = await startFakeMember({ clusterId: 0xccn, memberId: 3n });
-    const view = await lookAtCluster(access([a, b, c]));
+    const view = await probeCluster(access([a, b, c]));
     expect(view.clusterId).toBe(0xaan);
-    expect(remarksOf(view)).toContain(`ignoring ${c.endpoint}: a member of a different cluster responds there (cc, not aa)`);
+    expect(notesOf(view)).toContain(`ignoring ${c.endpoint}: a member of a different cluster responds there (cc, not aa)`);
     expect(chooseMembers(view, 'leader').map((candidate) => candidate.status.endpoint)).not.toContain(c.endpoint);
   });
 
   test('cluster IDs without a majority fail the probe, and the error names all of them', async () => {
     await using a = await startFakeMember({ clusterId: 0xaan, memberId: 1n });
     await using b = await startFakeMember({ clusterId: 0xbbn, memberId: 2n });
-    await expect(lookAtCluster(access([a, b]))).rejects.toMatchObject({
+    await expect(probeCluster(access([a, b]))).rejects.toMatchObject({
       code: 'cluster-ids-disagree',
       message: expect.stringMatching(new RegExp(`${a.endpoint} belongs to aa.*${b.endpoint} belongs to bb`)) as string,
     });
@@ -100,7 +100,7 @@ describe('with fake members', () => {
       { id: 3n, name: 'secure', clientUrls: ['https://10.0.0.3:2379'] },
       { id: 4n, name: 'socket', clientUrls: ['unix://etcd.sock:0'] },
     ];
-    const view = await lookAtCluster(access([here], { discover: true }));
+    const view = await probeCluster(access([here], { discover: true }));
     expect(view.notes).toEqual([
       'skipping http://0.0.0.0:2379, advertised by anywhere: it is a wildcard address',
       'skipping https://10.0.0.3:2379, advertised by secure: its scheme is not the configured http',
@@ -115,7 +115,7 @@ describe('with fake members', () => {
       { id: 1n, name: 'here', clientUrls: [here.endpoint] },
       { id: 2n, name: 'remote', clientUrls: [here.endpoint.replace('127.0.0.1', 'localhost')] },
     ];
-    const view = await lookAtCluster(access([here], { discover: true }));
+    const view = await probeCluster(access([here], { discover: true }));
     expect(names(view)).toEqual(['here']);
     expect(view.members[1]).toMatchObject({
       reachable: false,
@@ -135,7 +135,7 @@ describe('with fake members', () => {
 
   test('a failed request is not retried', async () => {
     await using member = await startFakeMember({ memberId: 1n });
-    member.answers.set('etcdserverpb.Maintenance/Status', () => new Promise<never>(() => {}));
+    member.handlers.set('etcdserverpb.Maintenance/Status', () => new Promise<never>(() => {}));
     const client = new MemberClient({ ...access([member]), requestTimeoutMs: 1_500 }, member.endpoint);
     await expect(client.status()).rejects.toMatchObject({ code: 'timeout' });
     client.close();
@@ -143,12 +143,14 @@ describe('with fake members', () => {
   });
 
   test('when no endpoint responds, the error names every endpoint', async () => {
-    const silent: ClusterAccess = { ...access([]), endpoints: ['127.0.0.1:1', '127.0.0.1:2'] };
-    await expect(lookAtCluster(silent)).rejects.toMatchObject({
+    const unreachable: ClusterAccess = { ...access([]), endpoints: ['127.0.0.1:1', '127.0.0.1:2'] };
+    await expect(probeCluster(unreachable)).rejects.toMatchObject({
       code: 'unreachable',
       message: expect.stringMatching(/127\.0\.0\.1:1.*127\.0\.0\.1:2/) as string,
     });
-    await expect(lookAtCluster({ ...silent, name: 'x' }, { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'interrupted' });
+    await expect(probeCluster({ ...unreachable, name: 'x' }, { signal: AbortSignal.abort() })).rejects.toMatchObject({
+      code: 'interrupted',
+    });
   });
 });
 
@@ -164,7 +166,7 @@ function access(members: readonly FakeMember[], changes: Partial<ClusterAccess> 
   };
 }
 
-function names(view: Awaited<ReturnType<typeof lookAtCluster>>): string[] {
+function names(view: Awaited<ReturnType<typeof probeCluster>>): string[] {
   return statusesOf(view)
     .map(({ name }) => name)
     .sort();

@@ -1,6 +1,6 @@
 // @programs etcd etcd-3.6
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
@@ -66,8 +66,8 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(first).toMatchObject({ memberId, clusterId, compactRevision: -1n, currentRevision: revision });
     // etcd reports the hash revision since 3.6.
     expect(first.hashRevision).toBe(minor < '3.6' ? undefined : revision);
-    const asked = await cluster.etcdctl(['endpoint', 'hashkv', `--rev=${revision}`, '--write-out=json']);
-    expect((JSON.parse(asked) as { HashKV: { hash: number } }[])[0]!.HashKV.hash).toBe(first.hash);
+    const output = await cluster.etcdctl(['endpoint', 'hashkv', `--rev=${revision}`, '--write-out=json']);
+    expect((JSON.parse(output) as { HashKV: { hash: number } }[])[0]!.HashKV.hash).toBe(first.hash);
     expect(await client.hashKv(revision, limits)).toMatchObject({ hash: first.hash });
     expect((await client.hashKv(revision - 1n, limits)).hash).not.toBe(first.hash);
     await expect(client.hashKv(revision + 1n, limits)).rejects.toMatchObject({ code: 'revision-future' });
@@ -77,11 +77,11 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
 
   test('a snapshot arrives intact, with the storage version since 3.6', async () => {
-    let taken = await drain(client.snapshot());
+    let drained = await drain(client.snapshot());
     // etcd writes the storage version some time after startup.
-    if (minor >= '3.6') await until(async () => (taken = await drain(client.snapshot())).version !== undefined, 'no storage version');
-    const { bytes, announced, version, whole } = taken;
-    expect(whole).toBe(true);
+    if (minor >= '3.6') await until(async () => (drained = await drain(client.snapshot())).version !== undefined, 'no storage version');
+    const { bytes, announced, version, intact } = drained;
+    expect(intact).toBe(true);
     expect(bytes).toBe(announced + 32);
     // Check the sizes only now, because they exclude writes that are not yet committed to the database file.
     const { dbSize, dbSizeInUse } = await client.status();
@@ -91,7 +91,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
 
   test('a probe returns the cluster with the names of its members', async () => {
-    const view = await lookAtCluster(cluster.access());
+    const view = await probeCluster(cluster.access());
     expect(view).toMatchObject({ quorum: true, notes: [], members: [{ reachable: true, status: { name: 'm1' } }] });
   });
 });

@@ -5,22 +5,22 @@
  */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { remarksOf } from '../../../src/etcd/view.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { notesOf } from '../../../src/etcd/view.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { KeysClient } from '../../../src/etcd/keys.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { sampleRestore } from '../../support/manifests.ts';
 import { freePorts } from '../../support/ports.ts';
 import { run, type Running, startProcess, until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-interface Alone extends AsyncDisposable {
+interface StandaloneMembers extends AsyncDisposable {
   readonly endpoints: readonly string[];
 }
 
@@ -28,21 +28,29 @@ interface Alone extends AsyncDisposable {
  * Starts standalone members, each with etcd's default name, peer URL and token.
  * @param prepare creates the data directory; without it, the members start empty
  */
-async function startAlone(minor: EtcdMinor, count: number, prepare?: (dataDir: string) => Promise<unknown>): Promise<Alone> {
-  const folder = temporaryFolder('alone');
+async function startStandalone(
+  minor: EtcdMinor,
+  count: number,
+  prepare?: (dataDir: string) => Promise<unknown>,
+): Promise<StandaloneMembers> {
+  const directory = temporaryDirectory('alone');
   const ports = await freePorts(2 * count);
   const running: Running[] = [];
-  for (let index = 0; index < count; index++) await prepare?.(join(folder, String(index)));
+  for (let index = 0; index < count; index++) await prepare?.(join(directory, String(index)));
   const endpoints = Array.from({ length: count }, (_, index) => {
     const [client, peer] = [ports[2 * index]!, ports[2 * index + 1]!];
     const endpoint = `http://127.0.0.1:${client}`;
-    const flags = [`--data-dir=${join(folder, String(index))}`, `--listen-client-urls=${endpoint}`, `--advertise-client-urls=${endpoint}`];
+    const flags = [
+      `--data-dir=${join(directory, String(index))}`,
+      `--listen-client-urls=${endpoint}`,
+      `--advertise-client-urls=${endpoint}`,
+    ];
     running.push(startProcess(program('etcd', minor), [...flags, `--listen-peer-urls=http://127.0.0.1:${peer}`]));
     return endpoint;
   });
   await until(
     async () => {
-      const views = await Promise.all(endpoints.map((endpoint) => lookAtCluster(accessTo([endpoint])).catch(() => undefined)));
+      const views = await Promise.all(endpoints.map((endpoint) => probeCluster(accessTo([endpoint])).catch(() => undefined)));
       return views.every((view) => view?.quorum === true);
     },
     () => running.map((one) => one.output()).join('\n'),
@@ -52,7 +60,7 @@ async function startAlone(minor: EtcdMinor, count: number, prepare?: (dataDir: s
     async [Symbol.asyncDispose]() {
       for (const one of running) one.kill('SIGKILL');
       await Promise.all(running.map((one) => one.exited.catch(() => undefined)));
-      removeFolder(folder);
+      removeDirectory(directory);
     },
   };
 }
@@ -69,15 +77,15 @@ function refusal(endpoints: readonly string[]): object {
 test.each(minorsUnderTest())(
   'three instances of etcd %s that were each started with defaults are refused, and all are named',
   async (minor) => {
-    await using alone = await startAlone(minor, 3);
-    const { endpoints } = alone;
+    await using standalone = await startStandalone(minor, 3);
+    const { endpoints } = standalone;
     const { signal } = new AbortController();
-    await expect(lookAtCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
+    await expect(probeCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
     const keys = new KeysClient(accessTo(endpoints));
     await expect(keys.read([Buffer.from('a')], signal)).rejects.toMatchObject(refusal(endpoints));
     keys.close();
 
-    const status = await called(['status', '--endpoints', endpoints.join(',')]);
+    const status = await runInProcess(['status', '--endpoints', endpoints.join(',')]);
     for (const endpoint of endpoints) expect(status.stdout).toContain(endpoint);
     expect(status).toMatchObject({
       code: 1,
@@ -85,7 +93,7 @@ test.each(minorsUnderTest())(
     });
     // The detection wrote no key.
     for (const endpoint of endpoints) {
-      const { members } = await lookAtCluster(accessTo([endpoint]));
+      const { members } = await probeCluster(accessTo([endpoint]));
       expect(members).toMatchObject([{ reachable: true, status: { revision: 1n } }]);
     }
   },
@@ -94,14 +102,14 @@ test.each(minorsUnderTest())(
 test('hosts that were restored individually from one backup fail the restore check, and a backup of them is refused', async () => {
   await using source = await startCluster({ minor: '3.6' });
   await source.fill({ keys: 50, valueBytes: 100 });
-  const folder = temporaryFolder('separate');
+  const directory = temporaryDirectory('separate');
   try {
-    const path = join(folder, 'snapshot.db');
+    const path = join(directory, 'snapshot.db');
     await source.etcdctl(['snapshot', 'save', path]);
     const restore = (dataDir: string): Promise<string> =>
       run(program('etcdutl', '3.6'), ['snapshot', 'restore', path, `--data-dir=${dataDir}`]);
-    await using alone = await startAlone('3.6', 3, restore);
-    const { endpoints } = alone;
+    await using standalone = await startStandalone('3.6', 3, restore);
+    const { endpoints } = standalone;
     const { clusterId, members } = newCluster(parseInitialCluster('default=http://localhost:2380'), 'etcd-cluster');
     const record = sampleRestore({
       clusterId: clusterId.toString(16),
@@ -112,11 +120,11 @@ test('hosts that were restored individually from one backup fail the restore che
     const checked = checkRestored({ record, access: accessTo(endpoints), signal, progress: () => {} });
     await expect(checked).rejects.toMatchObject({ ...refusal(endpoints), hint: expect.stringContaining('restore all of them') as string });
 
-    const backup = await called(['backup', '--to', join(folder, 'store'), '--endpoints', endpoints.join(',')]);
+    const backup = await runInProcess(['backup', '--to', join(directory, 'store'), '--endpoints', endpoints.join(',')]);
     expect(backup).toMatchObject({ code: 14, stderr: expect.stringContaining('separate clusters') as string });
-    expect(await called(['backup', '--to', join(folder, 'store'), '--endpoints', endpoints[0]!])).toMatchObject({ code: 0 });
+    expect(await runInProcess(['backup', '--to', join(directory, 'store'), '--endpoints', endpoints[0]!])).toMatchObject({ code: 0 });
   } finally {
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 });
 
@@ -127,7 +135,7 @@ test.each(minorsUnderTest())('several addresses of one member of etcd %s count a
   const endpoints = [first!, first!.replace('127.0.0.1', 'localhost'), proxy.endpoint];
   const writer = cluster.writer();
   for (let time = 0; time < 10; time++) {
-    const view = await lookAtCluster(cluster.access({ endpoints }));
+    const view = await probeCluster(cluster.access({ endpoints }));
     expect(view.members).toHaveLength(3);
     expect(view.notes).toEqual([]);
   }
@@ -145,7 +153,7 @@ test.each(['3.4', '3.7'] as const)('members of etcd %s count as one cluster duri
     }
     moved.abort();
   })();
-  while (!moved.signal.aborted) expect((await lookAtCluster(cluster.access())).members).toHaveLength(3);
+  while (!moved.signal.aborted) expect((await probeCluster(cluster.access())).members).toHaveLength(3);
   await moves;
 });
 
@@ -153,13 +161,13 @@ test.each(minorsUnderTest())(
   'a member of etcd %s that was split off with --force-new-cluster is refused alongside the others',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 3 });
-    const [taken, other] = await cluster.followers();
-    await taken!.stop();
+    const [splitOff, other] = await cluster.followers();
+    await splitOff!.stop();
     const [peer] = (await freePorts(1)) as [number];
     // Start it at its old address, which is still in the member list of the others.
-    const { endpoint } = taken!;
-    const flags = [`--name=${taken!.name}`, `--data-dir=${taken!.dataDir}`, '--force-new-cluster'];
-    const alone = startProcess(program('etcd', minor), [
+    const { endpoint } = splitOff!;
+    const flags = [`--name=${splitOff!.name}`, `--data-dir=${splitOff!.dataDir}`, '--force-new-cluster'];
+    const standalone = startProcess(program('etcd', minor), [
       ...flags,
       `--listen-client-urls=${endpoint}`,
       `--advertise-client-urls=${endpoint}`,
@@ -167,22 +175,22 @@ test.each(minorsUnderTest())(
     ]);
     try {
       await until(
-        async () => (await lookAtCluster(accessTo([endpoint])).catch(() => undefined))?.quorum === true,
-        () => alone.output(),
+        async () => (await probeCluster(accessTo([endpoint])).catch(() => undefined))?.quorum === true,
+        () => standalone.output(),
       );
       const endpoints = [other!.endpoint, endpoint];
-      await expect(lookAtCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
+      await expect(probeCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
       // If its address is not configured, the other members form the original cluster and it is a stray.
-      const view = await lookAtCluster(accessTo([other!.endpoint]));
+      const view = await probeCluster(accessTo([other!.endpoint]));
       expect(view.members.filter(({ reachable }) => reachable)).toHaveLength(2);
-      expect(remarksOf(view)).toContainEqual(
+      expect(notesOf(view)).toContainEqual(
         expect.stringMatching(new RegExp(`^ignoring ${endpoint}, .*: a separate cluster with the same cluster ID responds there$`)),
       );
-      expect(view.strays).toMatchObject([{ endpoint, advertisedBy: taken!.name, removed: false }]);
-      expect(view.members.find(({ name }) => name === taken!.name)).toMatchObject({ reachable: false });
+      expect(view.strays).toMatchObject([{ endpoint, advertisedBy: splitOff!.name, removed: false }]);
+      expect(view.members.find(({ name }) => name === splitOff!.name)).toMatchObject({ reachable: false });
     } finally {
-      alone.kill('SIGKILL');
-      await alone.exited.catch(() => undefined);
+      standalone.kill('SIGKILL');
+      await standalone.exited.catch(() => undefined);
     }
   },
 );

@@ -1,8 +1,8 @@
 // @programs etcd-3.5 etcd-3.6
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { chooseMembers } from '../../../src/etcd/choose.ts';
-import { remarksOf } from '../../../src/etcd/view.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { notesOf } from '../../../src/etcd/view.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { startFakeMember } from '../../support/fake-member.ts';
@@ -24,7 +24,7 @@ describe('a snapshot stream of a real cluster', () => {
 
   test('killing the member mid-stream gives an error with the byte counts, and the next candidate succeeds', async () => {
     const access = cluster.access();
-    const [first, second] = chooseMembers(await lookAtCluster(access), 'follower');
+    const [first, second] = chooseMembers(await probeCluster(access), 'follower');
     const victim = cluster.members.find((member) => member.endpoint === first!.status.endpoint)!;
     const client = new MemberClient(access, victim.endpoint);
     let killed: Promise<void> | undefined;
@@ -36,7 +36,7 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
     await killed;
     const next = new MemberClient(access, second!.status.endpoint);
-    expect(await drain(next.snapshot())).toMatchObject({ whole: true });
+    expect(await drain(next.snapshot())).toMatchObject({ intact: true });
     next.close();
     await victim.restart();
   });
@@ -52,7 +52,7 @@ describe('a snapshot stream of a real cluster', () => {
       moved ??= leader.rpc.call('etcdserverpb.Maintenance/MoveLeader', encode([1, memberId]));
     });
     await moved;
-    expect(drained.whole).toBe(true);
+    expect(drained.intact).toBe(true);
     const after = await client.status();
     expect(after.leader).toBe(memberId);
     expect(after.revision).toBeGreaterThanOrEqual(before.revision);
@@ -89,7 +89,7 @@ describe('a snapshot stream of a real cluster', () => {
         yield batch;
       }
     })();
-    expect(await drain(slow)).toMatchObject({ whole: true });
+    expect(await drain(slow)).toMatchObject({ intact: true });
     client.close();
   });
 
@@ -134,7 +134,7 @@ describe('a snapshot stream of a real cluster', () => {
     const cut = proxy.cutAfter(5 * MIB);
     await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'snapshot-cut' });
     await cut;
-    expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+    expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     client.close();
     await proxy.close();
   });
@@ -182,7 +182,7 @@ describe('a fake member with a fault', () => {
   test('a clean end before the trailer is passed on unchanged, because the trailer is verified elsewhere', async () => {
     await using member = await startFakeMember({ snapshot: { database, omitTrailer: true } });
     const client = new MemberClient(accessTo(member.endpoint, 10_000), member.endpoint);
-    expect(await drain(client.snapshot())).toMatchObject({ whole: false, bytes: database.length, announced: database.length });
+    expect(await drain(client.snapshot())).toMatchObject({ intact: false, bytes: database.length, announced: database.length });
     client.close();
   });
 });
@@ -193,14 +193,14 @@ test('without quorum a member still reports its status and serves a snapshot', a
   await cluster.members[1]!.kill();
   await cluster.members[2]!.kill();
   const access = cluster.access();
-  await until(async () => !(await lookAtCluster(access)).quorum, 'the survivor still reports a leader');
-  const view = await lookAtCluster(access);
-  expect(remarksOf(view).filter((remark) => remark.includes('does not respond'))).toHaveLength(2);
+  await until(async () => !(await probeCluster(access)).quorum, 'the survivor still reports a leader');
+  const view = await probeCluster(access);
+  expect(notesOf(view).filter((note) => note.includes('does not respond'))).toHaveLength(2);
   const [candidate, ...others] = chooseMembers(view, 'leader');
   expect(others).toEqual([]);
   expect(candidate!.secondRate).toContain('the cluster has no quorum: writes that reached only the lost members are missing');
   const client = new MemberClient(access, candidate!.status.endpoint);
-  expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+  expect(await drain(client.snapshot())).toMatchObject({ intact: true });
   await expect(client.linearizableRead()).rejects.toMatchObject({ code: expect.stringMatching(/timeout|no-quorum/) as string });
   client.close();
 });

@@ -6,31 +6,31 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { openCoordination } from '../../../src/etcd/coordination.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
-import { createAuthority, type TestCertificates, writeCertificates } from '../../support/certificates.ts';
+import { createCa, type TestCertificates, writeCertificates } from '../../support/certificates.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { type FakeMember, startFakeMember } from '../../support/fake-member.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 
 describe('a real etcd that requires client certificates', () => {
-  let folder: string;
+  let directory: string;
   let certificates: TestCertificates;
   let cluster: Cluster;
 
   beforeAll(async () => {
-    folder = temporaryFolder('tls');
-    certificates = writeCertificates(folder, { clientCertRequired: true });
+    directory = temporaryDirectory('tls');
+    certificates = writeCertificates(directory, { clientCertRequired: true });
     cluster = await startCluster({ minor: '3.6', tls: certificates.tls });
     await cluster.fill({ keys: 100, valueBytes: 10_000 });
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   test('a certificate from the trusted CA can take a snapshot', async () => {
     await withClient(cluster.access(), async (client) => {
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
@@ -79,8 +79,8 @@ describe('a real etcd that requires client certificates', () => {
         message: expect.stringContaining('the client certificate has expired') as string,
       });
     });
-    const strange = certificates.write('strange', createAuthority('nobody').issue({ commonName: 'root' }));
-    await withClient(cluster.access({ tls: { caFile: certificates.tls.caFile, ...strange } }), async (client) => {
+    const untrusted = certificates.write('strange', createCa('nobody').issue({ commonName: 'root' }));
+    await withClient(cluster.access({ tls: { caFile: certificates.tls.caFile, ...untrusted } }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({ code: 'tls-failed' });
     });
   });
@@ -99,9 +99,9 @@ describe('a real etcd that requires client certificates', () => {
 test.each(['3.4', '3.6'] as const)(
   'etcd %s: the error explains that the common name of the client certificate is not a user',
   async (minor) => {
-    const folder = temporaryFolder('tls');
+    const directory = temporaryDirectory('tls');
     try {
-      const certificates = writeCertificates(folder, { clientCertRequired: true });
+      const certificates = writeCertificates(directory, { clientCertRequired: true });
       await using cluster = await startCluster({ minor, tls: certificates.tls, auth: true });
       const pair = certificates.write('unknown', certificates.authority.issue({ commonName: 'unknown' }));
       const access = cluster.access({ user: undefined, password: undefined, tls: { caFile: certificates.tls.caFile, ...pair } });
@@ -113,23 +113,23 @@ test.each(['3.4', '3.6'] as const)(
         });
       });
     } finally {
-      removeFolder(folder);
+      removeDirectory(directory);
     }
   },
 );
 
 describe('server certificates', () => {
-  let folder: string;
+  let directory: string;
   let certificates: TestCertificates;
   let member: FakeMember | undefined;
 
   beforeEach(() => {
-    folder = temporaryFolder('tls');
-    certificates = writeCertificates(folder);
+    directory = temporaryDirectory('tls');
+    certificates = writeCertificates(directory);
   });
   afterEach(async () => {
     await member?.close();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   /** Starts a fake member that presents the given server certificate. */
@@ -171,13 +171,13 @@ describe('server certificates', () => {
     });
     await withClient(access(endpoint, { caFile: certificates.tls.caFile, serverName: 'etcd.example' }), async (client) => {
       expect((await client.status()).version).not.toBe('');
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
   test('a certificate from an unknown CA is rejected, unless verification is off', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
-    for (const tls of [{ caFile: certificates.strangeCaFile }, undefined]) {
+    for (const tls of [{ caFile: certificates.untrustedCaFile }, undefined]) {
       await withClient(access(endpoint, tls), async (client) => {
         await expect(client.status()).rejects.toMatchObject({
           code: 'tls-failed',
@@ -187,32 +187,32 @@ describe('server certificates', () => {
     }
     await withClient(access(endpoint, { insecureSkipVerify: true }), async (client) => {
       expect((await client.status()).version).not.toBe('');
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
   test('a file with only the intermediate CA is enough, as for etcdctl', async () => {
-    const vault = createAuthority('vault', { intermediate: true });
+    const vault = createCa('vault', { intermediate: true });
     const issued = vault.issue({ commonName: 'etcd', names: ['127.0.0.1'] });
     const endpoint = await serve(certificates.write('chain', { ...issued, certificate: `${issued.certificate}\n${vault.certificate}` }));
-    const caFile = join(folder, 'vault.crt');
+    const caFile = join(directory, 'vault.crt');
     writeFileSync(caFile, vault.certificate);
     await withClient(access(endpoint, { caFile }), async (client) => {
       expect((await client.status()).version).not.toBe('');
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
     });
   });
 
   test('files that are replaced at runtime take effect with the next call, including the CA', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
-    const caFile = join(folder, 'rotating-ca.crt');
-    copyFileSync(certificates.strangeCaFile, caFile);
+    const caFile = join(directory, 'rotating-ca.crt');
+    copyFileSync(certificates.untrustedCaFile, caFile);
     await withClient(access(endpoint, { caFile }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({ code: 'tls-failed' });
       copyFileSync(certificates.tls.caFile, caFile);
       expect((await client.status()).version).not.toBe('');
-      expect(await drain(client.snapshot())).toMatchObject({ whole: true });
-      copyFileSync(certificates.strangeCaFile, caFile);
+      expect(await drain(client.snapshot())).toMatchObject({ intact: true });
+      copyFileSync(certificates.untrustedCaFile, caFile);
       await expect(client.status()).rejects.toMatchObject({ code: 'tls-failed' });
     });
   });
@@ -232,12 +232,12 @@ describe('server certificates', () => {
 
   test('the error names files that are missing or not in PEM format', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
-    const missing = join(folder, 'missing.crt');
+    const missing = join(directory, 'missing.crt');
     await withClient(access(endpoint, { caFile: missing }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({ code: 'tls-failed', message: expect.stringContaining(missing) as string });
     });
     const { keyFile } = certificates.write('other', certificates.authority.issue({ commonName: 'x' }));
-    const certFile = join(folder, 'client.crt');
+    const certFile = join(directory, 'client.crt');
     expect(readFileSync(certFile, 'utf8')).toContain('BEGIN CERTIFICATE');
     await withClient(access(endpoint, { caFile: certificates.tls.caFile, certFile, keyFile }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({
@@ -246,7 +246,7 @@ describe('server certificates', () => {
       });
     });
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    const locked = join(folder, 'locked.key');
+    const locked = join(directory, 'locked.key');
     writeFileSync(locked, privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' }));
     for (const [pair, message] of [
       [{ certFile: keyFile, keyFile: certFile }, `${keyFile} contains no certificate in PEM format`],

@@ -3,21 +3,21 @@
 import { join } from 'node:path';
 import { Etcd3 } from 'etcd3';
 import { expect, test, vi } from 'vitest';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { fakeSystemd } from '../../support/fake-systemd.ts';
-import { BREAKS, expectWhole, replaced } from '../../support/replacing.ts';
+import { BREAKS, expectReplaced, runReplacement } from '../../support/replacing.ts';
 import { initialClusterOf, newSites, startRestored } from '../../support/restored.ts';
-import { temporaryFolder } from '../../support/watchdog.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
 
 const TTL_SECONDS = 20;
 
 test('a lease, a lock, an election and a watch survive a backup, a defragmentation and a member replacement, and a restore has their data', async () => {
-  const folder = temporaryFolder('witness');
+  const directory = temporaryDirectory('witness');
   await using cluster = await startCluster({ minor: '3.6', members: 3, changing: true });
-  await using systemd = await fakeSystemd(folder);
+  await using systemd = await fakeSystemd(directory);
   vi.stubEnv('PATH', `${systemd.bin}:${process.env['PATH']}`);
   const client = new Etcd3({ hosts: [...cluster.endpoints] });
   try {
@@ -38,23 +38,23 @@ test('a lease, a lock, an election and a watch survive a backup, a defragmentati
     let count = 0;
     const write = async (): Promise<void> => void (await client.put('/witness/counter').value(String(++count)));
     const access = ['--endpoints', cluster.endpoints.join(',')];
-    const store = join(folder, 'store');
+    const store = join(directory, 'store');
     await write();
     // The three settle periods together exceed the TTL, so the leases survive only if they are renewed in the meantime.
-    expect(await called(['defrag', '--all', '--yes', '--settle', '7s', ...access])).toMatchObject({ code: 0 });
+    expect(await runInProcess(['defrag', '--all', '--yes', '--settle', '7s', ...access])).toMatchObject({ code: 0 });
     await write();
     const member = cluster.members[2]!;
     const gone = (await member.status()).memberId;
     const { unit, environmentFile } = systemd.unit(cluster, member);
-    await BREAKS['its disk is gone']!(member, cluster, folder);
-    await replaced({
-      product: product({ folder: join(folder, 'product'), cluster }),
+    await BREAKS['its disk is gone']!(member, cluster, directory);
+    await runReplacement({
+      product: product({ directory: join(directory, 'product'), cluster }),
       member: 'm3',
-      request: { place: { dataDir: member.dataDir, walDir: undefined }, managedBy: { unit, environmentFile } },
+      request: { dataPaths: { dataDir: member.dataDir, walDir: undefined }, managedBy: { unit, environmentFile } },
     });
-    await expectWhole(cluster, gone);
+    await expectReplaced(cluster, gone);
     await write();
-    expect(await called(['backup', '--to', store, ...access])).toMatchObject({ code: 0 });
+    expect(await runInProcess(['backup', '--to', store, ...access])).toMatchObject({ code: 0 });
     await write();
 
     await until(
@@ -69,9 +69,9 @@ test('a lease, a lock, an election and a watch survive a backup, a defragmentati
     await expect(client.lock('work').ttl(TTL_SECONDS).acquire()).rejects.toThrow('lock');
     await lock.release();
 
-    const sites = await newSites(1, join(folder, 'restored'));
-    const places = ['--data-dir', sites[0]!.dataDir, '--member', 'm1', '--initial-cluster', initialClusterOf(sites)];
-    const restore = await called(['restore', '--latest', '--from', store, ...places, '--json']);
+    const sites = await newSites(1, join(directory, 'restored'));
+    const targetArgs = ['--data-dir', sites[0]!.dataDir, '--member', 'm1', '--initial-cluster', initialClusterOf(sites)];
+    const restore = await runInProcess(['restore', '--latest', '--from', store, ...targetArgs, '--json']);
     await using restored = await startRestored({ minor: '3.6', sites, token: restore.json<{ token: string }>().token });
     const later = new Etcd3({ hosts: restored.members.map(({ endpoint }) => endpoint) });
     try {

@@ -3,21 +3,21 @@ import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { createAuthority } from '../../support/certificates.ts';
+import { createCa } from '../../support/certificates.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const TOKEN = 'correct-horse-battery-staple';
-const authority = createAuthority();
-let folder: string;
+const ca = createCa();
+let directory: string;
 let port: number;
 let daemon: Daemon;
 const sockets: Socket[] = [];
 
 /** The cluster does not need to exist, because these tests are about access to the listeners. */
 function config(hosts: readonly string[]): Record<string, unknown> {
-  const path = (name: string): string => join(folder, name);
+  const path = (name: string): string => join(directory, name);
   return {
     api: { listen: `127.0.0.1:${port}`, tokenFile: path('token'), certFile: path('cert'), keyFile: path('key'), hosts },
     clusters: { main: { endpoints: ['http://127.0.0.1:1'], backup: { schedule: '0 0 1 1 *' }, retention: { keepLast: 2 } } },
@@ -26,25 +26,25 @@ function config(hosts: readonly string[]): Record<string, unknown> {
 }
 
 beforeAll(async () => {
-  folder = temporaryFolder('listeners');
-  const { certificate, key } = authority.issue({ commonName: 'warden', names: ['warden.example', '127.0.0.1'] });
-  writeFileSync(join(folder, 'cert'), certificate);
-  writeFileSync(join(folder, 'key'), key);
-  writeFileSync(join(folder, 'token'), TOKEN);
+  directory = temporaryDirectory('listeners');
+  const { certificate, key } = ca.issue({ commonName: 'warden', names: ['warden.example', '127.0.0.1'] });
+  writeFileSync(join(directory, 'cert'), certificate);
+  writeFileSync(join(directory, 'key'), key);
+  writeFileSync(join(directory, 'token'), TOKEN);
   [port] = (await freePorts(1)) as [number];
   daemon = await startDaemon(config([]));
 });
 afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
-  writeFileSync(join(folder, 'token'), TOKEN);
+  writeFileSync(join(directory, 'token'), TOKEN);
 });
 afterAll(async () => {
   await daemon[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Opens a connection without sending anything. */
-async function silent(to: number): Promise<Socket> {
+async function connectIdle(to: number): Promise<Socket> {
   const socket = connect(to, '127.0.0.1');
   socket.on('error', () => {}); // The connection may be reset.
   sockets.push(socket);
@@ -56,17 +56,17 @@ async function silent(to: number): Promise<Socket> {
 function call(host: string, token = TOKEN): Promise<number | string> {
   return new Promise((resolve) => {
     const headers = { host, authorization: `Bearer ${token}` };
-    const options = { port, host: '127.0.0.1', ca: authority.certificate, path: '/api/v1/status', headers, agent: false };
-    const asked = request({ ...options, signal: AbortSignal.timeout(5_000) }, (response) => {
+    const options = { port, host: '127.0.0.1', ca: ca.certificate, path: '/api/v1/status', headers, agent: false };
+    const outgoing = request({ ...options, signal: AbortSignal.timeout(5_000) }, (response) => {
       response.resume();
       resolve(response.statusCode ?? 0);
     });
-    asked.on('error', (error) => resolve(error.message)).end();
+    outgoing.on('error', (error) => resolve(error.message)).end();
   });
 }
 
 test('an idle connection to the TLS port does not block a reload', async () => {
-  const socket = await silent(port);
+  const socket = await connectIdle(port);
   expect(await call('warden.example')).toBe(421);
   daemon.reload(config(['warden.example']));
   await until(
@@ -79,19 +79,19 @@ test('an idle connection to the TLS port does not block a reload', async () => {
 
 test('2,000 pipelined requests for the metrics do not starve other clients', async () => {
   const { port: probes } = new URL(daemon.url);
-  const flood = await silent(Number(probes));
-  let answers = 0;
-  flood.on('data', (chunk: Buffer) => (answers += String(chunk).split('HTTP/1.1 200').length - 1));
+  const flood = await connectIdle(Number(probes));
+  let responses = 0;
+  flood.on('data', (chunk: Buffer) => (responses += String(chunk).split('HTTP/1.1 200').length - 1));
   flood.write('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2_000));
   await until(
-    () => Promise.resolve(answers > 0),
+    () => Promise.resolve(responses > 0),
     () => 'no response arrived',
   );
   expect((await daemon.get('/healthz')).status).toBe(200);
-  expect(answers).toBeLessThan(2_000);
+  expect(responses).toBeLessThan(2_000);
   await until(
-    () => Promise.resolve(answers >= 1_990), // A status line may span two chunks.
-    () => `only ${answers} responses`,
+    () => Promise.resolve(responses >= 1_990), // A status line may span two chunks.
+    () => `only ${responses} responses`,
   );
 });
 
@@ -101,18 +101,18 @@ test.each([
   ['a space', `${TOKEN} \n`],
   ['a byte order mark', `\uFEFF${TOKEN}`],
 ])('a token file with %s around the token still authenticates callers', async (_, text) => {
-  writeFileSync(join(folder, 'token'), text);
+  writeFileSync(join(directory, 'token'), text);
   expect(await call('127.0.0.1')).toBe(200);
 });
 
 test('a token that is too short is rejected and logged once, and the old token stays valid', async () => {
   expect(await call('127.0.0.1')).toBe(200);
-  writeFileSync(join(folder, 'token'), 'abc\n');
+  writeFileSync(join(directory, 'token'), 'abc\n');
   expect([await call('127.0.0.1', 'abc'), await call('127.0.0.1'), await call('127.0.0.1')]).toEqual([401, 200, 200]);
-  const said = daemon.log().filter(({ message }) => String(message).includes('the new API token is unusable'));
-  expect(said).toMatchObject([{ level: 'error', message: expect.stringContaining('the old one stays valid') as string }]);
-  expect(JSON.stringify(said)).toContain(join(folder, 'token'));
-  writeFileSync(join(folder, 'token'), 'another-token-that-is-long-enough');
+  const logged = daemon.log().filter(({ message }) => String(message).includes('the new API token is unusable'));
+  expect(logged).toMatchObject([{ level: 'error', message: expect.stringContaining('the old one stays valid') as string }]);
+  expect(JSON.stringify(logged)).toContain(join(directory, 'token'));
+  writeFileSync(join(directory, 'token'), 'another-token-that-is-long-enough');
   expect([await call('127.0.0.1'), await call('127.0.0.1', 'another-token-that-is-long-enough')]).toEqual([401, 200]);
   expect(readFileSync(daemon.configFile, 'utf8')).not.toContain(TOKEN);
 });

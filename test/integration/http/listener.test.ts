@@ -60,8 +60,11 @@ describe('probes', () => {
     const { url } = await start();
     expect(await (await fetch(`${url}/healthz`)).json()).toEqual({ alive: true });
     ready = { ready: false, reasons: [{ cluster: 'prod', code: 'too-old', message: 'the newest is 9 h old' }], clusters: {} };
-    const answer = await fetch(`${url}/readyz`);
-    expect({ status: answer.status, body: await answer.json() }).toMatchObject({ status: 503, body: { reasons: [{ code: 'too-old' }] } });
+    const response = await fetch(`${url}/readyz`);
+    expect({ status: response.status, body: await response.json() }).toMatchObject({
+      status: 503,
+      body: { reasons: [{ code: 'too-old' }] },
+    });
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
     ready = { ready: true, reasons: [], clusters: {} };
     expect((await fetch(`${url}/readyz?verbose`)).status).toBe(200);
@@ -108,20 +111,20 @@ describe('probes', () => {
     const metrics = () => Promise.resolve({ contentType: 'text/plain', body: `made ${(made += 1)}\n` });
     const handler = probeRoutes({ ready: () => ready, metrics, page }, pageOptions);
     const { port } = await start({ handler });
-    const begin = performance.now();
-    const answers = await raw(port, `${'GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(500)}GET /end HTTP/1.1\r\nHost: x\r\n\r\n`);
-    expect(answers.match(/made \d+/g)).toHaveLength(500);
-    expect(made).toBeLessThanOrEqual(1 + (performance.now() - begin) / 1_000);
+    const startMs = performance.now();
+    const responses = await raw(port, `${'GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(500)}GET /end HTTP/1.1\r\nHost: x\r\n\r\n`);
+    expect(responses.match(/made \d+/g)).toHaveLength(500);
+    expect(made).toBeLessThanOrEqual(1 + (performance.now() - startMs) / 1_000);
   });
 
   test('only a few pipelined requests run at a time, and those of a disconnected client are dropped', async () => {
-    let asked = 0;
-    const answering = Promise.withResolvers<void>();
+    let received = 0;
+    const release = Promise.withResolvers<void>();
     const { port, url } = await start({
       handler: async ({ path }) => {
         if (path === '/slow') {
-          asked += 1;
-          await answering.promise;
+          received += 1;
+          await release.promise;
         }
         return { status: 200, body: '{}' };
       },
@@ -130,17 +133,17 @@ describe('probes', () => {
     sockets.push(socket);
     socket.write('GET /slow HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1_000));
     await until(
-      () => Promise.resolve(asked > 0),
+      () => Promise.resolve(received > 0),
       () => 'no request arrived',
     );
     expect((await fetch(url)).status).toBe(200);
-    expect(asked).toBeLessThan(10);
-    const before = asked;
+    expect(received).toBeLessThan(10);
+    const before = received;
     socket.destroy();
     await fetch(url); // By then the listener has noticed the disconnect.
-    answering.resolve();
+    release.resolve();
     for (let turn = 0; turn < 20; turn += 1) await fetch(url);
-    expect(asked).toBe(before);
+    expect(received).toBe(before);
   });
 
   test('clients that never read a response are evicted when the listener is full', async () => {
@@ -170,9 +173,9 @@ describe('probes', () => {
         (socket) => new Promise((resolve) => (socket.connecting ? socket.once('connect', resolve).once('close', resolve) : resolve(0))),
       ),
     );
-    const begin = performance.now();
+    const startMs = performance.now();
     for (const path of ['/healthz', '/metrics', '/readyz']) expect((await fetch(url + path)).status).toBe(200);
-    expect(performance.now() - begin).toBeLessThan(10_000);
+    expect(performance.now() - startMs).toBeLessThan(10_000);
   });
 
   test('a connection that never completes its headers times out', async () => {
@@ -189,8 +192,8 @@ describe('probes', () => {
   test.each(['POST', 'PUT', 'DELETE', 'PATCH'])('%s to a probe is rejected, and the response lists the allowed methods', async (method) => {
     const { url } = await start();
     for (const path of ['/healthz', '/readyz', '/metrics']) {
-      const answer = await fetch(url + path, { method, body: 'x' });
-      expect([answer.status, answer.headers.get('allow')]).toEqual([405, 'GET, HEAD']);
+      const response = await fetch(url + path, { method, body: 'x' });
+      expect([response.status, response.headers.get('allow')]).toEqual([405, 'GET, HEAD']);
     }
   });
 
@@ -231,8 +234,8 @@ describe('probes', () => {
 
   test('a port in use causes a clear error that names the option', async () => {
     const { port } = await start();
-    const again = start({ address: { host: '127.0.0.1', port } });
-    await expect(again).rejects.toMatchObject({
+    const second = start({ address: { host: '127.0.0.1', port } });
+    await expect(second).rejects.toMatchObject({
       code: 'address-unusable',
       message: `http.listen: cannot listen on 127.0.0.1:${port}: the address is already in use`,
     });
@@ -245,9 +248,9 @@ describe('probes', () => {
         throw new Error('secret detail');
       },
     });
-    const answer = await fetch(url);
-    const text = await answer.text();
-    expect([answer.status, JSON.parse(text)]).toMatchObject([500, { error: { code: 'failed' } }]);
+    const response = await fetch(url);
+    const text = await response.text();
+    expect([response.status, JSON.parse(text)]).toMatchObject([500, { error: { code: 'failed' } }]);
     expect(text).not.toContain('secret detail');
   });
 });
@@ -320,12 +323,12 @@ describe('the API', () => {
 
   test('a foreign Host header is rejected first, which prevents DNS rebinding', async () => {
     const { port } = await api();
-    const ask = (host: string): Promise<string> =>
+    const requestWithHost = (host: string): Promise<string> =>
       raw(port, `GET /api/v1/status HTTP/1.1\r\nHost: ${host}\r\nAuthorization: Bearer ${TOKEN}\r\nConnection: close\r\n\r\n`);
     for (const host of ['evil.example', 'localhost.evil.example', '127.0.0.1@evil', '', 'localhost:80:80'])
-      expect(await ask(host)).toMatch(/^HTTP\/1.1 (421|400) /);
+      expect(await requestWithHost(host)).toMatch(/^HTTP\/1.1 (421|400) /);
     for (const host of ['localhost', 'LOCALHOST:9379', '127.0.0.1:1', '[::1]:5', 'warden.example'])
-      expect(await ask(host)).toMatch(/^HTTP\/1.1 200 /);
+      expect(await requestWithHost(host)).toMatch(/^HTTP\/1.1 200 /);
   });
 
   test('wrong methods get 405, and unknown clusters, jobs and paths get 404', async () => {
@@ -341,18 +344,18 @@ describe('the API', () => {
 
   test('a cluster that the daemon has not started yet is not reported as unknown', async () => {
     const { url } = await api();
-    const answer = await fetch(`${url}/api/v1/clusters/late/backup`, { method: 'POST', headers: bearer });
-    expect([answer.status, answer.headers.get('retry-after')]).toEqual([503, '1']);
-    expect(await answer.json()).toMatchObject({ error: { code: 'starting' } });
+    const response = await fetch(`${url}/api/v1/clusters/late/backup`, { method: 'POST', headers: bearer });
+    expect([response.status, response.headers.get('retry-after')]).toEqual([503, '1']);
+    expect(await response.json()).toMatchObject({ error: { code: 'starting' } });
   });
 
   test('during a shutdown every call promptly gets 503', async () => {
     const { url } = await api();
     stopping = true;
-    const begin = performance.now();
-    const answer = await fetch(`${url}/api/v1/clusters/prod/backup`, { method: 'POST', headers: bearer });
-    expect([answer.status, answer.headers.get('retry-after')]).toEqual([503, '10']);
-    expect(performance.now() - begin).toBeLessThan(5_000);
+    const startMs = performance.now();
+    const response = await fetch(`${url}/api/v1/clusters/prod/backup`, { method: 'POST', headers: bearer });
+    expect([response.status, response.headers.get('retry-after')]).toEqual([503, '10']);
+    expect(performance.now() - startMs).toBeLessThan(5_000);
     expect(started).toEqual([]);
   });
 

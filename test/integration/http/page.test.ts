@@ -5,13 +5,13 @@ import { listen, type Listener } from '../../../src/http/listener.ts';
 import type { PageModel } from '../../../src/http/page/model.ts';
 import { acceptedHosts, probeRoutes } from '../../../src/http/routes.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { accessibilityProblems, sidewaysScroll, startBrowser } from '../../support/browser.ts';
+import { accessibilityProblems, horizontalOverflow, startBrowser } from '../../support/browser.ts';
 import { calm, clusterOf, large, modelOf, NOW, troubled } from '../../support/page-models.ts';
 import { freePorts } from '../../support/ports.ts';
 
 const REFRESH_MS = 10_000;
 /** A browser is slow on a busy host. */
-const PATIENT = { timeout: 60_000 };
+const LONG_WAIT = { timeout: 60_000 };
 
 let browser: Browser;
 let listener: Listener | undefined;
@@ -66,7 +66,7 @@ describe.each([
       await page.emulateMedia({ colorScheme });
       backgrounds.add(await page.evaluate('getComputedStyle(document.body).backgroundColor'));
       expect(await accessibilityProblems(page)).toEqual([]);
-      expect(await sidewaysScroll(page)).toBe(0);
+      expect(await horizontalOverflow(page)).toBe(0);
     }
     expect(backgrounds.size).toBe(2);
     expect(complaints).toEqual([]);
@@ -81,7 +81,7 @@ describe.each([
           {
             ...cluster,
             stores: [{ ...cluster.stores[0]!, error: nasty }],
-            running: [{ verb: 'backup', sinceMs: NOW, message: nasty, share: 0.1 }],
+            running: [{ kind: 'backup', sinceMs: NOW, message: nasty, progress: 0.1 }],
           },
         ]),
       ),
@@ -89,7 +89,7 @@ describe.each([
     );
     expect(await page.locator('img, main script').count()).toBe(0);
     expect(await page.locator('summary bdi').textContent()).toBe(nasty.replace('\u202e', '\\u202e').replace('\u0007', '\\x07'));
-    expect(await sidewaysScroll(page)).toBe(0);
+    expect(await horizontalOverflow(page)).toBe(0);
     expect(complaints).toEqual([]);
   });
 });
@@ -107,7 +107,7 @@ test('without JavaScript everything is readable, and details open', async () => 
 test('the overview links to a collapsed cluster and expands it', async () => {
   const { page } = await open(await serve(large()));
   await page.locator('nav a', { hasText: 'region-12-prod' }).click();
-  await expect.poll(() => page.locator('#cluster-region-12-prod table').first().isVisible(), PATIENT).toBe(true);
+  await expect.poll(() => page.locator('#cluster-region-12-prod table').first().isVisible(), LONG_WAIT).toBe(true);
 });
 
 describe('an open page', () => {
@@ -127,7 +127,7 @@ describe('an open page', () => {
     );
     model = { ...large(), clusters, nowMs: NOW + 20_000 };
     await page.clock.fastForward(REFRESH_MS);
-    await expect.poll(() => page.locator('h1').innerText(), PATIENT).toBe('region-4-staging is not protected');
+    await expect.poll(() => page.locator('h1').innerText(), LONG_WAIT).toBe('region-4-staging is not protected');
     expect(await page.locator('details').first().getAttribute('id')).toBe('cluster-region-4-staging');
     expect(await page.locator('#cluster-region-4-staging').getAttribute('open')).not.toBeNull();
     expect(await page.locator('#cluster-region-9-prod').getAttribute('open')).not.toBeNull();
@@ -144,13 +144,13 @@ describe('an open page', () => {
     expect(await lost.isVisible()).toBe(false);
     await listener!.close();
     await page.clock.fastForward(REFRESH_MS);
-    await expect.poll(() => lost.isVisible(), PATIENT).toBe(true);
+    await expect.poll(() => lost.isVisible(), LONG_WAIT).toBe(true);
     expect(await lost.innerText()).toBe('etcd-warden does not respond. This page shows the state as of 2026-05-19 14:32:08 UTC.');
     expect(await page.locator('main').innerText()).not.toContain('ago');
     expect(await accessibilityProblems(page)).toEqual([]);
     await serve(calm(), { port });
     await page.clock.fastForward(REFRESH_MS);
-    await expect.poll(() => lost.isVisible(), PATIENT).toBe(false);
+    await expect.poll(() => lost.isVisible(), LONG_WAIT).toBe(false);
     expect(await page.locator('main').innerText()).toContain('ago');
   });
 
@@ -166,6 +166,6 @@ describe('an open page', () => {
     await page.clock.fastForward(10 * REFRESH_MS);
     expect(requests).toBe(0);
     await setHidden(false);
-    await expect.poll(() => requests, PATIENT).toBe(1);
+    await expect.poll(() => requests, LONG_WAIT).toBe(1);
   });
 });

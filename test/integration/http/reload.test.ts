@@ -8,21 +8,21 @@ import type { Config } from '../../../src/config/types.ts';
 import { Listeners } from '../../../src/http/listeners.ts';
 import type { Logger } from '../../../src/telemetry/logger.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { createAuthority } from '../../support/certificates.ts';
+import { createCa } from '../../support/certificates.ts';
 import { calm } from '../../support/page-models.ts';
 import { freePorts, until } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const authority = createAuthority();
+const ca = createCa();
 const logged: string[] = [];
 const logger: Logger = { ...silentLogger, error: (_fields, message) => logged.push(message) };
 const token = { origin: 'test', read: () => 'correct-horse-battery-staple' };
-let folder: string;
+let directory: string;
 let ports: number[];
 let listeners: Listeners;
 
 beforeEach(async () => {
-  folder = temporaryFolder('reload');
+  directory = temporaryDirectory('reload');
   writeCertificate();
   ports = await freePorts(3);
   logged.length = 0;
@@ -40,23 +40,23 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   await listeners.close();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 function writeCertificate(commonName = 'warden'): void {
-  const { certificate, key } = authority.issue({ commonName, names: ['127.0.0.1'] });
-  writeFileSync(join(folder, 'cert'), certificate);
-  writeFileSync(join(folder, 'key'), key);
+  const { certificate, key } = ca.issue({ commonName, names: ['127.0.0.1'] });
+  writeFileSync(join(directory, 'cert'), certificate);
+  writeFileSync(join(directory, 'key'), key);
 }
 
-interface Wish {
+interface ListenAddresses {
   readonly http?: string;
   readonly api?: string;
   readonly tls?: boolean;
 }
 
-function settings({ http, api, tls = false }: Wish): Pick<Config, 'http' | 'api'> {
-  const files = { certFile: join(folder, 'cert'), keyFile: join(folder, 'key') };
+function settings({ http, api, tls = false }: ListenAddresses): Pick<Config, 'http' | 'api'> {
+  const files = { certFile: join(directory, 'cert'), keyFile: join(directory, 'key') };
   return {
     http: { listen: http, details: 'loopback' },
     api: { listen: api, token, hosts: [], ...(tls ? files : { certFile: undefined, keyFile: undefined }) },
@@ -71,18 +71,18 @@ const at = (index: number): string => `127.0.0.1:${ports[index]}`;
  */
 function servedAt(address: string): Promise<string> {
   return new Promise((resolve) => {
-    const asked = request(`http://${address}/healthz`, { agent: false }, (response) => {
+    const outgoing = request(`http://${address}/healthz`, { agent: false }, (response) => {
       response.resume();
       resolve(response.statusCode === 200 ? 'probes' : 'api');
     });
-    asked.on('error', () => resolve('nothing')).end();
+    outgoing.on('error', () => resolve('nothing')).end();
   });
 }
 
 /** Returns the common name of the certificate that the listener presents. */
 function certificateAt(index: number): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = connectTls({ port: ports[index]!, host: '127.0.0.1', ca: authority.certificate }, () => {
+    const socket = connectTls({ port: ports[index]!, host: '127.0.0.1', ca: ca.certificate }, () => {
       resolve(String(socket.getPeerCertificate().subject.CN));
       socket.destroy();
     });
@@ -95,11 +95,11 @@ test('a listener whose address is unchanged keeps its connections', async () => 
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const reused = (): Promise<boolean> =>
     new Promise((resolve, reject) => {
-      const asked = request(`http://${at(0)}/healthz`, { agent }, (response) => {
+      const outgoing = request(`http://${at(0)}/healthz`, { agent }, (response) => {
         response.resume();
-        response.once('end', () => setImmediate(() => resolve(asked.reusedSocket)));
+        response.once('end', () => setImmediate(() => resolve(outgoing.reusedSocket)));
       }).on('error', reject);
-      asked.end();
+      outgoing.end();
     });
   expect(await reused()).toBe(false);
   await listeners.apply(settings({ http: at(0), api: at(1) }));
@@ -132,12 +132,12 @@ test('TLS is enabled and disabled on the same address, even while a client is id
   await listeners.apply(settings({ api: at(0) }));
   expect(await servedAt(at(0))).toBe('api');
   await listeners.apply(settings({ api: at(0), tls: true }));
-  const silent = connect(ports[0]!, '127.0.0.1');
-  await new Promise((resolve) => silent.once('connect', resolve));
+  const idle = connect(ports[0]!, '127.0.0.1');
+  await new Promise((resolve) => idle.once('connect', resolve));
   expect(await certificateAt(0)).toBe('warden');
   await listeners.apply(settings({ api: at(0) }));
   expect(await servedAt(at(0))).toBe('api');
-  const closed = new Promise((resolve) => silent.once('close', resolve));
+  const closed = new Promise((resolve) => idle.once('close', resolve));
   await listeners.close();
   await closed;
 });
@@ -147,8 +147,8 @@ test('a renewed certificate applies to new connections, and an unusable one is l
   writeCertificate('renewed');
   await listeners.refresh();
   expect(await certificateAt(0)).toBe('renewed');
-  const { key } = authority.issue({ commonName: 'other' });
-  writeFileSync(join(folder, 'key'), key);
+  const { key } = ca.issue({ commonName: 'other' });
+  writeFileSync(join(directory, 'key'), key);
   await listeners.refresh();
   await listeners.refresh();
   expect(await certificateAt(0)).toBe('renewed');
@@ -162,7 +162,7 @@ test('a renewed certificate applies to new connections, and an unusable one is l
 
 test('a handshake that never completes times out, and its socket is closed', async () => {
   const { listen } = await import('../../../src/http/listener.ts');
-  const { certificate: cert, key } = authority.issue({ commonName: 'x' });
+  const { certificate: cert, key } = ca.issue({ commonName: 'x' });
   const listener = await listen({
     address: { host: '127.0.0.1', port: 0 },
     option: 'api.listen',
@@ -171,9 +171,9 @@ test('a handshake that never completes times out, and its socket is closed', asy
     tls: { cert, key },
     headersTimeoutMs: 200,
   });
-  const silent = connect(listener.address.port, '127.0.0.1');
+  const idle = connect(listener.address.port, '127.0.0.1');
   await until(
-    () => Promise.resolve(silent.closed),
+    () => Promise.resolve(idle.closed),
     () => 'the socket is still open',
   );
   await listener.close();

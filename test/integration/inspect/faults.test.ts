@@ -19,36 +19,36 @@ import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { seeded } from '../../support/random.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-interface Called {
+interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
 /** Runs a command line in this process. */
-async function warden(...words: readonly string[]): Promise<Called> {
+async function warden(...args: readonly string[]): Promise<CliResult> {
   const output = recordedOutput();
-  const code = await runCli(words, { env: {}, output });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const code = await runCli(args, { env: {}, output });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
 /** Two X25519 identities and their recipients, generated only for these tests. */
 const OURS = { identity: '', recipient: '' };
-const STRANGER = { identity: '', recipient: '' };
+const FOREIGN = { identity: '', recipient: '' };
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 /** Unencrypted and encrypted backups of the same cluster. */
 let plain: Product;
-let sealed: Product;
+let encrypted: Product;
 let first: BackupResult;
 let second: BackupResult;
 let secret: BackupResult;
 /** The store contents before a test corrupted them. */
-let kept: Map<string, Buffer>;
+let originals: Map<string, Buffer>;
 
 const LARGE = Buffer.alloc(1.5 * 1024 * 1024 - 64, 'L');
 const VERSION_36 = 'storageVersion3.6.0';
@@ -56,11 +56,11 @@ const BINARY_KEY = Buffer.from([0xff, 0xfe, 0x00, 0x80]);
 
 beforeAll(async () => {
   const age = await import('age-encryption');
-  for (const pair of [OURS, STRANGER]) {
+  for (const pair of [OURS, FOREIGN]) {
     pair.identity = await age.generateIdentity();
     pair.recipient = await age.identityToRecipient(pair.identity);
   }
-  folder = temporaryFolder('inspect-faults');
+  directory = temporaryDirectory('inspect-faults');
   cluster = await startCluster({ minor: '3.6' });
   // etcd writes its storage version a few seconds after it starts. Until then, its status reports 3.5.
   const client = new MemberClient(cluster.access(), cluster.endpoints[0]!);
@@ -72,34 +72,34 @@ beforeAll(async () => {
   await put('/empty', '');
   await put(BINARY_KEY, Buffer.from([0, 0xff, 0x1b]));
   await put('/large', LARGE);
-  const identityFile = join(folder, 'identity');
+  const identityFile = join(directory, 'identity');
   writeFileSync(identityFile, `${OURS.identity}\n`, { mode: 0o600 });
-  writeFileSync(join(folder, 'stranger'), `${STRANGER.identity}\n`, { mode: 0o600 });
+  writeFileSync(join(directory, 'stranger'), `${FOREIGN.identity}\n`, { mode: 0o600 });
   // Random data gives the encrypted objects several chunks.
   const random = seeded(3);
   for (let at = 0; at < 4; at++) await put(`/noise/${at}`, random.fill(Buffer.alloc(100_000)));
-  plain = product({ folder: join(folder, 'plain'), cluster, clusterOptions: { coordinate: false } });
-  sealed = product({
-    folder: join(folder, 'sealed'),
+  plain = product({ directory: join(directory, 'plain'), cluster, clusterOptions: { coordinate: false } });
+  encrypted = product({
+    directory: join(directory, 'sealed'),
     cluster,
     clusterOptions: { coordinate: false, encryption: { recipients: [OURS.recipient], identityFile } },
   });
   first = await plain.backup();
-  secret = await sealed.backup();
+  secret = await encrypted.backup();
   await put('/app/1', 'changed later');
   second = await plain.backup();
 }, 120_000);
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 beforeEach(() => {
-  kept = new Map([plain, sealed].flatMap(({ disk }) => files(disk).map((path) => [path, readFileSync(path)] as const)));
+  originals = new Map([plain, encrypted].flatMap(({ disk }) => files(disk).map((path) => [path, readFileSync(path)] as const)));
 });
 afterEach(() => {
-  for (const { disk } of [plain, sealed]) for (const path of files(disk)) if (!kept.has(path)) rmSync(path);
-  for (const [path, bytes] of kept) writeFileSync(path, bytes);
+  for (const { disk } of [plain, encrypted]) for (const path of files(disk)) if (!originals.has(path)) rmSync(path);
+  for (const [path, bytes] of originals) writeFileSync(path, bytes);
 });
 
 function files(root: string): string[] {
@@ -130,9 +130,9 @@ function on({ configPath }: Product): string[] {
 }
 
 /** Expects the given exit code and message, and nothing on stdout that looks like a result. */
-function expectRefused({ code, stdout, stderr }: Called, wanted: number | readonly number[], words: RegExp): void {
-  expect([wanted].flat(), `${stdout}\n${stderr}`).toContain(code);
-  expect(`${stdout}\n${stderr}`).toMatch(words);
+function expectRefused({ code, stdout, stderr }: CliResult, expectedCode: number | readonly number[], pattern: RegExp): void {
+  expect([expectedCode].flat(), `${stdout}\n${stderr}`).toContain(code);
+  expect(`${stdout}\n${stderr}`).toMatch(pattern);
   expect(stdout).not.toContain('value 2');
 }
 
@@ -156,7 +156,7 @@ describe('unusual cluster contents', () => {
     // eslint-disable-next-line no-control-regex
     expect(/[\u0000-\u0009\u000b-\u001f]/.test(binary.stdout)).toBe(false);
 
-    const path = join(folder, 'exported.db');
+    const path = join(directory, 'exported.db');
     expect((await warden('export', first.id, path, ...on(plain))).code).toBe(0);
     expect(readFileSync(path).equals(snapshotBytes())).toBe(true);
     const file = await warden('verify', path, '--json');
@@ -172,14 +172,14 @@ describe('unusual cluster contents', () => {
 
   test('a backup of an empty cluster is proved, has no keys, and exports intact', async () => {
     await using nothing = await startCluster({ minor: '3.6' });
-    const empty = product({ folder: join(folder, 'empty'), cluster: nothing });
+    const empty = product({ directory: join(directory, 'empty'), cluster: nothing });
     const { id } = await empty.backup();
     const verified = await warden('verify', id, '--level', 'proved', ...on(empty));
     expect(verified.code, verified.stdout + verified.stderr).toBe(0);
     const keys = await warden('keys', id, '--json', ...on(empty));
     expect(keys.code, keys.stderr).toBe(0);
     expectRefused(await warden('get', id, '/app/1', ...on(empty)), 10, /has no key/);
-    const path = join(folder, 'empty.db');
+    const path = join(directory, 'empty.db');
     expect((await warden('export', id, path, ...on(empty))).code).toBe(0);
     expect((await warden('verify', path)).code).toBe(0);
   });
@@ -209,11 +209,11 @@ describe('objects that do not match their names', () => {
   test('an index from a different backup, or a truncated one, slows get down but never changes the result', async () => {
     const [index, other] = [indexOf(plain, first), indexOf(plain, second)];
     expect(index).toBeDefined();
-    const whole = readFileSync(index!);
+    const original = readFileSync(index!);
     for (const bytes of [
       readFileSync(other!),
-      whole.subarray(0, whole.length >> 1),
-      whole.subarray(0, whole.length - 1),
+      original.subarray(0, original.length >> 1),
+      original.subarray(0, original.length - 1),
       Buffer.alloc(0),
     ]) {
       writeFileSync(index!, bytes);
@@ -233,10 +233,10 @@ describe('objects that do not match their names', () => {
     // Swap the first and last entries of the table. Each has eight bytes, and only the last frame is not full.
     const last = bytes.length - 9 - 8;
     const table = last + 8 - bytes.readUInt32LE(bytes.length - 9) * 8;
-    const lying = Buffer.from(bytes);
-    bytes.copy(lying, table, last, last + 8);
-    bytes.copy(lying, last, table, table + 8);
-    writeFileSync(path, lying);
+    const corrupted = Buffer.from(bytes);
+    bytes.copy(corrupted, table, last, last + 8);
+    bytes.copy(corrupted, last, table, table + 8);
+    writeFileSync(path, corrupted);
     expectRefused(await warden('verify', first.id, ...on(plain)), 13, /./);
     expectRefused(await warden('get', first.id, '/app/1', ...on(plain)), [1, 13], /./);
     // The stored length of one frame is correct, but its plain length is not.
@@ -257,26 +257,26 @@ describe('files that are not snapshots', () => {
     ['a gzip file', () => Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0]), /gzip/],
   ];
 
-  test.each(cases)('%s is identified by verify, keys, get and export, and import stores nothing from it', async (_what, content, words) => {
-    const path = join(folder, 'strange');
+  test.each(cases)('%s is identified by verify, keys, get and export, and import stores nothing from it', async (_what, content, args) => {
+    const path = join(directory, 'strange');
     writeFileSync(path, content());
     const before = process.memoryUsage().rss;
-    for (const verb of [
+    for (const commandArgs of [
       ['verify', path],
       ['keys', path],
       ['get', path, '/app/1'],
       ['export', path, '-'],
     ])
-      expectRefused(await warden(...verb), 13, words);
+      expectRefused(await warden(...commandArgs), 13, args);
     const stored = files(plain.disk).length;
-    expectRefused(await warden('import', path, ...on(plain)), [1, 3, 13], words);
+    expectRefused(await warden('import', path, ...on(plain)), [1, 3, 13], args);
     expect(files(plain.disk).length).toBe(stored);
     expect(process.memoryUsage().rss - before).toBeLessThan(200 * 2 ** 20);
   });
 
   test('a truncated or extended snapshot is refused', async () => {
     const bytes = snapshotBytes();
-    const path = join(folder, 'cut.db');
+    const path = join(directory, 'cut.db');
     for (const [what, length] of [
       ['cut', bytes.length - 1000],
       ['added', bytes.length + 7],
@@ -292,7 +292,7 @@ describe('files that are not snapshots', () => {
 
   test('a flipped bit is detected anywhere in a file with a trailer; without one, the file only passes with a note that values were not checked', async () => {
     const bytes = snapshotBytes();
-    const path = join(folder, 'flipped.db');
+    const path = join(directory, 'flipped.db');
     const random = seeded(11);
     for (let round = 0; round < 25; round++) {
       const flipped = Buffer.from(bytes);
@@ -304,8 +304,8 @@ describe('files that are not snapshots', () => {
       expect([0, 13]).toContain(bare.code);
       if (bare.code === 0)
         expect(JSON.parse(bare.stdout)).toMatchObject({ level: 'content', reason: expect.stringContaining('no trailer') as string });
-      for (const verb of [['keys', path] as const, ['get', path, '/app/1'] as const]) {
-        const called = await warden(...verb);
+      for (const commandArgs of [['keys', path] as const, ['get', path, '/app/1'] as const]) {
+        const called = await warden(...commandArgs);
         expect([0, 10, 13], called.stderr).toContain(called.code);
       }
     }
@@ -316,7 +316,7 @@ describe('files that are not snapshots', () => {
     // Free pages contain older copies of the same leaf.
     for (let at = bytes.indexOf(VERSION_36); at >= 0; at = bytes.indexOf(VERSION_36, at + 1)) bytes.write('storageVersion4.0.0', at);
     const database = bytes.subarray(0, bytes.length - 32);
-    const path = join(folder, 'newer.db');
+    const path = join(directory, 'newer.db');
     writeFileSync(path, Buffer.concat([database, createHash('sha256').update(database).digest()]));
     const got = await warden('get', path, '/app/1');
     expect(got.code, got.stderr).toBe(0);
@@ -332,7 +332,7 @@ describe('a member whose database is internally damaged', () => {
   test('a snapshot with a correct SHA-256 and a damaged page is kept, marked suspect with page and reason, and does not count as a backup', async () => {
     await using member = await startFakeMember({ memberId: 1n, name: 'm1', snapshot: { database: await damagedInside() } });
     const subject = product({
-      folder: join(folder, 'damaged'),
+      directory: join(directory, 'damaged'),
       cluster: { endpoints: [member.endpoint] },
       clusterOptions: { coordinate: false, discover: false },
     });
@@ -349,11 +349,11 @@ describe('a member whose database is internally damaged', () => {
     // The backup protects nothing.
     expect((await warden('list', ...on(subject))).stdout).toMatch(/damaged, suspect.*FAILED/);
     // Data is either still readable or reported as damaged.
-    for (const words of [
+    for (const args of [
       ['get', id, '/app/1'],
       ['keys', id],
     ]) {
-      const { code, stderr } = await warden(...words, ...on(subject));
+      const { code, stderr } = await warden(...args, ...on(subject));
       expect([0, 13], stderr).toContain(code);
     }
   });
@@ -374,19 +374,19 @@ async function damagedInside(): Promise<Buffer> {
         return damaged.subarray(offset, offset + length);
       },
     };
-    const sound = await check(file).then(
+    const intact = await check(file).then(
       () => true,
       () => false,
     );
     const head = await openBolt(file)
       .then((db) => readHead(db))
       .catch(() => undefined);
-    if (!sound && head?.revision === BigInt(first.revision)) return damaged;
+    if (!intact && head?.revision === BigInt(first.revision)) return damaged;
   }
 }
 
 describe('encrypted backups', () => {
-  const VERBS = (id: string): readonly (readonly string[])[] => [
+  const commandsFor = (id: string): readonly (readonly string[])[] => [
     ['verify', id, '--level', 'proved'],
     ['keys', id],
     ['get', id, '/app/1'],
@@ -394,39 +394,39 @@ describe('encrypted backups', () => {
   ];
 
   test('without an identity, or with the wrong one, every command exits with code 12 and reports why', async () => {
-    const elsewhere = ['--from', sealed.disk];
-    for (const words of VERBS(secret.id)) {
-      expectRefused(await warden(...words, ...elsewhere), 12, /identity|identities/);
-      expectRefused(await warden(...words, ...elsewhere, '--identity-file', join(folder, 'stranger')), 12, /identity|identities/);
-      const right = await warden(...words, ...elsewhere, '--identity-file', join(folder, 'identity'));
-      expect(right.code, `${words[0]} ${right.stderr} ${right.stdout}`).toBe(0);
+    const elsewhere = ['--from', encrypted.disk];
+    for (const args of commandsFor(secret.id)) {
+      expectRefused(await warden(...args, ...elsewhere), 12, /identity|identities/);
+      expectRefused(await warden(...args, ...elsewhere, '--identity-file', join(directory, 'stranger')), 12, /identity|identities/);
+      const right = await warden(...args, ...elsewhere, '--identity-file', join(directory, 'identity'));
+      expect(right.code, `${args[0]} ${right.stderr} ${right.stdout}`).toBe(0);
     }
     expect((await warden('verify', secret.id, '--level', 'stored', ...elsewhere)).code).toBe(0);
   });
 
   test('verify detects a truncated tag, swapped chunks and a chunk from a different file, and no command returns their data', async () => {
-    const path = dataOf(sealed, secret);
-    const whole = readFileSync(path);
-    const other = readFileSync(dataOf(sealed, await sealed.backup()));
-    const [payload, otherPayload] = [startOfChunks(whole), startOfChunks(other)];
+    const path = dataOf(encrypted, secret);
+    const original = readFileSync(path);
+    const other = readFileSync(dataOf(encrypted, await encrypted.backup()));
+    const [payload, otherPayload] = [startOfChunks(original), startOfChunks(other)];
     const chunk = 64 * 1024 + 16;
-    const swapped = Buffer.from(whole);
-    whole.copy(swapped, payload, payload + chunk, payload + 2 * chunk);
-    whole.copy(swapped, payload + chunk, payload, payload + chunk);
-    const foreign = Buffer.from(whole);
+    const swapped = Buffer.from(original);
+    original.copy(swapped, payload, payload + chunk, payload + 2 * chunk);
+    original.copy(swapped, payload + chunk, payload, payload + chunk);
+    const foreign = Buffer.from(original);
     other.copy(foreign, payload, otherPayload, otherPayload + chunk);
     for (const [what, bytes] of [
-      ['truncated tag', whole.subarray(0, whole.length - 3)],
+      ['truncated tag', original.subarray(0, original.length - 3)],
       ['swapped chunks', swapped],
       ['foreign chunk', foreign],
     ] as const) {
       writeFileSync(path, bytes);
-      for (const words of VERBS(secret.id)) {
-        const called = await warden(...words, ...on(sealed));
+      for (const args of commandsFor(secret.id)) {
+        const called = await warden(...args, ...on(encrypted));
         // With an intact index, `keys` does not read the data object.
-        if (called.code === 0 && words[0] === 'keys') continue;
+        if (called.code === 0 && args[0] === 'keys') continue;
         expectRefused(called, [1, 10, 13], /./);
-        expect(called.code, `${what} ${words[0]}`).not.toBe(0);
+        expect(called.code, `${what} ${args[0]}`).not.toBe(0);
       }
     }
   });
@@ -441,19 +441,19 @@ function startOfChunks(file: Buffer): number {
 describe('a store that changes during a read', () => {
   test('data read before and after the change is never accepted as one backup', async () => {
     const path = dataOf(plain, first);
-    const other = join(folder, 'other');
+    const other = join(directory, 'other');
     writeFileSync(other, readFileSync(dataOf(plain, second)));
     const output = recordedOutput();
     // Replace the file as a sync tool does, by renaming another file over it during or just after the read.
-    const words = ['verify', first.id, '--json', ...on(plain)];
-    const running = runCli(words, { env: {}, output });
+    const args = ['verify', first.id, '--json', ...on(plain)];
+    const running = runCli(args, { env: {}, output });
     await new Promise((resolve) => setImmediate(resolve));
     renameSync(other, path);
     const code = await running;
-    const said = output.printed.join('\n') + output.said.join('\n');
+    const text = output.printed.join('\n') + output.errLines.join('\n');
     if (code === 0) {
       // The entire read came from the original file.
-      expect(said).toContain('"proved"');
+      expect(text).toContain('"proved"');
     } else {
       expect([1, 13]).toContain(code);
     }

@@ -9,7 +9,7 @@ import { openKeyIndex } from '../../../src/inspect/index/open.ts';
 import { openSnapshot } from '../../../src/inspect/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../../src/inspect/types.ts';
 import { loadCatalog } from '../../../src/catalog/load.ts';
-import { identityFor } from '../../../src/archive/identity.ts';
+import { loadIdentities } from '../../../src/archive/identity.ts';
 import { runJob } from '../../../src/daemon/jobs.ts';
 import { openStores } from '../../../src/store/stores.ts';
 import { parseKeyValue } from '../../../src/mvcc/key-value.ts';
@@ -21,11 +21,11 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { product, type Product } from '../../support/product.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();
-const folder = temporaryFolder('index');
-const identityFile = join(folder, 'identity.txt');
+const directory = temporaryDirectory('index');
+const identityFile = join(directory, 'identity.txt');
 let recipient = '';
 let gateway: Gateway;
 let proxy: S3FaultProxy;
@@ -40,7 +40,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await proxy?.close();
   await gateway?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Writes every kind of history: transactions, deleted and recreated keys, leases, values of 0 bytes and 1.5 MB, and non-UTF-8 keys. */
@@ -64,7 +64,7 @@ interface Opened {
 async function opened(subject: Product, id: string, store: string): Promise<Opened> {
   const cluster = subject.config.clusters['main']!;
   const stores = await storesOf(subject);
-  const identities = await identityFor(cluster);
+  const identities = await loadIdentities(cluster);
   const catalog = await loadCatalog(stores, 'main', { config: subject.config, signal });
   const snapshot = await openSnapshot(findBackup(catalog, id).id, { catalog, stores, identities, signal, store });
   const directory = await openKeyIndex(snapshot, { identities, signal });
@@ -94,8 +94,8 @@ async function compareWithTree({ snapshot, directory }: Opened): Promise<{ keys:
     for (const entry of batch) {
       const { main, sub, tombstone } = parseRevision(entry.key)!;
       const { key, createRevision, version, lease, value } = parseKeyValue(entry.value);
-      const said = [key.toString('hex'), tombstone, createRevision, version, lease, value.length].join(' ');
-      expect(fromIndex.get(`${main}/${sub}`)).toBe(said);
+      const expected = [key.toString('hex'), tombstone, createRevision, version, lease, value.length].join(' ');
+      expect(fromIndex.get(`${main}/${sub}`)).toBe(expected);
       revisions += 1;
     }
   }
@@ -120,7 +120,7 @@ describe.each(minorsUnderTest())('the key index of a backup of etcd %s', (minor)
   test('matches every record in the file, on disk and in S3, with and without encryption', async () => {
     for (const encrypted of [false, true]) {
       const subject = product({
-        folder: join(folder, `${minor}-${encrypted ? 'age' : 'plain'}`),
+        directory: join(directory, `${minor}-${encrypted ? 'age' : 'plain'}`),
         cluster,
         s3: { gateway, bucket: 'backups', prefix: `${minor}-${encrypted}` },
         clusterOptions: { coordinate: false, ...(encrypted ? { encryption: { recipients: [recipient], identityFile } } : {}) },
@@ -152,7 +152,7 @@ describe('the key index', () => {
 
   function subjectIn(name: string, clusterOptions: Record<string, unknown> = {}): Product {
     return product({
-      folder: join(folder, name),
+      directory: join(directory, name),
       cluster,
       s3: { gateway: { ...gateway, endpoint: proxy.url }, bucket: 'backups', prefix: name },
       clusterOptions: { coordinate: false, ...clusterOptions },
@@ -170,14 +170,14 @@ describe('the key index', () => {
       break;
     }
     expect((await newestValue(found, key))?.length).toBe(900);
-    const asked = proxy.requests.slice(before).filter(({ path }) => path.includes(id) && !path.includes('.json'));
+    const requests = proxy.requests.slice(before).filter(({ path }) => path.includes(id) && !path.includes('.json'));
     // The data object needs its size, start, seek table and one frame. The index needs the same, plus its footer, list and one block.
-    expect(asked.length).toBeLessThanOrEqual(10);
-    const bytes = asked.reduce((sum, { headers }) => {
+    expect(requests.length).toBeLessThanOrEqual(10);
+    const bytes = requests.reduce((sum, { headers }) => {
       const [, from, to] = /bytes=(\d+)-(\d+)/.exec(headers.range ?? '') ?? [];
       return from === undefined ? sum : sum + Number(to) - Number(from) + 1;
     }, 0);
-    expect(asked.filter(({ verb, headers }) => verb === 'Get' && headers.range === undefined)).toEqual([]);
+    expect(requests.filter(({ verb, headers }) => verb === 'Get' && headers.range === undefined)).toEqual([]);
     expect(bytes).toBeLessThan(3 * 2 ** 20);
     await found.snapshot.close();
   });
@@ -188,7 +188,7 @@ describe('the key index', () => {
     // With recipients but no identity, the index cannot be built later, so it is built now regardless of the request.
     expect(warnings.filter(({ code }) => code === 'no-index')).toEqual([]);
     const file = join(subject.disk, 'main', `${id}.index.zst.age`);
-    const zst = join(folder, 'by-hand.zst');
+    const zst = join(directory, 'by-hand.zst');
     execFileSync(program('age'), ['--decrypt', '--identity', identityFile, '--output', zst, file]);
     const plain = execFileSync(program('zstd'), ['-d', '-c', zst], { maxBuffer: 2 ** 26 });
     expect(plain.toString('latin1', plain.length - 8)).toBe('EWKEYIDX');

@@ -13,7 +13,7 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { configMapValue, secretValue } from '../../support/kubernetes.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
 /** One value of each kind, as an API server stores it. */
@@ -48,7 +48,7 @@ const POD = {
   },
 };
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let config: string;
 let file: string;
@@ -59,16 +59,16 @@ async function put(key: string | Buffer, value: Buffer | object): Promise<void> 
   await cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, Buffer.from(key)], [2, bytes]));
 }
 
-async function call(...words: string[]): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
+async function call(...args: string[]): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
   const output = recordedOutput();
-  const code = await runCli([...words, '--config', config], { env: {}, output });
-  return { code, out: output.printed.join(''), err: output.said.join('\n') };
+  const code = await runCli([...args, '--config', config], { env: {}, output });
+  return { code, out: output.printed.join(''), err: output.errLines.join('\n') };
 }
 
 beforeAll(async () => {
-  folder = temporaryFolder('objects');
+  directory = temporaryDirectory('objects');
   cluster = await startCluster({ minor: '3.6', members: 1 });
-  const made = product({ folder, cluster, clusterOptions: { coordinate: false } });
+  const made = product({ directory, cluster, clusterOptions: { coordinate: false } });
   config = made.configPath;
   await put('/registry/namespaces/shop', { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
   await put('/registry/deployments/shop/web', DEPLOYMENT);
@@ -91,12 +91,12 @@ beforeAll(async () => {
     await put(key, value);
   }
   await made.backup();
-  file = join(folder, 'saved.db');
+  file = join(directory, 'saved.db');
   await cluster.etcdctl(['snapshot', 'save', file]);
 }, 120_000);
 afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 describe('one object as a manifest', () => {
@@ -134,9 +134,9 @@ describe('one object as a manifest', () => {
     expect(refused.err).toContain('--show-secrets');
     const shown = await call('get', 'latest', 'secret/login', '-n', 'shop', '--yaml', '--show-secrets');
     expect(shown.out).toContain(`password: ${Buffer.from('hunter2-hunter2').toString('base64')}`);
-    const sealed = await call('get', 'latest', 'cm/sealed', '-n', 'shop', '--yaml');
-    expect(sealed).toMatchObject({ code: 10, out: '' });
-    expect(sealed.err).toContain('aescbc:v1:key1');
+    const encrypted = await call('get', 'latest', 'cm/sealed', '-n', 'shop', '--yaml');
+    expect(encrypted).toMatchObject({ code: 10, out: '' });
+    expect(encrypted.err).toContain('aescbc:v1:key1');
   });
 
   test('reports wrong names, and data without Kubernetes objects', async () => {
@@ -148,9 +148,9 @@ describe('one object as a manifest', () => {
     await using other = await startCluster({ minor: '3.6', members: 1 });
     await other.etcdctl(['put', '/a', 'b']);
     const output = recordedOutput();
-    const words = ['get', 'live', 'deploy/web', '-n', 'shop', '--yaml', '--endpoints', other.endpoints[0]!];
-    expect(await runCli(words, { env: {}, output })).toBe(10);
-    expect(output.said.join('\n')).toContain('no Kubernetes objects');
+    const args = ['get', 'live', 'deploy/web', '-n', 'shop', '--yaml', '--endpoints', other.endpoints[0]!];
+    expect(await runCli(args, { env: {}, output })).toBe(10);
+    expect(output.errLines.join('\n')).toContain('no Kubernetes objects');
   });
 });
 

@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import { KeysClient, keyText } from '../../../src/etcd/keys.ts';
 import { clusterProblem } from '../../../src/inspect/put/gate.ts';
-import { executePut, type Executed } from '../../../src/inspect/put/execute.ts';
+import { executePut, type ExecuteResult } from '../../../src/inspect/put/execute.ts';
 import { planPut } from '../../../src/inspect/put/plan.ts';
 import type { PutPlan } from '../../../src/inspect/put/types.ts';
 import type { KeyDirectory } from '../../../src/inspect/types.ts';
@@ -19,7 +19,7 @@ import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { startWarden } from '../../support/run-warden.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const signal = new AbortController().signal;
 
@@ -38,12 +38,12 @@ function plan(client: KeysClient, directory: KeyDirectory, withLease = false): P
   return planPut({ directory, live: client, range: {}, at: 1000n, withLease, preview: () => '', signal });
 }
 
-async function put(client: KeysClient, directory: KeyDirectory): Promise<Executed> {
+async function put(client: KeysClient, directory: KeyDirectory): Promise<ExecuteResult> {
   const { changes } = await plan(client, directory);
   return executePut({ changes, directory, live: client, signal });
 }
 
-function counts({ puts }: Executed): Record<string, number> {
+function counts({ puts }: ExecuteResult): Record<string, number> {
   const counted: Record<string, number> = {};
   for (const { outcome } of puts) counted[outcome] = (counted[outcome] ?? 0) + 1;
   return counted;
@@ -123,8 +123,8 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
   test('a key is put without its lease, unless the lease is requested and has not expired', async () => {
     const granted = /lease ([0-9a-f]+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))![1]!;
     const lease = BigInt(`0x${granted}`);
-    expect(await client.leaseLives(lease, signal)).toBe(true);
-    expect(await client.leaseLives(lease + 1n, signal)).toBe(false);
+    expect(await client.isLeaseAlive(lease, signal)).toBe(true);
+    expect(await client.isLeaseAlive(lease + 1n, signal)).toBe(false);
     const directory = memoryDirectory([
       { key: '/lease/gone', main: 2, value: 'a', lease: lease + 1n },
       { key: '/lease/live', main: 3, value: 'b', lease },
@@ -164,7 +164,7 @@ describe('a cluster that is full', () => {
       const { put: done = 0, failed = 0, 'not-tried': left = 0 } = counts(executed);
       expect(done).toBeGreaterThan(0);
       expect([done + failed + left, left > 0]).toEqual([200, true]);
-      const view = await lookAtCluster(cluster.access());
+      const view = await probeCluster(cluster.access());
       expect(clusterProblem(view, undefined, { acceptCluster: false, kubernetes: false })).toMatchObject({
         code: 'refused',
         message: expect.stringContaining('NOSPACE') as string,
@@ -286,84 +286,84 @@ describe('users without write permission', () => {
   });
 
   test('get exit code 1 from the command, and the password is not shown', async () => {
-    const folder = temporaryFolder('put-denied');
+    const directory = temporaryDirectory('put-denied');
     try {
       await cluster.etcdctl(['put', '/k/00001', 'theirs']);
-      writeFileSync(join(folder, 'root'), 'root', { mode: 0o600 });
+      writeFileSync(join(directory, 'root'), 'root', { mode: 0o600 });
       const subject = product({
-        folder,
+        directory,
         cluster,
-        clusterOptions: { coordinate: false, user: 'root', passwordFile: join(folder, 'root') },
+        clusterOptions: { coordinate: false, user: 'root', passwordFile: join(directory, 'root') },
       });
       const { id } = await subject.backup();
       await cluster.etcdctl(['put', '/k/00001', 'newer']);
-      writeFileSync(join(folder, 'reader'), 'secret', { mode: 0o600 });
+      writeFileSync(join(directory, 'reader'), 'secret', { mode: 0o600 });
       const output = recordedOutput();
-      const words = ['get', id, '/k/', '--put-prefix', '--yes', '--user', 'reader', '--password-file', join(folder, 'reader')];
+      const args = ['get', id, '/k/', '--put-prefix', '--yes', '--user', 'reader', '--password-file', join(directory, 'reader')];
       const direct = ['--from', subject.disk, '--endpoints', cluster.endpoints[0]!];
-      expect(await runCli([...words, ...direct], { env: {}, output }), output.said.join('\n')).toBe(1);
-      const said = [...output.said, ...output.printed].join('\n');
-      expect(said).toContain('user reader may not write all of these keys');
-      expect(said).not.toContain('secret');
+      expect(await runCli([...args, ...direct], { env: {}, output }), output.errLines.join('\n')).toBe(1);
+      const text = [...output.errLines, ...output.printed].join('\n');
+      expect(text).toContain('user reader may not write all of these keys');
+      expect(text).not.toContain('secret');
       expect(await get(cluster, '/k/00001')).toBe('newer');
       const root = await runCli(['get', id, '/k/', '--put-prefix', '--yes', '--config', subject.configPath], { env: {}, output });
-      expect(root, output.said.join('\n')).toBe(0);
+      expect(root, output.errLines.join('\n')).toBe(0);
       expect(await get(cluster, '/k/00001')).toBe('theirs');
     } finally {
-      removeFolder(folder);
+      removeDirectory(directory);
     }
   });
 });
 
 describe('get --put and --put-prefix', () => {
-  let folder: string;
+  let directory: string;
   let cluster: Cluster;
   let config: readonly string[];
   let id: string;
   beforeAll(async () => {
-    folder = temporaryFolder('get-put');
+    directory = temporaryDirectory('get-put');
     cluster = await startCluster({ minor: '3.6' });
     await cluster.fill({ keys: 250, valueBytes: 100, prefix: '/many/' });
     await cluster.etcdctl(['put', '/app/a', 'one']);
     await cluster.etcdctl(['put', '/app/b', 'two\u001b[31m']);
     await cluster.etcdctl(['put', '/app/c', 'three']);
     await cluster.etcdctl(['put', '/registry/secrets/default/s', '{"kind":"Secret","data":{"p":"aHVudGVy"}}']);
-    const subject = product({ folder, cluster, clusterOptions: { coordinate: false } });
+    const subject = product({ directory, cluster, clusterOptions: { coordinate: false } });
     config = ['--config', subject.configPath];
     ({ id } = await subject.backup());
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   async function warden(
-    words: readonly string[],
-    answer?: boolean,
+    args: readonly string[],
+    confirm?: boolean,
   ): Promise<{ code: number; stdout: string; stderr: string; asked: string[] }> {
     const output = recordedOutput();
     const asked: string[] = [];
-    const ask = async (question: string): Promise<boolean> => {
-      asked.push(question);
-      return answer === true;
+    const ask = async (prompt: string): Promise<boolean> => {
+      asked.push(prompt);
+      return confirm === true;
     };
-    const code = await runCli([...words, ...config], { env: {}, output, ...(answer === undefined ? {} : { ask }) });
-    return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n'), asked };
+    const code = await runCli([...args, ...config], { env: {}, output, ...(confirm === undefined ? {} : { prompt: ask }) });
+    return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n'), asked };
   }
 
   test('shows the changes, prompts, and puts only after confirmation; a second run has nothing to do', async () => {
     await cluster.etcdctl(['put', '/app/a', 'spoilt']);
     await cluster.etcdctl(['del', '/app/b']);
-    const words = ['get', id, '/app/', '--put-prefix'];
-    const no = await warden(words, false);
+    const args = ['get', id, '/app/', '--put-prefix'];
+    const no = await warden(args, false);
     expect([no.code, no.asked]).toEqual([14, ['put 2 keys?']]);
     expect(no.stderr).toMatch(/\/app\/a +changed +6 B +\d+ +3 B +\d+ +spoilt -> one/);
     expect(no.stderr).toMatch(/\/app\/b +added/);
     expect(no.stderr).not.toContain('\u001b');
     expect(no.stderr).toMatch(/1\sto\sadd,\s1\sto\schange,\s1\sunchanged/);
-    const dry = await warden([...words, '--dry-run']);
+    const dry = await warden([...args, '--dry-run']);
     expect([dry.code, dry.stdout.includes('spoilt -> one')]).toEqual([0, true]);
-    const unconfirmed = await warden(words);
+    const unconfirmed = await warden(args);
     expect([
       unconfirmed.code,
       unconfirmed.stderr.includes('spoilt -> one'),
@@ -371,12 +371,12 @@ describe('get --put and --put-prefix', () => {
     ]).toEqual([14, true, true]);
     expect(await get(cluster, '/app/a')).toBe('spoilt');
 
-    const yes = await warden(words, true);
+    const yes = await warden(args, true);
     expect(yes.code, yes.stderr).toBe(0);
     expect(yes.stdout).toContain('2 of 2 put, 1 already identical');
     expect(await get(cluster, '/app/a')).toBe('one');
     expect(await get(cluster, '/app/b')).toBe('two\u001b[31m');
-    expect((await warden([...words, '--yes'])).stdout).toContain('nothing to put: all 3 keys are identical');
+    expect((await warden([...args, '--yes'])).stdout).toContain('nothing to put: all 3 keys are identical');
   });
 
   test('puts a single key, with the result in JSON', async () => {
@@ -404,7 +404,7 @@ describe('get --put and --put-prefix', () => {
       await cluster.etcdctl(['put', '/app/a', 'newer']);
       return true;
     };
-    const code = await runCli(['get', id, '/app/', '--put-prefix', ...config], { env: {}, output, ask });
+    const code = await runCli(['get', id, '/app/', '--put-prefix', ...config], { env: {}, output, prompt: ask });
     expect(code).toBe(3);
     expect(output.printed.join('\n')).toMatch(/\/app\/a +changed +conflict.*another client changed it at mod revision/);
     expect(await get(cluster, '/app/a')).toBe('newer');
@@ -412,10 +412,10 @@ describe('get --put and --put-prefix', () => {
 
   test('Kubernetes keys need --kubernetes, cause a warning, and their values are never shown', async () => {
     await cluster.etcdctl(['put', '/registry/secrets/default/s', '{"kind":"Secret","data":{"p":"bmV3ZXI="}}']);
-    const words = ['get', id, '/registry/secrets/default/s', '--put', '--yes'];
-    const refused = await warden(words);
+    const args = ['get', id, '/registry/secrets/default/s', '--put', '--yes'];
+    const refused = await warden(args);
     expect([refused.code, refused.stderr.includes('--kubernetes')]).toEqual([14, true]);
-    const put = await warden([...words, '--kubernetes']);
+    const put = await warden([...args, '--kubernetes']);
     expect(put.code, put.stderr).toBe(0);
     expect(put.stdout).toMatch(/warning: Kubernetes: .*UID/);
     expect(refused.stderr + put.stdout + put.stderr).not.toMatch(/aHVudGVy|bmV3ZXI/);
@@ -424,27 +424,27 @@ describe('get --put and --put-prefix', () => {
 
   test('a different cluster than the one that was backed up is refused without --accept-cluster', async () => {
     await using other = await startCluster({ minor: '3.6' });
-    const words = ['get', id, '/app/a', '--put', '--yes', '--from', join(folder, 'backups'), '--endpoints', other.endpoints[0]!];
+    const args = ['get', id, '/app/a', '--put', '--yes', '--from', join(directory, 'backups'), '--endpoints', other.endpoints[0]!];
     const output = recordedOutput();
-    expect(await runCli(words, { env: {}, output })).toBe(14);
-    expect(output.said.join('\n')).toContain('--accept-cluster');
-    expect(await runCli([...words, '--accept-cluster'], { env: {}, output: recordedOutput() })).toBe(0);
+    expect(await runCli(args, { env: {}, output })).toBe(14);
+    expect(output.errLines.join('\n')).toContain('--accept-cluster');
+    expect(await runCli([...args, '--accept-cluster'], { env: {}, output: recordedOutput() })).toBe(0);
     expect(await get(other, '/app/a')).toBe('one');
   });
 
   test('after a kill midway, the same command puts the remaining keys', async () => {
     await cluster.etcdctl(['del', '/many/', '--prefix']);
     await using proxy = await startTcpProxy(cluster.members[0]!.endpoint);
-    const words = ['get', id, '/many/', '--put-prefix', '--yes', '--from', join(folder, 'backups')];
-    const running = startWarden([...words, '--endpoints', proxy.endpoint, '--no-discover']);
+    const args = ['get', id, '/many/', '--put-prefix', '--yes', '--from', join(directory, 'backups')];
+    const running = startWarden([...args, '--endpoints', proxy.endpoint, '--no-discover']);
     const present = async (): Promise<number> =>
       Number(/"Count" : (\d+)/.exec(await cluster.etcdctl(['get', '/many/', '--prefix', '--count-only', '--write-out=fields']))?.[1] ?? 0);
     // The delay ensures that the second transaction has not been applied when the first one is observed.
     proxy.delay(100);
-    const looking = new KeysClient(cluster.access());
-    await until(async () => (await looking.read([Buffer.from('/many/00000000')], signal)).size > 0, 'nothing was put', { everyMs: 5 });
+    const observer = new KeysClient(cluster.access());
+    await until(async () => (await observer.read([Buffer.from('/many/00000000')], signal)).size > 0, 'nothing was put', { everyMs: 5 });
     running.kill('SIGKILL');
-    looking.close();
+    observer.close();
     await running.done;
     // Requests that are still in flight must not arrive after the count.
     proxy.reset();

@@ -13,7 +13,7 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kube-apiserver.ts';
 import { CHART, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kube-chart.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { followPlansForPods } from '../restore/statefulset.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -77,13 +77,13 @@ const INSTALLATIONS: Readonly<Record<string, Readonly<Record<string, unknown>>>>
   },
 };
 
-let folder: string;
+let directory: string;
 
 beforeAll(() => {
-  folder = temporaryFolder('chart');
+  directory = temporaryDirectory('chart');
 });
 
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
 /** Several tests use each installation, so it is rendered only once. */
 const rendered = new Map<string, ReturnType<typeof render>>();
@@ -125,8 +125,8 @@ describe('the API server', () => {
 
   test('receives all objects from the command in docs/kubernetes.md', async () => {
     const [command = ''] = /helm install (?:.*\\\n)*.*/.exec(readFileSync(join(ROOT, 'docs/kubernetes.md'), 'utf8')) ?? [];
-    const [, ...words] = command.replaceAll('\\\n', ' ').split(/\s+/);
-    await run(program('helm'), [...words, '--create-namespace'], { cwd: ROOT, env: server.env });
+    const [, ...args] = command.replaceAll('\\\n', ' ').split(/\s+/);
+    await run(program('helm'), [...args, '--create-namespace'], { cwd: ROOT, env: server.env });
     expect(await server.kubectl(['get', 'daemonset,configmap', '--namespace=etcd-warden', '--output=name'])).toContain(
       'daemonset.apps/etcd-warden\nconfigmap/etcd-warden',
     );
@@ -186,8 +186,8 @@ describe('the API server', () => {
     });
 
     test('is accepted by the API server', async () => {
-      const answer = await apply({ apiVersion: 'v1', kind: 'List', items: manifests }, '--dry-run=server', '--namespace=privileged');
-      expect(answer.match(/created \(server dry run\)/g)).toHaveLength(manifests.length);
+      const output = await apply({ apiVersion: 'v1', kind: 'List', items: manifests }, '--dry-run=server', '--namespace=privileged');
+      expect(output.match(/created \(server dry run\)/g)).toHaveLength(manifests.length);
     });
 
     test('runs under the strictest pod security that its volumes allow', async () => {
@@ -224,7 +224,7 @@ describe('the chart', () => {
   test.each(Object.keys(INSTALLATIONS))('gives etcd-warden a configuration without errors: %s', async (name) => {
     const { manifests } = await renderOnce(name);
     const text = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
-    const file = join(folder, 'config.yaml');
+    const file = join(directory, 'config.yaml');
     writeFileSync(file, text);
     const { config, warnings } = loadConfig({ flags: { config: file }, env: {}, uses: [] });
     expect(warnings).toEqual([]);
@@ -357,7 +357,7 @@ test('as a sidecar, no probe, missing Secret or full volume of etcd-warden can m
 
 test('the Job alerts fire when backups fail, do not start, are suspended or are deleted', async () => {
   const { manifests } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
-  writeFileSync(join(folder, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
+  writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
   const labels = '{namespace="backups",cronjob="etcd-warden"}';
   // Values are in seconds, with one sample per minute. The Job starts every hour.
   const series = (started: string, succeeded: string, next: string, suspended = '0x400', created = '60x400'): object[] => [
@@ -390,6 +390,9 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
     })),
   }));
-  writeFileSync(join(folder, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }));
-  expect(await run(program('promtool'), ['test', 'rules', join(folder, 'test.yaml')])).toContain('SUCCESS');
+  writeFileSync(
+    join(directory, 'test.yaml'),
+    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }),
+  );
+  expect(await run(program('promtool'), ['test', 'rules', join(directory, 'test.yaml')])).toContain('SUCCESS');
 });

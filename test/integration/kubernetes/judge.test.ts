@@ -11,23 +11,23 @@ import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { runWarden, type WardenResult } from '../../support/run-warden.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SHOP = '/api/v1/namespaces/shop';
 /** No controller is running that would release volumes and PVCs when they are deleted. */
 const FLAGS = ['--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection'];
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let server: Apiserver;
 let configPath: string;
 let disk: string;
 
 beforeAll(async () => {
-  folder = temporaryFolder('kubernetes');
+  directory = temporaryDirectory('kubernetes');
   cluster = await startCluster({ minor: '3.6' });
   server = await startApiserver({ etcd: cluster.endpoints, flags: FLAGS });
-  ({ configPath, disk } = product({ folder, cluster }));
+  ({ configPath, disk } = product({ directory, cluster }));
   await server.kubectl(['create', 'namespace', 'shop']);
   await apply(readFileSync(join(import.meta.dirname, 'objects.yaml'), 'utf8'));
   await server.kubectl(['wait', '--for=condition=Established', 'crd/discounts.shop.example.com']);
@@ -38,7 +38,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await server?.stop();
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 async function warden(...args: string[]): Promise<WardenResult> {
@@ -64,12 +64,12 @@ interface Shown extends ApiObject {
   readonly spec?: Readonly<Record<string, unknown>>;
 }
 
-async function read(...words: string[]): Promise<object> {
-  return essence(JSON.parse(await server.kubectl(['get', ...words, '-o', 'json'])) as Shown);
+async function read(...args: string[]): Promise<object> {
+  return withoutServerFields(JSON.parse(await server.kubectl(['get', ...args, '-o', 'json'])) as Shown);
 }
 
 /** Removes the fields that the API server sets in a new object. */
-function essence(shown: Shown): object {
+function withoutServerFields(shown: Shown): object {
   // Job selectors also contain the UID.
   const { metadata, status: _, ...object } = JSON.parse(JSON.stringify(shown).replaceAll(shown.metadata.uid, 'UID')) as Shown;
   const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = metadata.annotations ?? {};
@@ -132,19 +132,19 @@ const KINDS = [
 
 async function readShop(): Promise<object[]> {
   const { items } = JSON.parse(await server.kubectl(['get', KINDS, '-n', 'shop', '-o', 'json'])) as { items: readonly Shown[] };
-  return items.map(essence);
+  return items.map(withoutServerFields);
 }
 
 test('every kind that this API server stores is recognized by all its names', async () => {
   const lines = (await server.kubectl(['api-resources', '--verbs=create,get', '--no-headers', '-o', 'wide'])).trim().split('\n');
   const unknown = lines.flatMap((line) => {
-    const words = line.split(/\s+/);
+    const args = line.split(/\s+/);
     // Some lines have no short names.
-    const version = words.findIndex((word) => /^(.*\/)?v\d+((alpha|beta)\d+)?$/.test(word));
-    const [plural = '', shortNames = ''] = words.slice(0, version);
-    const group = words[version]!.includes('/') ? words[version]!.split('/')[0]! : '';
+    const version = args.findIndex((word) => /^(.*\/)?v\d+((alpha|beta)\d+)?$/.test(word));
+    const [plural = '', shortNames = ''] = args.slice(0, version);
+    const group = args[version]!.includes('/') ? args[version]!.split('/')[0]! : '';
     if (group === 'shop.example.com') return [];
-    const [namespaced, kind = ''] = words.slice(version + 1);
+    const [namespaced, kind = ''] = args.slice(version + 1);
     return [plural, kind, ...shortNames.split(',').filter(Boolean)].filter((name) => {
       const [found] = findResources(`${name}.${group}`, RESOURCES);
       return found?.plural !== plural || found.kind !== kind || found.group !== group || String(found.namespaced) !== namespaced;
@@ -164,15 +164,15 @@ describe('write attribution for two clients with known writes', () => {
   }
   let before: bigint;
 
-  async function rows(...words: string[]): Promise<readonly Row[]> {
-    const { code, stdout, stderr } = await warden('changes', '--summary', '-n', 'busy', '--json', ...words);
+  async function rows(...args: string[]): Promise<readonly Row[]> {
+    const { code, stdout, stderr } = await warden('changes', '--summary', '-n', 'busy', '--json', ...args);
     expect(code, stderr).toBe(0);
     return (JSON.parse(stdout) as { writers: readonly Row[] }).writers;
   }
 
   beforeAll(async () => {
-    const accepted = async (answer: Promise<{ readonly status: number; readonly body: unknown }>): Promise<void> => {
-      const { status, body } = await answer;
+    const accepted = async (response: Promise<{ readonly status: number; readonly body: unknown }>): Promise<void> => {
+      const { status, body } = await response;
       expect(status, JSON.stringify(body)).toBeLessThan(300);
     };
     ({ revision: before } = await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status()));

@@ -6,74 +6,74 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Manifest, NeededKey } from '../../../src/format/types.ts';
 import { isEveryVariantTested, program, variants } from '../../../tools/programs.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { configurationText, testKey, type TestKey } from '../../support/encrypted-values.ts';
 import { startKmsPlugin } from '../../support/kms-plugin.ts';
 import { startApiserver, type Apiserver } from '../../support/kube-apiserver.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 /** Each rotation starts an API server, so `npm test` covers only one provider. */
 const PROVIDERS = variants(['aescbc'], ['aesgcm', 'secretbox']);
 
 const SECRET = Buffer.from('content of a secret').toString('base64');
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 
 beforeAll(async () => {
-  folder = temporaryFolder('keys');
+  directory = temporaryDirectory('keys');
   cluster = await startCluster({ minor: '3.6', members: 1 });
 });
 
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 /** Sets up the host of a new control plane, with etcd-warden. The shared etcd is emptied first. */
 async function controlPlane(name: string) {
   await cluster.etcdctl(['del', '--prefix', '/']);
-  const machine = join(folder, name, 'etc/kubernetes');
-  const path = join(machine, 'enc/enc.yaml');
-  mkdirSync(join(machine, 'enc'), { recursive: true });
-  const identity = join(folder, name, 'identity.txt');
+  const kubernetesDirectory = join(directory, name, 'etc/kubernetes');
+  const path = join(kubernetesDirectory, 'enc/enc.yaml');
+  mkdirSync(join(kubernetesDirectory, 'enc'), { recursive: true });
+  const identity = join(directory, name, 'identity.txt');
   await run(program('age-keygen'), ['-o', identity]);
   const recipient = /age1\w+/.exec(readFileSync(identity, 'utf8'))![0];
   const { configPath } = product({
-    folder: join(folder, name, 'product'),
+    directory: join(directory, name, 'product'),
     cluster,
-    clusterOptions: { encryption: { recipients: [recipient], identityFile: identity }, backup: { files: [machine] } },
+    clusterOptions: { encryption: { recipients: [recipient], identityFile: identity }, backup: { files: [kubernetesDirectory] } },
   });
-  const warden = async (...args: string[]) => called([...args, '--config', configPath]);
+  const warden = async (...args: string[]) => runInProcess([...args, '--config', configPath]);
   return {
     path,
-    machine,
-    output: join(folder, name, 'product'),
+    machine: kubernetesDirectory,
+    output: join(directory, name, 'product'),
     warden,
     configure: (text: string) => writeFileSync(path, text),
     start: () => startApiserver({ etcd: cluster.endpoints, flags: [`--encryption-provider-config=${path}`, `--etcd-prefix=/${name}`] }),
-    async backedUp(): Promise<{ manifest: Manifest; keys: readonly NeededKey[]; said: string }> {
+    async backedUp(): Promise<{ manifest: Manifest; keys: readonly NeededKey[]; errLines: string }> {
       const backup = await warden('backup');
       expect(backup.code, backup.stdout + backup.stderr).toBe(0);
       const { manifest } = (await warden('show', 'latest', '--json')).json<{ manifest: Manifest }>();
       const ofSecrets = manifest.kubernetes?.keys?.filter(({ resource }) => resource === 'secrets') ?? [];
-      return { manifest, keys: ofSecrets, said: backup.stdout };
+      return { manifest, keys: ofSecrets, errLines: backup.stdout };
     },
   };
 }
 
 async function writeSecrets(server: Apiserver, prefix: string, count: number): Promise<void> {
-  const answers = Array.from({ length: count }, (_, index) =>
+  const responses = Array.from({ length: count }, (_, index) =>
     server.post('/api/v1/namespaces/default/secrets', JSON.stringify({ metadata: { name: `${prefix}-${index}` }, data: { a: SECRET } })),
   );
-  for (const { status, body } of await Promise.all(answers)) expect(status, JSON.stringify(body)).toBe(201);
+  for (const { status, body } of await Promise.all(responses)) expect(status, JSON.stringify(body)).toBe(201);
 }
 
 /** Creates what the control plane controllers would publish, and the files that it derives from. No controller runs here. */
-async function publish(server: Apiserver, machine: string): Promise<void> {
+async function publish(server: Apiserver, kubernetesDirectory: string): Promise<void> {
   const own = (name: string): string => readFileSync(join(server.env['HOME']!, name), 'utf8');
   const space = '/api/v1/namespaces/default';
   const create = async <T>(path: string, object: object): Promise<T> => {
@@ -81,9 +81,9 @@ async function publish(server: Apiserver, machine: string): Promise<void> {
     expect(status, JSON.stringify(body)).toBe(201);
     return body;
   };
-  mkdirSync(join(machine, 'pki'));
-  writeFileSync(join(machine, 'pki/ca.crt'), own('apiserver.crt'));
-  writeFileSync(join(machine, 'pki/sa.key'), own('accounts.pem'));
+  mkdirSync(join(kubernetesDirectory, 'pki'));
+  writeFileSync(join(kubernetesDirectory, 'pki/ca.crt'), own('apiserver.crt'));
+  writeFileSync(join(kubernetesDirectory, 'pki/sa.key'), own('accounts.pem'));
   await create('configmaps', { metadata: { name: 'kube-root-ca.crt' }, data: { 'ca.crt': own('apiserver.crt') } });
   await create('serviceaccounts', { metadata: { name: 'builder' } });
   const { status } = await create<{ status: { token: string } }>('serviceaccounts/builder/token', { spec: {} });
@@ -114,37 +114,39 @@ describe.each(PROVIDERS)('%s', (kind) => {
         await server.stop();
       }
     }
-    const whole = await it.backedUp();
-    expect(whole.keys).toEqual([
+    const complete = await it.backedUp();
+    expect(complete.keys).toEqual([
       { resource: 'secrets', provider: kind, key: 'one', values: 12, tried: 12, old: true },
       { resource: 'secrets', provider: kind, key: 'two', values: 3, tried: 3, old: true },
       { resource: 'secrets', provider: kind, key: 'three', values: 2, tried: 2 },
     ]);
-    expect(whole.manifest.kubernetes?.configuration).toMatchObject({ path: it.path, stored: 'yes' });
-    expect(whole.manifest.kubernetes?.files?.map(({ what, outcome }) => [what, outcome])).toEqual([
+    expect(complete.manifest.kubernetes?.configuration).toMatchObject({ path: it.path, stored: 'yes' });
+    expect(complete.manifest.kubernetes?.files?.map(({ what, outcome }) => [what, outcome])).toEqual([
       ['ca', 'same'],
       ['service-account-key', 'same'],
     ]);
-    expect(whole.said).toContain(`12 secrets still need the ${kind} key one: do not remove it`);
+    expect(complete.errLines).toContain(`12 secrets still need the ${kind} key one: do not remove it`);
 
     configure(third, second);
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     writeFileSync(join(it.machine, 'pki/sa.key'), privateKey.export({ type: 'sec1', format: 'pem' }));
     const missing = `12 secrets need the ${kind} key one, which ${it.path} does not have for them`;
     const dropped = await it.backedUp();
-    expect(dropped.said).toContain(missing);
-    expect(dropped.said).toContain("pki/sa.key is stored with the backup, but a different key signed the cluster's service account tokens");
+    expect(dropped.errLines).toContain(missing);
+    expect(dropped.errLines).toContain(
+      "pki/sa.key is stored with the backup, but a different key signed the cluster's service account tokens",
+    );
     const doctor = await it.warden('doctor');
     expect(doctor.code).toBe(15);
     expect(doctor.stdout).toContain(missing);
-    expect(doctor.stdout).toContain(`export ${whole.manifest.id} --files`);
+    expect(doctor.stdout).toContain(`export ${complete.manifest.id} --files`);
     const problem = 'a restored API server would be unable to read some data';
     expect((await it.warden('status')).stdout).toContain(problem);
 
     configure(third, second, first);
-    expect((await it.backedUp()).keys).toEqual(whole.keys);
+    expect((await it.backedUp()).keys).toEqual(complete.keys);
     expect((await it.warden('status')).stdout).not.toContain(problem);
-    const plan = await it.warden('restore', 'latest', '--plan', '--data-dir', join(folder, 'new'), '--platform', 'kubeadm');
+    const plan = await it.warden('restore', 'latest', '--plan', '--data-dir', join(directory, 'new'), '--platform', 'kubeadm');
     expect(plan.stdout.replaceAll(/\s+/g, ' ')).toContain(`12 secrets still need the ${kind} key one`);
 
     const files = readdirSync(it.output, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
@@ -162,16 +164,16 @@ describe.each(PROVIDERS)('%s', (kind) => {
 
 test.runIf(isEveryVariantTested())('a KMS plugin is reported with its key, because only the plugin can decrypt', async () => {
   const it = await controlPlane('kms');
-  await using plugin = await startKmsPlugin(join(folder, 'kms.sock'), 'keys/7');
+  await using plugin = await startKmsPlugin(join(directory, 'kms.sock'), 'keys/7');
   const kms = { apiVersion: 'v2', name: 'vault', endpoint: plugin.endpoint };
   const rule = { resources: ['*.*'], providers: [{ kms }, { identity: {} }] };
   it.configure(JSON.stringify({ apiVersion: 'apiserver.config.k8s.io/v1', kind: 'EncryptionConfiguration', resources: [rule] }));
   await using server = await it.start();
   await writeSecrets(server, 'sealed', 2);
-  const { manifest, said } = await it.backedUp();
+  const { manifest, errLines } = await it.backedUp();
   expect(manifest.kubernetes?.keys).toMatchObject([{ provider: 'kms v2', key: 'vault', keyId: 'keys/7' }]);
   expect(manifest.kubernetes?.keys?.[0]).not.toHaveProperty('tried');
   const drill = await it.warden('drill', '--shared-disk', '--etcd', program('etcd', '3.6'));
   expect(drill.stdout).toContain('API server keys that the data needs:\n- ');
-  expect(said).toContain('the KMS v2 plugin vault with its key keys/7, which was not tried');
+  expect(errLines).toContain('the KMS v2 plugin vault with its key keys/7, which was not tried');
 });

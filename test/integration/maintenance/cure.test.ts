@@ -7,25 +7,25 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import {
   ALL,
   exhaustByHistory,
-  expectCareful,
+  expectSafeDefrags,
   expectHealthy,
   expectOutcome,
   maintained,
   stalledSnapshot,
-  takesPuts,
+  acceptsPuts,
   watchDefrags,
 } from '../../support/maintained.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon, type WardenResult } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
 const QUOTA = 16 * 1024 * 1024;
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('cure');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('cure');
+  return () => removeDirectory(directory);
 });
 
 /**
@@ -45,13 +45,13 @@ async function overwrite(cluster: Cluster): Promise<void> {
   await until(async () => (await cluster.alarms()).length > 0, 'NOSPACE was not raised');
 }
 
-function byHand(cluster: Cluster, words: readonly string[]): Promise<WardenResult> {
-  return runWarden([...words, '--yes', '--endpoints', cluster.endpoints.join(',')]);
+function runConfirmed(cluster: Cluster, args: readonly string[]): Promise<WardenResult> {
+  return runWarden([...args, '--yes', '--endpoints', cluster.endpoints.join(',')]);
 }
 
-async function expectCured(cluster: Cluster, said: string): Promise<void> {
-  expect(await cluster.alarms(), said).toEqual([]);
-  expect(await takesPuts(await cluster.leader())).toBe(true);
+async function expectRecovered(cluster: Cluster, output: string): Promise<void> {
+  expect(await cluster.alarms(), output).toEqual([]);
+  expect(await acceptsPuts(await cluster.leader())).toBe(true);
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.8 * QUOTA);
   await expectHealthy(cluster);
 }
@@ -62,19 +62,19 @@ describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
     await overwrite(cluster);
     const watching = watchDefrags(cluster);
     const writer = cluster.writer();
-    const result = await byHand(cluster, ['defrag', '--all']);
-    const said = result.stdout + result.stderr;
-    expect(result.code, said).toBe(0);
+    const result = await runConfirmed(cluster, ['defrag', '--all']);
+    const output = result.stdout + result.stderr;
+    expect(result.code, output).toBe(0);
     const before = writer.counters().written;
     await until(() => writer.counters().written > before + 5, 'writes did not resume');
     await writer.stop();
     // The order is compact, defragment each member, disarm. The test key is deleted, and any daemon can read the record.
-    expect(said).toMatch(/^compact [^]*(?:^defrag [^]*){3}^disarm /m);
+    expect(output).toMatch(/^compact [^]*(?:^defrag [^]*){3}^disarm /m);
     expect(await cluster.etcdctl(['get', '/etcd-warden/probe'])).toBe('');
     expect(await cluster.etcdctl(['get', '/etcd-warden/maintenance/default'])).toMatch(/"disarmedMs":\d/);
-    expect(said).toMatch(/compacted up to the newest revision, \d+: removed\s+\d+\s+revisions/);
-    expectCareful(watching);
-    await expectCured(cluster, said);
+    expect(output).toMatch(/compacted up to the newest revision, \d+: removed\s+\d+\s+revisions/);
+    expectSafeDefrags(watching);
+    await expectRecovered(cluster, output);
   });
 });
 
@@ -83,12 +83,12 @@ test('one command recovers a cluster whose keys were all deleted in the latest r
   await cluster.exhaustQuota();
   await cluster.etcdctl(['del', '', '--prefix']);
   const watching = watchDefrags(cluster);
-  const result = await byHand(cluster, ['defrag', '--all']);
-  const said = result.stdout + result.stderr;
-  expect(result.code, said).toBe(0);
-  expect(said.replaceAll(/\s+/g, ' ')).toMatch(/#17780.*#19179|#19179.*#17780/);
-  expectCareful(watching);
-  await expectCured(cluster, said);
+  const result = await runConfirmed(cluster, ['defrag', '--all']);
+  const output = result.stdout + result.stderr;
+  expect(result.code, output).toBe(0);
+  expect(output.replaceAll(/\s+/g, ' ')).toMatch(/#17780.*#19179|#19179.*#17780/);
+  expectSafeDefrags(watching);
+  await expectRecovered(cluster, output);
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.1 * QUOTA);
 });
 
@@ -96,30 +96,31 @@ test('with a quota full of live keys no member is defragmented, the output says 
   await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await cluster.exhaustQuota();
   const watching = watchDefrags(cluster);
-  const ask = (...words: readonly string[]): Promise<WardenResult> => runWarden([...words, '--endpoints', cluster.endpoints.join(',')]);
-  const status = async (): Promise<string> => (await ask('status', '--cluster-only')).stdout;
+  const runOnCluster = (...args: readonly string[]): Promise<WardenResult> =>
+    runWarden([...args, '--endpoints', cluster.endpoints.join(',')]);
+  const status = async (): Promise<string> => (await runOnCluster('status', '--cluster-only')).stdout;
   const live =
     /^NOSPACE: [^\n]*\n[\d.]+ MiB are in use: (?:more than )?[\d.]+ MiB live \(\d+ keys\)[^]*1\. delete keys that are not needed, or raise the quota/;
-  let said = '';
+  let output = '';
   // Live keys are counted only briefly, which may be too short on a busy host.
   await until(
-    async () => live.test((said = await status())),
-    () => said,
+    async () => live.test((output = await status())),
+    () => output,
     { everyMs: 1_000 },
   );
-  for (const way of ['--dry-run', '--yes']) {
-    const refused = await ask('defrag', '--all', way);
+  for (const flag of ['--dry-run', '--yes']) {
+    const refused = await runOnCluster('defrag', '--all', flag);
     expect(refused).toMatchObject({ code: 14, stdout: expect.stringContaining('(live-data)') });
     expect(refused.stdout).toContain('hint: delete unneeded keys');
   }
-  expect(watching.frozen).toEqual([]);
+  expect(watching.calls).toEqual([]);
   await cluster.etcdctl(['del', '', '--prefix']);
   const command = /^ +etcd-warden (?<words>defrag .*)$/m.exec(await status())!.groups!['words']!;
-  const cured = await runWarden(command.split(' '));
-  said = cured.stdout + cured.stderr;
-  expect(cured.code, said).toBe(0);
-  expectCareful(watching);
-  await expectCured(cluster, said);
+  const recovery = await runWarden(command.split(' '));
+  output = recovery.stdout + recovery.stderr;
+  expect(recovery.code, output).toBe(0);
+  expectSafeDefrags(watching);
+  await expectRecovered(cluster, output);
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.1 * QUOTA);
 });
 
@@ -127,7 +128,7 @@ describe('a daemon with default settings', () => {
   const daemonOf = (cluster: Cluster, maintenance = {}): ReturnType<typeof startDaemon> =>
     startDaemon({
       clusters: { main: { endpoints: cluster.endpoints, backup: { schedule: 'off' }, maintenance } },
-      stores: { disk: { type: 'local', path: join(folder, 'store') } },
+      stores: { disk: { type: 'local', path: join(directory, 'store') } },
     });
 
   test('recovers a single-member cluster', async () => {
@@ -139,7 +140,7 @@ describe('a daemon with default settings', () => {
       () => daemon.output().slice(-4000),
       { timeoutMs: 120_000, everyMs: 200 },
     );
-    await expectCured(cluster, daemon.output());
+    await expectRecovered(cluster, daemon.output());
   });
 
   test('keeps the history that the operator configured and logs why, while a command overrides the setting', async () => {
@@ -152,9 +153,9 @@ describe('a daemon with default settings', () => {
       { timeoutMs: 120_000, everyMs: 200 },
     );
     expect(await cluster.alarms()).toHaveLength(1);
-    const result = await byHand(cluster, ['defrag', '--all', '--no-coordinate']);
+    const result = await runConfirmed(cluster, ['defrag', '--all', '--no-coordinate']);
     expect(result.code, result.stdout + result.stderr).toBe(0);
-    await expectCured(cluster, result.stdout);
+    await expectRecovered(cluster, result.stdout);
   });
 
   test('does not wait for a learner that was never started', async () => {
@@ -167,31 +168,31 @@ describe('a daemon with default settings', () => {
       () => daemon.output().slice(-4000),
       { timeoutMs: 120_000, everyMs: 200 },
     );
-    expect(await takesPuts(await cluster.leader())).toBe(true);
+    expect(await acceptsPuts(await cluster.leader())).toBe(true);
   });
 });
 
 test('recovery waits for a running snapshot stream before it compacts or defragments', async () => {
   await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await exhaustByHistory(cluster);
-  const [read] = await cluster.followers();
-  const stream = await stalledSnapshot(read!);
+  const [streaming] = await cluster.followers();
+  const stream = await stalledSnapshot(streaming!);
   const watching = watchDefrags(cluster);
   const revision = await cluster.revision();
   const waiting = Promise.withResolvers<void>();
-  const cured = maintained({ folder, cluster }).maintain(ALL, {
+  const recovery = maintained({ directory, cluster }).maintain(ALL, {
     progress: ({ step }) => {
       if (step === 'await-snapshot') waiting.resolve();
     },
   });
-  await Promise.race([waiting.promise, cured]);
-  expect(watching.frozen).toEqual([]);
+  await Promise.race([waiting.promise, recovery]);
+  expect(watching.calls).toEqual([]);
   // Nothing is compacted yet, so an old revision can still be read.
   await cluster.etcdctl(['get', '/history/', '--prefix', '--limit=1', `--rev=${revision - 1n}`]);
   stream.close();
-  const round = await cured;
+  const round = await recovery;
   expectOutcome(round, 'done');
   expect(round.actions.map(({ action }) => action).slice(0, 2)).toEqual(['await-snapshot', 'compact']);
-  expectCareful(watching);
-  await expectCured(cluster, JSON.stringify(round.actions));
+  expectSafeDefrags(watching);
+  await expectRecovered(cluster, JSON.stringify(round.actions));
 });

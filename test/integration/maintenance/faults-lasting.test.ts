@@ -8,19 +8,19 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import {
   ALL,
   exhaustByHistory,
-  expectCareful,
+  expectSafeDefrags,
   expectHealthy,
   expectOutcome,
-  forget,
-  LONG_FREEZE,
+  clearMaintenanceRecord,
+  SLOW_DEFRAG,
   maintained,
   makeGarbage,
   ROUTINE,
   watchDefrags,
-  whileFrozen,
+  duringDefrag,
 } from '../../support/maintained.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const LOCK = '/etcd-warden/lock';
@@ -39,12 +39,12 @@ const STEPS: readonly CrashPoint[] = [
   'after-disarm',
 ];
 /** This is more than twice the lease TTL. */
-const FROZEN_MS = 7_000;
+const PAUSE_MS = 7_000;
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('lasting');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('lasting');
+  return () => removeDirectory(directory);
 });
 
 describe('three members', () => {
@@ -55,8 +55,8 @@ describe('three members', () => {
   });
   afterAll(() => cluster?.stop());
   beforeEach(async () => {
-    await forget(cluster);
-    await makeGarbage(cluster, { ...LONG_FREEZE, seed: ++seed });
+    await clearMaintenanceRecord(cluster);
+    await makeGarbage(cluster, { ...SLOW_DEFRAG, seed: ++seed });
   });
 
   test('a missing Defragment response only logs errors: the request is sent once, no other member is touched, and the member is detected as back', async () => {
@@ -66,11 +66,11 @@ describe('three members', () => {
     const errors: string[] = [];
     const logger: Logger = { ...silentLogger, error: (_fields, message) => errors.push(message), child: () => logger };
     const progress: string[] = [];
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
     const round = await subject.maintain(ROUTINE, {
       logger,
       progress: ({ message = '' }) => progress.push(message),
-      pace: { alarmMs: 1_500, tellMs: 500 },
+      pace: { overdueMs: 1_500, progressIntervalMs: 500 },
     });
     expectOutcome(round, 'failed');
     expect(round.failure!.message).toContain('never responded to the defragmentation request');
@@ -81,7 +81,7 @@ describe('three members', () => {
     for (const member of cluster.members) cluster.proxyOf(member).heal();
     const watching = watchDefrags(cluster);
     expectOutcome(await subject.maintain(ALL), 'done');
-    expectCareful(watching);
+    expectSafeDefrags(watching);
     await expectHealthy(cluster);
   });
 
@@ -93,7 +93,7 @@ describe('three members', () => {
       stop.abort();
       await release.promise;
     };
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
     await expect(subject.maintain(ALL, { signal: stop.signal })).rejects.toMatchObject({
       code: 'interrupted',
       message: expect.stringMatching(/stopped during the defragmentation of m\d, which continues/) as string,
@@ -101,25 +101,25 @@ describe('three members', () => {
     expect(await cluster.etcdctl(['get', LOCK])).toBe('');
     release.resolve();
     watching.after = undefined;
-    expect(watching.frozen).toHaveLength(1);
+    expect(watching.calls).toHaveLength(1);
     expectOutcome(await subject.maintain(ALL), 'done');
-    expect(watching.frozen).toHaveLength(4);
+    expect(watching.calls).toHaveLength(4);
     await expectHealthy(cluster);
   });
 
   test('the lock is kept while a member is blocked for longer than the lease TTL, and no other process can start a round', async () => {
     const watching = watchDefrags(cluster);
-    const intruder = maintained({ folder: `${folder}/intruder`, cluster });
-    let frozen = false;
+    const intruder = maintained({ directory: `${directory}/intruder`, cluster });
+    let paused = false;
     const holders: string[] = [];
     const intrusions: unknown[] = [];
-    const freezes = (await cluster.followers()).map((member) =>
-      whileFrozen(member, async () => {
-        if (frozen) return;
-        frozen = true;
+    const pauses = (await cluster.followers()).map((member) =>
+      duringDefrag(member, async () => {
+        if (paused) return;
+        paused = true;
         member.pause();
         const others = cluster.members.filter((other) => other !== member).map(({ direct }) => direct);
-        const end = performance.now() + FROZEN_MS;
+        const end = performance.now() + PAUSE_MS;
         while (performance.now() < end) {
           holders.push(await cluster.etcdctl(['get', LOCK, '--print-value-only'], { endpoints: others }));
           intrusions.push(await intruder.maintain(ALL).catch((error: unknown) => error));
@@ -128,34 +128,34 @@ describe('three members', () => {
         member.resume();
       }),
     );
-    const round = await maintained({ folder, cluster }).maintain(ALL, { leaseSeconds: LEASE_SECONDS });
+    const round = await maintained({ directory, cluster }).maintain(ALL, { leaseSeconds: LEASE_SECONDS });
     expectOutcome(round, 'done');
-    expect(frozen).toBe(true);
+    expect(paused).toBe(true);
     expect(holders.length).toBeGreaterThan(1);
     for (const holder of holders) expect(holder).toContain(`${process.pid}`);
     // The intruder is stopped either by the cluster state or by the lock.
     for (const intrusion of intrusions) expect(JSON.stringify(intrusion)).toMatch(/"locked"|"outcome":"refused"/);
-    expect(watching.frozen).toHaveLength(3);
-    expectCareful(watching);
-    await Promise.all(freezes);
+    expect(watching.calls).toHaveLength(3);
+    expectSafeDefrags(watching);
+    await Promise.all(pauses);
     await expectHealthy(cluster);
   });
 });
 
 test('a single member that is blocked for longer than the lease TTL is awaited, gets one request, and is healthy afterwards', async () => {
   await using cluster = await startCluster({ minor: '3.5', proxies: true });
-  await makeGarbage(cluster, LONG_FREEZE);
+  await makeGarbage(cluster, SLOW_DEFRAG);
   const watching = watchDefrags(cluster);
   const [member] = cluster.members;
-  const freeze = whileFrozen(member!, async () => {
+  const pause = duringDefrag(member!, async () => {
     member!.pause();
-    await delay(FROZEN_MS);
+    await delay(PAUSE_MS);
     member!.resume();
   });
-  const round = await maintained({ folder, cluster }).maintain(ALL, { leaseSeconds: LEASE_SECONDS });
-  await freeze;
+  const round = await maintained({ directory, cluster }).maintain(ALL, { leaseSeconds: LEASE_SECONDS });
+  await pause;
   expectOutcome(round, 'done');
-  expect(watching.frozen).toHaveLength(1);
+  expect(watching.calls).toHaveLength(1);
   await expectHealthy(cluster);
 });
 
@@ -163,19 +163,19 @@ test('NOSPACE recovery that is killed and rerun at every step still completes, w
   await using cluster = await startCluster({ minor: '3.7', members: 3, quotaBackendBytes: 16 << 20, proxies: true });
   await exhaustByHistory(cluster);
   const watching = watchDefrags(cluster);
-  const { configPath } = maintained({ folder, cluster });
-  const cure = ['defrag', '--all', '--yes', '--config', configPath];
+  const { configPath } = maintained({ directory, cluster });
+  const recoveryArgs = ['defrag', '--all', '--yes', '--config', configPath];
   expect(new Set(STEPS)).toEqual(new Set(MAINTENANCE_CRASH_POINTS));
   for (const point of STEPS) {
     // The previous run was killed between disarming and its test write, so nothing is left to do until the alarm is raised again.
     if (point === 'after-disarm') await cluster.raiseAlarm('NOSPACE', await cluster.leader());
-    const killed = await runWarden(cure, { env: { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: point } });
+    const killed = await runWarden(recoveryArgs, { env: { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: point } });
     expect(killed.signal, `${point}: ${killed.stdout}${killed.stderr}`).toBe('SIGKILL');
   }
   const last = await runWarden(['defrag', '--yes', '--config', configPath, '--json']);
   expect(last.code, last.stdout + last.stderr).toBe(0);
   expect(last.json()).toMatchObject({ outcome: 'nothing' });
-  expect(watching.frozen.filter(({ overlapped, led }) => overlapped || led)).toEqual([]);
+  expect(watching.calls.filter(({ overlapped, wasLeader }) => overlapped || wasLeader)).toEqual([]);
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan((16 << 20) * 0.8);
   await expectHealthy(cluster);
 });

@@ -7,30 +7,30 @@ import type { RoundResult } from '../../../src/maintenance/types.ts';
 import { startCluster } from '../../support/cluster.ts';
 import {
   ALL,
-  clockOff,
+  offsetClock,
   exhaustByHistory,
-  expectCareful,
+  expectSafeDefrags,
   expectHealthy,
   expectOutcome,
   maintained,
   makeGarbage,
   memberIds,
   ROUTINE,
-  takesPuts,
+  acceptsPuts,
   watchDefrags,
 } from '../../support/maintained.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MIB = 1 << 20;
 const QUOTA = 16 * MIB;
 const HOUR = 3_600_000;
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('no-space');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('no-space');
+  return () => removeDirectory(directory);
 });
 
 function rules({ plan }: RoundResult): string[] {
@@ -47,9 +47,9 @@ describe('NOSPACE', () => {
     await exhaustByHistory(cluster);
     const watching = watchDefrags(cluster);
     const writer = cluster.writer({ perSecond: 50 });
-    const subjects = ['one', 'two'].map((name) => maintained({ folder: join(folder, name), cluster }));
+    const subjects = ['one', 'two'].map((name) => maintained({ directory: join(directory, name), cluster }));
     const rounds = await Promise.all(subjects.map((subject) => subject.maintain(ROUTINE)));
-    expectCareful(watching);
+    expectSafeDefrags(watching);
     // At any step, a process may find the other one working. It then waits, probes again and continues.
     for (const round of rounds) expect(['done', 'nothing'], JSON.stringify(round)).toContain(round.outcome);
     expect(await cluster.alarms()).toEqual([]);
@@ -76,7 +76,7 @@ describe('NOSPACE', () => {
       },
     };
     const daemons = await Promise.all(
-      ['one', 'two'].map((name) => startDaemon({ ...config, stores: { disk: { type: 'local', path: join(folder, name) } } })),
+      ['one', 'two'].map((name) => startDaemon({ ...config, stores: { disk: { type: 'local', path: join(directory, name) } } })),
     );
     try {
       await until(
@@ -90,7 +90,7 @@ describe('NOSPACE', () => {
       await writer.stop();
       for (const daemon of daemons) await daemon.stop();
     }
-    expectCareful(watching);
+    expectSafeDefrags(watching);
     await expectHealthy(cluster);
   });
 
@@ -100,29 +100,29 @@ describe('NOSPACE', () => {
     const watching = watchDefrags(cluster);
     const [down] = await cluster.followers();
     await down!.kill();
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
 
     const stopped = await subject.maintain(ROUTINE);
     expectOutcome(stopped, 'refused');
     expect(kinds(stopped)).toContain('compact');
     expect(kinds(stopped)).not.toContain('defrag');
-    const said = stopped.plan.refusals.map(({ message, hint = '' }) => `${message} ${hint}`).join('\n');
-    expect(said).toMatch(/member replace/);
-    expect(said).toMatch(/--degraded/);
+    const refusalText = stopped.plan.refusals.map(({ message, hint = '' }) => `${message} ${hint}`).join('\n');
+    expect(refusalText).toMatch(/member replace/);
+    expect(refusalText).toMatch(/--degraded/);
     const all = await subject.maintain(ALL);
     expectOutcome(all, 'refused');
-    const byHand = await runWarden(['defrag', '--all', '--yes', '--config', subject.configPath]);
-    expect(byHand.code, byHand.stdout + byHand.stderr).toBe(14);
-    expect(byHand.stdout + byHand.stderr).toMatch(/member replace[\s\S]*--degraded/);
-    expect(watching.frozen).toEqual([]);
-    expect(await takesPuts(await cluster.leader())).toBe(false);
+    const manual = await runWarden(['defrag', '--all', '--yes', '--config', subject.configPath]);
+    expect(manual.code, manual.stdout + manual.stderr).toBe(14);
+    expect(manual.stdout + manual.stderr).toMatch(/member replace[\s\S]*--degraded/);
+    expect(watching.calls).toEqual([]);
+    expect(await acceptsPuts(await cluster.leader())).toBe(false);
 
     const degraded = await subject.maintain({ ...ALL, degraded: true });
-    expect(watching.frozen).toHaveLength(2);
-    expect(watching.frozen.filter(({ overlapped }) => overlapped)).toEqual([]);
-    expect(watching.frozen.map(({ member }) => member)).not.toContain(down!.name);
+    expect(watching.calls).toHaveLength(2);
+    expect(watching.calls.filter(({ overlapped }) => overlapped)).toEqual([]);
+    expect(watching.calls.map(({ member }) => member)).not.toContain(down!.name);
     expectOutcome(degraded, 'done');
-    expect(await takesPuts(await cluster.leader())).toBe(true);
+    expect(await acceptsPuts(await cluster.leader())).toBe(true);
 
     // The member returns as full as it was, and raises NOSPACE again on the first large put. Space can be freed, so the
     // daemon disarms again.
@@ -142,7 +142,7 @@ describe('NOSPACE', () => {
     await exhaustByHistory(cluster);
     const [down] = await cluster.followers();
     await down!.kill();
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
     const waiting = await subject.maintain(ROUTINE);
     expectOutcome(waiting, 'refused');
     expect(rules(waiting)).toContain('not-saved');
@@ -150,25 +150,25 @@ describe('NOSPACE', () => {
 
     await subject.backup();
     const leader = await cluster.leader();
-    const cured = await subject.maintain(ROUTINE);
-    expectOutcome(cured, 'done');
-    const frozen = cured.actions.filter(({ action }) => action === 'defrag').map(({ member }) => member);
-    expect(frozen).toHaveLength(2);
-    expect(frozen.at(-1)).toBe(leader.name);
-    expect(await takesPuts(await cluster.leader())).toBe(true);
+    const recovered = await subject.maintain(ROUTINE);
+    expectOutcome(recovered, 'done');
+    const defragmented = recovered.actions.filter(({ action }) => action === 'defrag').map(({ member }) => member);
+    expect(defragmented).toHaveLength(2);
+    expect(defragmented.at(-1)).toBe(leader.name);
+    expect(await acceptsPuts(await cluster.leader())).toBe(true);
 
     await down!.restart();
     await until(async () => (await down!.status()).dbSize >= QUOTA * 0.9, 'the member has no old data');
     // etcd counts the pages that a compaction freed only at later commits, and an idle etcd commits nothing.
     await until(
-      async () => !(await takesPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
+      async () => !(await acceptsPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
       'the member has not compacted',
       { everyMs: 100 },
     );
-    const mended = await subject.maintain(ROUTINE);
-    expectOutcome(mended, 'done');
+    const repaired = await subject.maintain(ROUTINE);
+    expectOutcome(repaired, 'done');
     // The member's first write may have raised NOSPACE again, before or after the defragmentation.
-    expect(mended.actions.filter(({ action }) => action === 'defrag')).toMatchObject([{ member: down!.name }]);
+    expect(repaired.actions.filter(({ action }) => action === 'defrag')).toMatchObject([{ member: down!.name }]);
     expect(await cluster.alarms()).toEqual([]);
     await expectHealthy(cluster);
   });
@@ -182,19 +182,19 @@ describe('NOSPACE', () => {
     await exhaustByHistory(cluster);
     expect(await cluster.alarms()).toEqual([{ memberId: (await small!.status()).memberId, type: 'NOSPACE' }]);
     const watching = watchDefrags(cluster);
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
 
     const kept = await subject.maintain(ALL);
     expectOutcome(kept, 'refused');
     expect(rules(kept)).toContain('above-threshold');
     expect(kept.plan.refusals.find(({ rule }) => rule === 'above-threshold')).toMatchObject({ member: small!.name });
     expect(await cluster.alarms()).toHaveLength(1);
-    expect(await takesPuts(small!)).toBe(false);
+    expect(await acceptsPuts(small!)).toBe(false);
 
     // etcd accepts deletes under NOSPACE.
     for (let part = 0; part < 10; part++) await cluster.etcdctl(['del', `/live/${part}/`, '--prefix']);
     expectOutcome(await subject.maintain(ALL), 'done');
-    expectCareful(watching);
+    expectSafeDefrags(watching);
     await expectHealthy(cluster);
   });
 });
@@ -202,19 +202,19 @@ describe('NOSPACE', () => {
 test('NOSPACE is disarmed at most once an hour if little space is freed, even when the clock jumps', async () => {
   await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes: QUOTA });
   await cluster.fill({ keys: 600, valueBytes: 10_000, compressible: false, prefix: '/live/' });
-  const subject = maintained({ folder, cluster, maintenance: { allowSingleMember: true } });
+  const subject = maintained({ directory, cluster, maintenance: { allowSingleMember: true } });
   await exhaustByHistory(cluster);
-  expectOutcome(await subject.maintain(ROUTINE, clockOff(24 * HOUR)), 'done');
+  expectOutcome(await subject.maintain(ROUTINE, offsetClock(24 * HOUR)), 'done');
   // A disarm that is recorded in the future does not count.
   await exhaustByHistory(cluster);
   expectOutcome(await subject.maintain(ROUTINE), 'done');
   await exhaustByHistory(cluster);
-  const soon = await subject.maintain(ROUTINE, clockOff(HOUR / 2));
+  const soon = await subject.maintain(ROUTINE, offsetClock(HOUR / 2));
   expectOutcome(soon, 'refused');
   expect(rules(soon)).toContain('disarm-too-soon');
   expect(kinds(soon)).toContain('defrag');
   expect(await cluster.alarms()).toHaveLength(1);
-  const later = await subject.maintain(ROUTINE, clockOff(HOUR + 60_000));
+  const later = await subject.maintain(ROUTINE, offsetClock(HOUR + 60_000));
   expectOutcome(later, 'done');
   expect(kinds(later)).toEqual(['disarm']);
   await expectHealthy(cluster);
@@ -235,7 +235,7 @@ describe('alarms that etcd-warden must not clear', () => {
     expect(await cluster.alarms()).toEqual([{ memberId, type: 'NOSPACE' }]);
 
     await cluster.raiseAlarm('CORRUPT', other!);
-    const subject = maintained({ folder, cluster });
+    const subject = maintained({ directory, cluster });
     for (const work of [ROUTINE, ALL, { kind: 'compact', keep: { revisions: 1 }, yes: true }, { kind: 'disarm', yes: true }] as const) {
       const round = await subject.maintain(work);
       expectOutcome(round, 'refused');
@@ -248,9 +248,9 @@ describe('alarms that etcd-warden must not clear', () => {
     const orphan = await subject.maintain(ROUTINE);
     expect(orphan.actions).toMatchObject([{ action: 'disarm' }]);
     expect(await cluster.alarms()).toEqual([]);
-    expect(watching.frozen).toEqual([]);
+    expect(watching.calls).toEqual([]);
     // The two remaining members still accept writes.
-    expect(await takesPuts(other!)).toBe(true);
+    expect(await acceptsPuts(other!)).toBe(true);
   });
 
   test('no member is maintained after a proof has found that the members differ', async () => {
@@ -267,7 +267,7 @@ describe('alarms that etcd-warden must not clear', () => {
     writeFileSync(path, file);
     await corrupt!.restart();
 
-    const subject = maintained({ folder, cluster, clusterOptions: { proof: { members: 'all' } } });
+    const subject = maintained({ directory, cluster, clusterOptions: { proof: { members: 'all' } } });
     expect((await subject.backup()).disagreement?.members).toEqual([corrupt!.name]);
     for (const work of [ROUTINE, ALL, { kind: 'compact', keep: { revisions: 1 }, yes: true }] as const) {
       const round = await subject.maintain(work);
@@ -275,7 +275,7 @@ describe('alarms that etcd-warden must not clear', () => {
       expect(round.actions).toEqual([]);
       expect(rules(round)).toContain('members-disagree');
     }
-    expect(watching.frozen).toEqual([]);
-    expect(await takesPuts(corrupt!)).toBe(true);
+    expect(watching.calls).toEqual([]);
+    expect(await acceptsPuts(corrupt!)).toBe(true);
   });
 });

@@ -13,13 +13,13 @@ test.each(minorsUnderTest())(
     const { version } = await cluster.members[0]!.status();
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', String(revision)]);
-    const [asked] = cluster.members;
+    const [target] = cluster.members;
     // The transaction has no condition, two success operations and no failure operations.
     const input = `\nput /b new\nget /a --rev=${revision - 1n}\n\n\n`;
-    await expect(cluster.etcdctl(['txn'], { endpoints: [asked!.endpoint], input })).rejects.toThrow('has been compacted');
+    await expect(cluster.etcdctl(['txn'], { endpoints: [target!.endpoint], input })).rejects.toThrow('has been compacted');
     const read = (endpoint: string): Promise<string> => cluster.etcdctl(['get', '/b', '--print-value-only'], { endpoints: [endpoint] });
-    const held = await Promise.all(cluster.endpoints.map(async (endpoint) => (await read(endpoint)).trim()));
+    const values = await Promise.all(cluster.endpoints.map(async (endpoint) => (await read(endpoint)).trim()));
     const differ = bugsOf(version).some(({ issue }) => issue === '#18667');
-    expect(held).toEqual(differ ? ['', 'new', 'new'] : ['', '', '']);
+    expect(values).toEqual(differ ? ['', 'new', 'new'] : ['', '', '']);
   },
 );

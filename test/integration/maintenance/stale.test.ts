@@ -1,26 +1,26 @@
 // @programs etcd-3.4
 /** When a full cluster is compacted manually to the latest revision and accepts no writes, its members report a stale size in use. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { LASTING_LEADER, startCluster } from '../../support/cluster.ts';
+import { STABLE_LEADER, startCluster } from '../../support/cluster.ts';
 import {
   exhaustByHistory,
-  expectCareful,
+  expectSafeDefrags,
   expectHealthy,
   expectOutcome,
   maintained,
   ROUTINE,
   watchDefrags,
 } from '../../support/maintained.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const QUOTA = 16 * 1024 * 1024;
 
 describe('etcd 3.4', () => {
-  let folder: string;
+  let directory: string;
   beforeEach(() => {
-    folder = temporaryFolder('stale');
+    directory = temporaryDirectory('stale');
   });
-  afterEach(() => removeFolder(folder));
+  afterEach(() => removeDirectory(directory));
 
   test('a full cluster that was compacted manually is recovered, although its members still report all space as in use', async () => {
     await using cluster = await startCluster({
@@ -28,7 +28,7 @@ describe('etcd 3.4', () => {
       members: 3,
       quotaBackendBytes: QUOTA,
       proxies: true,
-      flags: LASTING_LEADER,
+      flags: STABLE_LEADER,
     });
     await exhaustByHistory(cluster);
     const revision = await cluster.revision();
@@ -36,10 +36,10 @@ describe('etcd 3.4', () => {
     // The reported size in use depends on the commits in the meantime. On 3.4 it is usually the entire database.
 
     const watching = watchDefrags(cluster);
-    const result = await maintained({ folder, cluster }).maintain(ROUTINE);
+    const result = await maintained({ directory, cluster }).maintain(ROUTINE);
     expectOutcome(result, 'done');
     expect(result.actions.map(({ action }) => action)).toEqual(['defrag', 'defrag', 'move-leader', 'defrag', 'disarm']);
-    expectCareful(watching);
+    expectSafeDefrags(watching);
     expect(await cluster.alarms()).toEqual([]);
     await expectHealthy(cluster);
   });

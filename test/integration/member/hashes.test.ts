@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { compareHashes } from '../../../src/etcd/hashes.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { changeValue } from '../../support/replacing.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import type { ClusterView } from '../../../src/etcd/types.ts';
-import { judgeData } from '../../../src/etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../../src/etcd/wrong-data.ts';
 
 const HASH_KV = 'etcdserverpb.Maintenance/HashKV';
 const context = { signal: new AbortController().signal, progress: () => {} };
@@ -23,31 +23,31 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([cluster?.stop(), other?.stop()]));
 
-function look(which: Cluster): Promise<ClusterView> {
-  return lookAtCluster(which.access(), { signal: context.signal, reads: true });
+function probe(target: Cluster): Promise<ClusterView> {
+  return probeCluster(target.access(), { signal: context.signal, reads: true });
 }
 
 test('members are queried one at a time, the leader last', async () => {
-  const asked: string[] = [];
-  let atOnce = 0;
-  let most = 0;
+  const queried: string[] = [];
+  let inFlight = 0;
+  let maxInFlight = 0;
   for (const member of cluster.members) {
     cluster.proxyOf(member).intercept(HASH_KV, {
       before: () => {
-        asked.push(member.name);
-        most = Math.max(most, ++atOnce);
+        queried.push(member.name);
+        maxInFlight = Math.max(maxInFlight, ++inFlight);
       },
       after: () => {
-        atOnce--;
+        inFlight--;
       },
     });
   }
-  const result = await compareHashes(await look(cluster), { access: cluster.access(), context });
+  const result = await compareHashes(await probe(cluster), { access: cluster.access(), context });
   for (const member of cluster.members) cluster.proxyOf(member).heal();
   expect(result).toMatchObject({ verdict: 'agree', members: [{ error: undefined }, { error: undefined }, { error: undefined }] });
-  expect(asked.toSorted((a, b) => a.localeCompare(b))).toEqual(['m1', 'm2', 'm3']);
-  expect(asked.at(-1)).toBe((await cluster.leader()).name);
-  expect(most).toBe(1);
+  expect(queried.toSorted((a, b) => a.localeCompare(b))).toEqual(['m1', 'm2', 'm3']);
+  expect(queried.at(-1)).toBe((await cluster.leader()).name);
+  expect(maxInFlight).toBe(1);
 });
 
 test('a compaction between two responses is not a difference', async () => {
@@ -59,16 +59,16 @@ test('a compaction between two responses is not a difference', async () => {
       compacted = true;
     },
   });
-  const result = await compareHashes(await look(cluster), { access: cluster.access(), context });
+  const result = await compareHashes(await probe(cluster), { access: cluster.access(), context });
   cluster.proxyOf(leader).heal();
   expect(result).toMatchObject({ verdict: 'agree', members: [{ compactRevision: 2n }, { compactRevision: 2n }, { compactRevision: 2n }] });
 });
 
 test('different data is reported as a difference, and a member that returns no hash as unclear', async () => {
-  const [ours, theirs] = await Promise.all([look(cluster), look(other)]);
-  const [stranger] = theirs.members;
+  const [ours, theirs] = await Promise.all([probe(cluster), probe(other)]);
+  const [foreign] = theirs.members;
   const access = cluster.access();
-  const mixed = { ...ours, members: [...ours.members.slice(0, 1), { ...stranger!, name: 'm9' }] };
+  const mixed = { ...ours, members: [...ours.members.slice(0, 1), { ...foreign!, name: 'm9' }] };
   // Both clusters must have the same compact revision.
   await other.etcdctl(['compact', '2', '--physical']);
   const differing = await compareHashes(mixed, { access, context });
@@ -78,7 +78,7 @@ test('different data is reported as a difference, and a member that returns no h
   });
   const elsewhere = {
     ...ours,
-    members: ours.members.map((member, index) => (index === 0 ? { ...member, endpoint: stranger!.endpoint } : member)),
+    members: ours.members.map((member, index) => (index === 0 ? { ...member, endpoint: foreign!.endpoint } : member)),
   };
   const unclear = await compareHashes(elsewhere, { access, context });
   expect(unclear).toMatchObject({ verdict: 'unclear', message: expect.stringContaining('now leads to a different member') });
@@ -95,7 +95,7 @@ test('members are compared after a full compaction without later writes, althoug
   const revision = await cluster.revision();
   await cluster.etcdctl(['compact', String(revision), '--physical']);
   await (await cluster.followers())[0]!.restart();
-  const result = await compareHashes(await look(cluster), { access: cluster.access(), context });
+  const result = await compareHashes(await probe(cluster), { access: cluster.access(), context });
   expect(result).toMatchObject({ verdict: 'agree', revision, members: Array.from({ length: 3 }, () => ({ compactRevision: revision })) });
 });
 
@@ -104,10 +104,10 @@ test('if two members are damaged at different keys, comparing parts of the data 
   const [first, second] = await cluster.followers();
   await changeValue(first!, cluster, 'first-needle');
   await changeValue(second!, cluster, 'second-needle');
-  const view = await look(cluster);
+  const view = await probe(cluster);
   const hashes = await compareHashes(view, { access: cluster.access(), context });
   expect(hashes.verdict, hashes.message).toBe('differ');
-  const { kind, wrong, evidence } = judgeData({ view, hashes });
+  const { kind, wrong, evidence } = evaluateMemberData({ view, hashes });
   expect([kind, ...wrong.map(({ name }) => name).toSorted()]).toEqual(['named', ...[first!.name, second!.name].toSorted()]);
   expect(evidence).toContain(`${first!.name} has different data than the majority, first at key "/first-needle"`);
 });

@@ -4,27 +4,27 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { startProcess, until } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 import type { ClusterView } from '../../../src/etcd/types.ts';
 
 const SIGNAL = new AbortController().signal;
 const EMPTY = Buffer.alloc(0);
 
-function quick(cluster: Cluster): ReturnType<Cluster['access']> {
+function accessWithShortTimeouts(cluster: Cluster): ReturnType<Cluster['access']> {
   return cluster.access({ requestTimeoutMs: 2_000, dialTimeoutMs: 2_000 });
 }
 
 /** Starts a separate cluster at a member's addresses, as if the member had been started as a new cluster or restored alone. */
-async function impostor(member: Member): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'warden-impostor-'));
+async function startImpostor(member: Member): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), 'warden-impostor-'));
   const process = startProcess(program('etcd', '3.6'), [
     `--name=${member.name}`,
-    `--data-dir=${join(folder, 'data')}`,
+    `--data-dir=${join(directory, 'data')}`,
     `--listen-client-urls=${member.direct}`,
     `--advertise-client-urls=${member.endpoint}`,
     `--listen-peer-urls=${member.peer}`,
@@ -35,7 +35,7 @@ async function impostor(member: Member): Promise<void> {
   ]);
   onTestFinished(async () => {
     await process.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
   await until(
     () =>
@@ -55,9 +55,9 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
   afterAll(() => cluster?.stop());
 
   test('reports the full state of a healthy cluster from one address', async () => {
-    const sight = await lookAtCluster(cluster.access({ endpoints: [cluster.endpoints[0]!] }), { signal: SIGNAL, reads: true });
+    const view = await probeCluster(cluster.access({ endpoints: [cluster.endpoints[0]!] }), { signal: SIGNAL, reads: true });
     const leader = await (await cluster.leader()).status();
-    expect(sight).toMatchObject({
+    expect(view).toMatchObject({
       quorum: true,
       voters: 3,
       leader: leader.memberId,
@@ -66,8 +66,8 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
       strays: [],
       alarms: [],
     });
-    expect(sight.members.map(({ name }) => name).toSorted()).toEqual(['m1', 'm2', 'm3']);
-    for (const member of sight.members) {
+    expect(view.members.map(({ name }) => name).toSorted()).toEqual(['m1', 'm2', 'm3']);
+    for (const member of view.members) {
       expect(member).toMatchObject({ started: true, reachable: true, learner: false, error: undefined, readMs: expect.any(Number) });
       expect(member.lag).toBeLessThan(10n);
     }
@@ -79,7 +79,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     // The killed member may have been the leader.
     let two: ClusterView | undefined;
     await until(
-      async () => (two = await lookAtCluster(quick(cluster), { signal: SIGNAL, reads: true })).quorum,
+      async () => (two = await probeCluster(accessWithShortTimeouts(cluster), { signal: SIGNAL, reads: true })).quorum,
       'the two remaining members elected no leader',
     );
     expect(two).toMatchObject({ quorum: true, voters: 3 });
@@ -90,7 +90,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     });
     await m2.kill();
     // The survivor keeps reporting a leader until an election timeout has passed. What counts is that linearizable reads fail.
-    const alone = await lookAtCluster(quick(cluster), { signal: SIGNAL, reads: true });
+    const alone = await probeCluster(accessWithShortTimeouts(cluster), { signal: SIGNAL, reads: true });
     expect(alone).toMatchObject({ quorum: false, voters: 3, listed: 'memory' });
     expect(alone.members.find(({ name }) => name === 'm1')).toMatchObject({ reachable: true, readMs: undefined, error: expect.anything() });
     const printed = await runWarden(['member', 'list', '--endpoints', m1.endpoint, '--request-timeout', '2s', '--dial-timeout', '2s']);
@@ -108,22 +108,22 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     await m3.kill();
     // The killed member may have been the leader.
     await cluster.leader();
-    await impostor(m3);
+    await startImpostor(m3);
     for (const endpoints of [cluster.endpoints, cluster.endpoints.slice(0, 1)]) {
-      const sight = await lookAtCluster({ ...quick(cluster), endpoints }, { signal: SIGNAL, reads: true });
-      expect(sight.members).toHaveLength(3);
-      expect(sight.strays).toMatchObject([{ endpoint: m3.endpoint, advertisedBy: 'm3', removed: false }]);
-      expect(sight.strays[0]!.clusterId).not.toBe(sight.clusterId);
-      expect(sight.members.find(({ id }) => id === memberId)).toMatchObject({
+      const view = await probeCluster({ ...accessWithShortTimeouts(cluster), endpoints }, { signal: SIGNAL, reads: true });
+      expect(view.members).toHaveLength(3);
+      expect(view.strays).toMatchObject([{ endpoint: m3.endpoint, advertisedBy: 'm3', removed: false }]);
+      expect(view.strays[0]!.clusterId).not.toBe(view.clusterId);
+      expect(view.members.find(({ id }) => id === memberId)).toMatchObject({
         reachable: false,
         error: { message: expect.stringContaining('a different member responds') },
       });
     }
     // The output does not show the stray as a leader, and prints the command that brings the member back.
-    for (const words of [['status'], ['member', 'list']]) {
-      const { code, stdout } = await runWarden([...words, '--endpoints', cluster.endpoints.join(',')]);
+    for (const args of [['status'], ['member', 'list']]) {
+      const { code, stdout } = await runWarden([...args, '--endpoints', cluster.endpoints.join(',')]);
       expect(stdout.replaceAll(/\s+/g, ' ')).toContain('etcd-warden member replace m3');
-      if (words[0] === 'member') {
+      if (args[0] === 'member') {
         expect(stdout).not.toContain(`at ${m3.endpoint}`);
         continue;
       }
@@ -137,18 +137,21 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     expect(alone.stdout.replaceAll(/\s+/g, ' ')).toMatch(
       /m3 is the only member of its cluster.*point --endpoints at a member of the larger cluster/,
     );
-    const beside = await runWarden(['member', 'replace', 'm3', '--dry-run', '--endpoints', cluster.endpoints[0]!]);
-    expect(beside.code, beside.stderr).toBe(0);
-    expect(beside.stdout.replaceAll(/\s+/g, ' ')).toContain('it was started as a new cluster');
+    const viaHealthy = await runWarden(['member', 'replace', 'm3', '--dry-run', '--endpoints', cluster.endpoints[0]!]);
+    expect(viaHealthy.code, viaHealthy.stderr).toBe(0);
+    expect(viaHealthy.stdout.replaceAll(/\s+/g, ' ')).toContain('it was started as a new cluster');
     // With one endpoint of each cluster there is no majority, and both clusters have quorum.
     await expect(
-      lookAtCluster({ ...quick(cluster), endpoints: [m3.endpoint, cluster.endpoints[0]!] }, { signal: SIGNAL, reads: true }),
+      probeCluster(
+        { ...accessWithShortTimeouts(cluster), endpoints: [m3.endpoint, cluster.endpoints[0]!] },
+        { signal: SIGNAL, reads: true },
+      ),
     ).rejects.toMatchObject({
       code: 'cluster-ids-disagree',
     });
     // The lock is acquired in the cluster that is changed. No key is written to the other cluster, although its address
     // is listed first.
-    const removed = await called([
+    const removed = await runInProcess([
       'member',
       'remove',
       memberId.toString(16),

@@ -1,14 +1,14 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 
 const CHILD = fileURLToPath(new URL('./obstacles-child.ts', import.meta.url));
 
 /** ext4 remounts a disk read-only after an error, which is also a reason to replace the member. */
 test.runIf(canMount)('a member is not removed while its data or its static pod manifest cannot be moved', () => {
-  const folder = temporaryFolder('obstacles');
+  const directory = temporaryDirectory('obstacles');
   const script = `
     set -e; cd "$1"; mkdir data kubernetes
     mount -t tmpfs data data; mkdir -p data/etcd/member
@@ -21,24 +21,24 @@ test.runIf(canMount)('a member is not removed while its data or its static pod m
     look "$@" data/etcd; look "$@" data
     mount -o remount,ro "$1/kubernetes"
     look "$@" none`;
-  const { stdout, stderr } = spawnSync('unshare', ['-rm', 'bash', '-c', script, 'bash', folder, process.execPath, CHILD], {
+  const { stdout, stderr } = spawnSync('unshare', ['-rm', 'bash', '-c', script, 'bash', directory, process.execPath, CHILD], {
     encoding: 'utf8',
     timeout: 60_000,
   });
-  removeFolder(folder);
+  removeDirectory(directory);
   const found = stdout
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as string[]);
   expect(found, stderr).toEqual([
     [],
-    [expect.stringContaining(`etcd cannot create a new write-ahead log in ${folder}/log, because it is a mount point`)],
+    [expect.stringContaining(`etcd cannot create a new write-ahead log in ${directory}/log, because it is a mount point`)],
     [],
-    [expect.stringContaining(`${folder}/data/other/member/wal is a mount point, and its old data would reappear after the next boot`)],
-    [`${folder}/data/etcd cannot be moved (EROFS)`],
-    [`${folder}/data cannot be moved (EROFS)`],
+    [expect.stringContaining(`${directory}/data/other/member/wal is a mount point, and its old data would reappear after the next boot`)],
+    [`${directory}/data/etcd cannot be moved (EROFS)`],
+    [`${directory}/data cannot be moved (EROFS)`],
     [
-      `${folder}/kubernetes/manifests/etcd.yaml cannot be moved out of its directory to stop etcd: ${folder}/kubernetes/manifests is not writable (EROFS)`,
+      `${directory}/kubernetes/manifests/etcd.yaml cannot be moved out of its directory to stop etcd: ${directory}/kubernetes/manifests is not writable (EROFS)`,
     ],
   ]);
 });

@@ -1,36 +1,36 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
 import { expect, test, type TestContext } from 'vitest';
-import { called, type Called } from '../../support/called.ts';
+import { runInProcess, type CliResult } from '../../support/called.ts';
 import { startCluster, type Cluster, type ClusterOptions } from '../../support/cluster.ts';
-import { newcomer, type Newcomer } from '../../support/newcomer.ts';
+import { prepareJoiningMember, type JoiningMember } from '../../support/newcomer.ts';
 import { until } from '../../support/processes.ts';
 import { startWarden, type RunningWarden } from '../../support/run-warden.ts';
 import { encode } from '../../support/wire.ts';
 
-type Finishing = Pick<TestContext, 'onTestFinished'>;
+type CleanupContext = Pick<TestContext, 'onTestFinished'>;
 
-async function running({ onTestFinished }: Finishing, options: ClusterOptions): Promise<Cluster> {
+async function startTestCluster({ onTestFinished }: CleanupContext, options: ClusterOptions): Promise<Cluster> {
   const cluster = await startCluster(options);
   onTestFinished(() => cluster.stop());
   return cluster;
 }
 
-async function another({ onTestFinished }: Finishing, cluster: Cluster, name: string): Promise<Newcomer> {
-  const one = await newcomer(cluster, name);
-  onTestFinished(() => one.stop());
-  return one;
+async function prepareMember({ onTestFinished }: CleanupContext, cluster: Cluster, name: string): Promise<JoiningMember> {
+  const joining = await prepareJoiningMember(cluster, name);
+  onTestFinished(() => joining.stop());
+  return joining;
 }
 
-function line(cluster: Cluster, args: readonly string[]): string[] {
+function memberArgs(cluster: Cluster, args: readonly string[]): string[] {
   return ['member', ...args, '--endpoints', cluster.endpoints.join(','), '--json'];
 }
 
-function member(cluster: Cluster, ...args: string[]): Promise<Called> {
-  return called(line(cluster, args));
+function member(cluster: Cluster, ...args: string[]): Promise<CliResult> {
+  return runInProcess(memberArgs(cluster, args));
 }
 
 /** Waits until the command has printed the flags for the operator, and returns them. */
-async function flagsOf(command: RunningWarden): Promise<string[]> {
+async function waitForFlags(command: RunningWarden): Promise<string[]> {
   await until(
     () => Promise.resolve(command.stderr().includes('--initial-cluster-state=existing')),
     () => command.stderr(),
@@ -45,12 +45,12 @@ interface Printed {
 }
 
 test.concurrent('an addition that is interrupted or killed resumes from the cluster state when it is rerun', async (context) => {
-  const cluster = await running(context, { minor: '3.6', growing: true });
-  const m2 = await another(context, cluster, 'm2');
+  const cluster = await startTestCluster(context, { minor: '3.6', growing: true });
+  const m2 = await prepareMember(context, cluster, 'm2');
   const addition = ['add', 'm2', '--peer-urls', m2.peerUrl];
   // An etcd of a different or an old cluster at that address would never join.
-  const stranger = await running(context, { minor: '3.6', members: 1 });
-  const busy = await member(cluster, 'add', 'm2', '--peer-urls', stranger.members[0]!.peer);
+  const foreign = await startTestCluster(context, { minor: '3.6', members: 1 });
+  const busy = await member(cluster, 'add', 'm2', '--peer-urls', foreign.members[0]!.peer);
   expect(busy).toMatchObject({ code: 14 });
   expect(busy.json()).toMatchObject({
     outcome: 'refused',
@@ -63,12 +63,12 @@ test.concurrent('an addition that is interrupted or killed resumes from the clus
     ]),
   });
 
-  const first = startWarden(line(cluster, addition));
-  const flags = await flagsOf(first);
+  const first = startWarden(memberArgs(cluster, addition));
+  const flags = await waitForFlags(first);
   first.kill('SIGINT');
   expect(await first.done).toMatchObject({ code: 130, stdout: expect.stringContaining('run the same command again to continue') });
-  const second = startWarden(line(cluster, addition));
-  expect(await flagsOf(second)).toEqual(flags);
+  const second = startWarden(memberArgs(cluster, addition));
+  expect(await waitForFlags(second)).toEqual(flags);
   second.kill('SIGKILL');
   await second.done;
   // No other member can be added in the meantime.
@@ -88,12 +88,12 @@ test.concurrent('an addition that is interrupted or killed resumes from the clus
 });
 
 test.concurrent('adding a voter to a single member halts the cluster until the voter starts, so it needs confirmation, and a rerun waits for the voter', async (context) => {
-  const cluster = await running(context, { minor: '3.5', growing: true });
-  const m2 = await another(context, cluster, 'm2');
+  const cluster = await startTestCluster(context, { minor: '3.5', growing: true });
+  const m2 = await prepareMember(context, cluster, 'm2');
   const addition = ['add', 'm2', '--peer-urls', m2.peerUrl, '--voter'];
-  const unasked = await member(cluster, ...addition);
-  expect(unasked).toMatchObject({ code: 14 });
-  expect(unasked.json()).toMatchObject({
+  const unconfirmed = await member(cluster, ...addition);
+  expect(unconfirmed).toMatchObject({ code: 14 });
+  expect(unconfirmed.json()).toMatchObject({
     error: { message: expect.stringContaining('the cluster accepts neither reads nor writes') },
   });
   const added = await member(cluster, ...addition, '--no-wait', '--yes', '--request-timeout', '2s');
@@ -114,13 +114,13 @@ test.concurrent('adding a voter to a single member halts the cluster until the v
 });
 
 test.concurrent('a learner that another tool added is promoted, but only by a user with the root role', async (context) => {
-  const cluster = await running(context, { minor: '3.4', auth: true, growing: true });
+  const cluster = await startTestCluster(context, { minor: '3.4', auth: true, growing: true });
   const learner = await cluster.addLearner();
   await cluster.etcdctl(['user', 'add', 'someone:secret']);
   const { memberId } = await learner.status();
   const [m1] = cluster.members;
-  const as = (user: string, password: string, ...args: string[]): Promise<Called> =>
-    called(['member', ...args, '--endpoints', m1!.endpoint, '--user', user, '--json'], { env: { ETCDCTL_PASSWORD: password } });
+  const as = (user: string, password: string, ...args: string[]): Promise<CliResult> =>
+    runInProcess(['member', ...args, '--endpoints', m1!.endpoint, '--user', user, '--json'], { env: { ETCDCTL_PASSWORD: password } });
   const denied = await as('someone', 'secret', 'promote', memberId.toString(16), '--no-coordinate');
   expect(denied.json()).toMatchObject({ error: { code: 'permission-denied' } });
   const promoted = await as('root', 'root', 'promote', learner.name);
@@ -132,7 +132,7 @@ test.concurrent('a learner that another tool added is promoted, but only by a us
 });
 
 test.concurrent('a member is added under NOSPACE, although no lock can be acquired', async (context) => {
-  const cluster = await running(context, { minor: '3.7', members: 1, quotaBackendBytes: 16 * 1024 * 1024 });
+  const cluster = await startTestCluster(context, { minor: '3.7', members: 1, quotaBackendBytes: 16 * 1024 * 1024 });
   await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
   const added = await member(cluster, 'add', 'm2', '--peer-urls', 'http://127.0.0.1:9', '--no-wait');
   expect(added).toMatchObject({ code: 0 });

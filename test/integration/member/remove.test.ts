@@ -2,12 +2,12 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCoordination } from '../../../src/etcd/coordination.ts';
 import { addMember } from '../../../src/member/change.ts';
-import { handOver } from '../../../src/member/handover.ts';
-import { called, type Called } from '../../support/called.ts';
+import { transferLeadershipFrom } from '../../../src/member/handover.ts';
+import { runInProcess, type CliResult } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import type { Member } from '../../support/member.ts';
 import { until } from '../../support/processes.ts';
-import { lookAtCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/look.ts';
 
 interface Listed {
   readonly id: string;
@@ -16,17 +16,17 @@ interface Listed {
   readonly status: string;
 }
 
-function member(cluster: Cluster, ...args: string[]): Promise<Called> {
+function member(cluster: Cluster, ...args: string[]): Promise<CliResult> {
   const endpoints = cluster.members.filter((one) => one.running()).map(({ endpoint }) => endpoint);
-  return called(['member', ...args, '--endpoints', endpoints.join(','), '--json']);
+  return runInProcess(['member', ...args, '--endpoints', endpoints.join(','), '--json']);
 }
 
-async function names(cluster: Cluster): Promise<string[]> {
+async function listNames(cluster: Cluster): Promise<string[]> {
   const { members } = (await member(cluster, 'list')).json<{ members: Listed[] }>();
   return members.map(({ name, id }) => name ?? id).toSorted();
 }
 
-async function idOf(one: Member): Promise<string> {
+async function fetchId(one: Member): Promise<string> {
   return (await one.status()).memberId.toString(16);
 }
 
@@ -50,19 +50,19 @@ describe('etcd 3.6: members are removed', () => {
       member: { name: 'm5' },
       gates: expect.arrayContaining([expect.objectContaining({ rule: 'quorum-after', verdict: 'passed' })]),
     });
-    const unasked = await member(cluster, 'remove', 'm5');
-    expect(unasked).toMatchObject({ code: 14 });
-    expect(unasked.json()).toMatchObject({ error: { code: 'refused', message: expect.stringContaining('not confirmed: remove m5') } });
-    const questions: string[] = [];
-    const words = ['member', 'remove', 'm5', '--endpoints', cluster.endpoints.join(',')];
-    const no = await called(words, { ask: (question) => Promise.resolve(questions.push(question) === 0) });
-    expect(no).toMatchObject({ code: 14, stderr: expect.stringContaining('not confirmed; nothing was changed') });
-    expect(questions).toEqual([expect.stringMatching(/^remove m5 \([0-9a-f]+\)\? The member ID is removed permanently/)]);
+    const unconfirmed = await member(cluster, 'remove', 'm5');
+    expect(unconfirmed).toMatchObject({ code: 14 });
+    expect(unconfirmed.json()).toMatchObject({ error: { code: 'refused', message: expect.stringContaining('not confirmed: remove m5') } });
+    const prompts: string[] = [];
+    const args = ['member', 'remove', 'm5', '--endpoints', cluster.endpoints.join(',')];
+    const declined = await runInProcess(args, { ask: (prompt) => Promise.resolve(prompts.push(prompt) === 0) });
+    expect(declined).toMatchObject({ code: 14, stderr: expect.stringContaining('not confirmed; nothing was changed') });
+    expect(prompts).toEqual([expect.stringMatching(/^remove m5 \([0-9a-f]+\)\? The member ID is removed permanently/)]);
     // This lock has no lease. A lock with a lease expires, so the command would wait for it.
     await cluster.etcdctl(['put', '/etcd-warden/lock', 'hands off']);
     expect(await member(cluster, 'remove', 'm5', '--yes')).toMatchObject({ code: 11 });
     await cluster.etcdctl(['del', '/etcd-warden/lock']);
-    expect(await names(cluster)).toEqual(['m1', 'm2', 'm3', 'm4', 'm5']);
+    expect(await listNames(cluster)).toEqual(['m1', 'm2', 'm3', 'm4', 'm5']);
   });
 
   test('a leader that cannot transfer leadership is not removed', async () => {
@@ -73,35 +73,35 @@ describe('etcd 3.6: members are removed', () => {
     });
     const access = cluster.access();
     const context = { signal: new AbortController().signal, progress: () => {} };
-    const sight = await lookAtCluster(access, { signal: context.signal, reads: true });
-    const leaving = sight.members.find(({ id }) => id === sight.leader)!;
-    await expect(handOver(sight, leaving, { access, context, patienceMs: 500 })).rejects.toMatchObject({
+    const view = await probeCluster(access, { signal: context.signal, reads: true });
+    const leaving = view.members.find(({ id }) => id === view.leader)!;
+    await expect(transferLeadershipFrom(view, leaving, { access, context, timeoutMs: 500 })).rejects.toMatchObject({
       code: 'refused',
       message: expect.stringMatching(/^m\d is still the leader after .*leader transfer took too long/),
     });
     proxy.heal();
     // No request is sent for a member that is not the leader.
-    const follower = sight.members.find(({ id }) => id !== sight.leader)!;
-    expect(await handOver(sight, follower, { access, context })).toBe(sight);
+    const follower = view.members.find(({ id }) => id !== view.leader)!;
+    expect(await transferLeadershipFrom(view, follower, { access, context })).toBe(view);
   });
 
   test('the leader transfers leadership first, so clients barely notice its removal', async () => {
     const leader = await cluster.leader();
     const others = cluster.members.filter((one) => one !== leader);
-    const asked = cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader');
+    const transfersBefore = cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader');
     const seenBefore = new Map(others.map((one) => [one, one.output().length]));
     const writer = cluster.writer();
     const result = await member(cluster, 'remove', leader.name, '--yes');
     expect(result).toMatchObject({ code: 0 });
     const { longestGapMs } = await writer.stop();
-    const said = others.map((one) => one.output().slice(seenBefore.get(one))).join('\n');
-    expect(said).toContain('is starting a new election');
-    expect(cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader')).toBe(asked + 1);
+    const output = others.map((one) => one.output().slice(seenBefore.get(one))).join('\n');
+    expect(output).toContain('is starting a new election');
+    expect(cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader')).toBe(transfersBefore + 1);
     expect(cluster.proxyOf(leader).calls('etcdserverpb.Cluster/MemberRemove')).toBe(0);
     expect(result.json<{ members: Listed[] }>().members.map(({ name }) => name)).not.toContain(leader.name);
     // Without the transfer, the gap is up to two election timeouts of one second each, plus the election. A stalled
     // host also causes a gap, but no election, and the target of a transfer starts its election without a pre-vote.
-    expect(longestGapMs > 2_000 && said.includes('became pre-candidate')).toBe(false);
+    expect(longestGapMs > 2_000 && output.includes('became pre-candidate')).toBe(false);
     // A removed member learns of its removal and exits.
     await until(() => Promise.resolve(!leader.running()), 'the removed member is still running');
     expect(others.every((one) => one.running())).toBe(true);
@@ -111,24 +111,24 @@ describe('etcd 3.6: members are removed', () => {
     const ADD = 'etcdserverpb.Cluster/MemberAdd';
     const leader = cluster.proxyOf(await cluster.leader());
     leader.intercept(ADD, { instead: { code: 14, message: 'etcdserver: unhealthy cluster' } });
-    const said: string[] = [];
+    const output: string[] = [];
     const context = {
       signal: new AbortController().signal,
-      progress: ({ message = '' }: { readonly message?: string }): void => void said.push(message),
+      progress: ({ message = '' }: { readonly message?: string }): void => void output.push(message),
     };
     const access = cluster.access();
-    const sight = await lookAtCluster(access, { signal: context.signal, reads: true });
-    const added = await addMember(sight, { peerUrls: ['http://127.0.0.1:9'], learner: true }, { access, context });
+    const view = await probeCluster(access, { signal: context.signal, reads: true });
+    const added = await addMember(view, { peerUrls: ['http://127.0.0.1:9'], learner: true }, { access, context });
     leader.heal();
     expect(leader.calls(ADD)).toBeGreaterThan(0);
-    expect(said[0]).toMatch(/temporarily rejects .*: .*not been connected to enough other members/);
+    expect(output[0]).toMatch(/temporarily rejects .*: .*not been connected to enough other members/);
     await cluster.etcdctl(['member', 'remove', added.member.id.toString(16)]);
   });
 
   test('with one member down, removing a healthy member is refused and removing the dead member succeeds', async () => {
     const leader = await cluster.leader();
     const [dead, healthy] = cluster.members.filter((one) => one.running() && one !== leader) as [Member, Member];
-    const deadId = await idOf(dead);
+    const deadId = await fetchId(dead);
     await dead.kill();
     const refused = await member(cluster, 'remove', healthy.name, '--yes');
     expect(refused).toMatchObject({ code: 14 });
@@ -140,7 +140,7 @@ describe('etcd 3.6: members are removed', () => {
     expect(done).toMatchObject({ code: 0 });
     expect(done.json()).toMatchObject({ outcome: 'done', member: { id: deadId, name: dead.name } });
     // Three of the five members are left.
-    expect(await names(cluster)).toHaveLength(3);
+    expect(await listNames(cluster)).toHaveLength(3);
   });
 
   test('after a lost response the outcome is read from the member list, and the request is not retried', async () => {
@@ -154,7 +154,7 @@ describe('etcd 3.6: members are removed', () => {
     for (const proxy of proxies) proxy.heal();
     expect(result).toMatchObject({ code: 0 });
     expect(calls() - before).toBe(1);
-    expect(await names(cluster)).not.toContain(follower.name);
+    expect(await listNames(cluster)).not.toContain(follower.name);
   });
 
   test('a request that times out without changing the member list is reported as outcome-unknown', async () => {
@@ -165,12 +165,12 @@ describe('etcd 3.6: members are removed', () => {
     for (const proxy of proxies) proxy.intercept(ADD, { instead: { code: 14, message: 'etcdserver: request timed out' } });
     const access = cluster.access({ endpoints: proxies.map(({ endpoint }) => endpoint) });
     const context = { signal: new AbortController().signal, progress: () => {} };
-    const sight = await lookAtCluster(access, { signal: context.signal, reads: true });
-    const adding = addMember(sight, { peerUrls: ['http://127.0.0.1:9'], learner: true }, { access, context, settleMs: 1_000 });
+    const view = await probeCluster(access, { signal: context.signal, reads: true });
+    const adding = addMember(view, { peerUrls: ['http://127.0.0.1:9'], learner: true }, { access, context, settleMs: 1_000 });
     await expect(adding).rejects.toMatchObject({ code: 'outcome-unknown', hint: expect.stringContaining('member list') });
     for (const proxy of proxies) proxy.heal();
     expect(calls() - before).toBe(1);
-    expect(await names(cluster)).toHaveLength(2);
+    expect(await listNames(cluster)).toHaveLength(2);
   });
 
   test('the leader of two members can be removed, but the last member cannot', async () => {
@@ -198,7 +198,7 @@ test.each(['3.4', '3.7'] as const)('etcd %s: a member whose data is corrupt can 
     expect(await coordination.lock('a test')).toMatchObject({ outcome: 'unavailable', code: 'corrupt' });
     const removed = await member(cluster, 'remove', corrupt!.name, '--yes');
     expect(removed).toMatchObject({ code: 0 });
-    expect(await names(cluster)).not.toContain(corrupt!.name);
+    expect(await listNames(cluster)).not.toContain(corrupt!.name);
   } finally {
     await coordination.close();
   }

@@ -9,20 +9,20 @@ import { product, type Product } from '../../support/product.ts';
 import {
   BREAKS,
   environmentIn,
-  expectWhole,
+  expectReplaced,
   fakeKubelet,
   initialClusterOf,
   joinFlags,
   oldData,
-  replaced,
+  runReplacement,
 } from '../../support/replacing.ts';
 
-let folder: string;
+let directory: string;
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'warden-releases-'));
+  directory = mkdtempSync(join(tmpdir(), 'warden-releases-'));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** The operator can be instructed twice, if etcd is stopped but its data is not moved yet. */
 function moveAway(dataDir: string): void {
@@ -30,80 +30,80 @@ function moveAway(dataDir: string): void {
 }
 
 /** Runs `work` on a cluster with a broken member and a writer, then expects three voters with the same data. */
-async function around(
+async function withBrokenMember(
   minor: ClusterOptions['minor'],
   broken: string,
   work: (cluster: Cluster, subject: Product) => Promise<void>,
 ): Promise<void> {
   await using cluster = await startCluster({ minor, members: 3 });
-  const own = join(folder, minor);
-  const subject = product({ folder: own, cluster, clusterOptions: { dialTimeout: '2s' } });
+  const own = join(directory, minor);
+  const subject = product({ directory: own, cluster, clusterOptions: { dialTimeout: '2s' } });
   await cluster.fill({ keys: 100, valueBytes: 100 });
   const gone = (await cluster.members[2]!.status()).memberId;
   await BREAKS[broken]!(cluster.members[2]!, cluster, own);
   // If the broken member was the leader, writes before the next election would wait longer than the replacement takes.
-  const leaderOf = async (index: number): Promise<bigint | undefined> => (await cluster.members[index]!.status()).leader;
+  const fetchLeader = async (index: number): Promise<bigint | undefined> => (await cluster.members[index]!.status()).leader;
   await until(async () => {
-    const [first, second] = await Promise.all([leaderOf(0), leaderOf(1)]);
+    const [first, second] = await Promise.all([fetchLeader(0), fetchLeader(1)]);
     return first !== undefined && first === second && first !== gone;
   }, 'the other members have no leader');
   const writer = cluster.writer({ perSecond: 50 });
   await work(cluster, subject);
   expect((await writer.stop()).written).toBeGreaterThan(10);
-  await expectWhole(cluster, gone);
+  await expectReplaced(cluster, gone);
 }
 
 test.concurrent('a member of 3.4 on a different host is replaced through instructions and prompts to its operator', async () => {
-  await around('3.4', 'it was restored alone from a backup', async (cluster, subject) => {
+  await withBrokenMember('3.4', 'it was restored alone from a backup', async (cluster, subject) => {
     const member = cluster.members[2]!;
-    const told: string[] = [];
-    const asked: string[] = [];
-    await replaced({
+    const instructions: string[] = [];
+    const prompts: string[] = [];
+    await runReplacement({
       product: subject,
       member: 'm3',
-      tell(text) {
-        told.push(text);
+      print(text) {
+        instructions.push(text);
         const environment = environmentIn(text);
         if ('ETCD_INITIAL_CLUSTER' in environment) void member.restart({ flags: joinFlags(cluster, environment), wait: false });
         else void member.stop();
       },
-      ask(question) {
-        asked.push(question);
+      ask(prompt) {
+        prompts.push(prompt);
         moveAway(member.dataDir);
         return Promise.resolve(true);
       },
     });
-    expect(told).toHaveLength(2);
-    expect(told[0]).toContain('stop etcd, make sure that nothing restarts it');
-    expect(told[1]).toContain('ETCD_INITIAL_CLUSTER_STATE="existing"');
-    expect(asked).toEqual([expect.stringContaining('has its old data been moved aside?')]);
+    expect(instructions).toHaveLength(2);
+    expect(instructions[0]).toContain('stop etcd, make sure that nothing restarts it');
+    expect(instructions[1]).toContain('ETCD_INITIAL_CLUSTER_STATE="existing"');
+    expect(prompts).toEqual([expect.stringContaining('has its old data been moved aside?')]);
   });
 });
 
 test.concurrent('a member of 3.5 in a static pod is replaced: one manifest line is changed automatically, and another is left to the operator', async () => {
-  await around('3.5', 'its disk is gone', async (cluster, subject) => {
+  await withBrokenMember('3.5', 'its disk is gone', async (cluster, subject) => {
     const member = cluster.members[2]!;
-    const own = join(folder, 'kubernetes');
+    const own = join(directory, 'kubernetes');
     mkdirSync(own);
     const template = readFileSync(join(import.meta.dirname, '../../support/static-pod.yaml'), 'utf8').replace('NAME', member.name);
     // This is how kubeadm configures the first control plane node: with an empty disk, the kubelet starts the member as a new cluster.
     const alone = template.replace('INITIAL_CLUSTER', `m3=${member.peer}`);
     await using kubelet = fakeKubelet(own, member, alone);
     await until(async () => (await member.status().catch(() => undefined))?.leader !== undefined, 'the kubelet did not start the member');
-    const told: string[] = [];
-    const { task, result } = await replaced({
+    const instructions: string[] = [];
+    const { task, result } = await runReplacement({
       product: subject,
       member: 'm3',
-      request: { place: { dataDir: member.dataDir, walDir: undefined }, managedBy: { staticPod: kubelet.manifest } },
-      tell(text) {
-        told.push(text);
+      request: { dataPaths: { dataDir: member.dataDir, walDir: undefined }, managedBy: { staticPod: kubelet.manifest } },
+      print(text) {
+        instructions.push(text);
         const held = join(own, 'etcd.yaml.held-by-etcd-warden');
         writeFileSync(held, readFileSync(held, 'utf8').replace(`m3=${member.peer}`, /initial-cluster=(m1\S+)/.exec(text)![1]!));
       },
     });
     expect(task.preview.symptoms.map(({ code }) => code)).toContain('other-cluster');
     expect(task.preview.gates.find(({ rule }) => rule === 'start-settings')).toMatchObject({ verdict: 'warned' });
-    expect(told).toEqual([expect.stringMatching(/not be started until you fix these settings.*exactly the current members/s)]);
+    expect(instructions).toEqual([expect.stringMatching(/not be started until you fix these settings.*exactly the current members/s)]);
     expect(result.steps.map(({ step }) => step)).toEqual(expect.arrayContaining(['remove', 'stop', 'move-data', 'add', 'start', 'check']));
     const after = readFileSync(kubelet.manifest, 'utf8').split('\n');
     // kubeadm writes the flag only for members that joined, so the manifest gains a line.
@@ -118,13 +118,13 @@ test.concurrent('a member of 3.5 in a static pod is replaced: one manifest line 
 });
 
 test.concurrent("a member of 3.7 on this host is replaced manually, and the operator's actions are detected", async () => {
-  await around('3.7', 'it was started as a new cluster', async (cluster, subject) => {
+  await withBrokenMember('3.7', 'it was started as a new cluster', async (cluster, subject) => {
     const member = cluster.members[2]!;
-    await replaced({
+    await runReplacement({
       product: subject,
       member: 'm3',
-      request: { place: { dataDir: member.dataDir, walDir: undefined } },
-      tell(text) {
+      request: { dataPaths: { dataDir: member.dataDir, walDir: undefined } },
+      print(text) {
         const environment = environmentIn(text);
         if ('ETCD_INITIAL_CLUSTER' in environment) void member.restart({ flags: joinFlags(cluster, environment), wait: false });
         else if (existsSync(member.dataDir)) void member.stop().then(() => moveAway(member.dataDir));

@@ -6,40 +6,40 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type OpenFile, openFile } from '../../../src/archive/file-access.ts';
 import { createScratch } from '../../../src/archive/scratch.ts';
 import { type Bolt, openBolt } from '../../../src/boltdb/bolt.ts';
-import { authOf } from '../../../src/mvcc/auth.ts';
+import { readAuth } from '../../../src/mvcc/auth.ts';
 import { checkContinuity } from '../../../src/mvcc/continuity.ts';
 import { createRunningSum } from '../../../src/mvcc/crc32c/crc32c.ts';
-import { createExamination } from '../../../src/mvcc/examination/examination.ts';
-import type { Examined } from '../../../src/mvcc/examination/types.ts';
+import { createIntegrityScan } from '../../../src/mvcc/examination/examination.ts';
+import type { IntegrityScanResult } from '../../../src/mvcc/examination/types.ts';
 import { hashKv } from '../../../src/mvcc/hash-kv.ts';
 import { type Head, readHead } from '../../../src/mvcc/head.ts';
 import { parseKeyValue } from '../../../src/mvcc/key-value.ts';
-import { leaseIdsOf } from '../../../src/mvcc/leases.ts';
-import { membersOf } from '../../../src/mvcc/members.ts';
-import { recordsOf } from '../../../src/mvcc/records.ts';
+import { readLeaseIds } from '../../../src/mvcc/leases.ts';
+import { readStoredMembers } from '../../../src/mvcc/members.ts';
+import { openRecords } from '../../../src/mvcc/records.ts';
 import type { RecordSource } from '../../../src/mvcc/source.ts';
 import { countKeys, liveRecords } from '../../../src/mvcc/state.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { type Random, seeded } from '../../support/random.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { bytes, encode, integer, type Message, messages } from '../../support/wire.ts';
 
-const folder = temporaryFolder('mvcc');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('mvcc');
+afterAll(() => removeDirectory(directory));
 
 const MIB_AND_A_HALF = 1.5 * 2 ** 20;
 /** These keys include invalid UTF-8, adjacent keys and keys that are prefixes of others. */
 const KEYS = ['a', 'a\0', 'aa', 'b/1', 'b/2', 'b/3', '\xff', '\xff\xfe', '\0', 'dir/x', 'dir/y', 'dir/z', 'zz'];
 
 /** An open snapshot file. */
-interface Taken {
+interface OpenSnapshot {
   readonly path: string;
   readonly db: Bolt;
   readonly head: Head;
   readonly source: RecordSource;
-  readonly examined: Examined;
+  readonly scanResult: IntegrityScanResult;
 }
 
 interface ServerHash {
@@ -115,31 +115,31 @@ function describeRecord(record: Message): string {
 }
 
 /** Spills to scratch files for some revisions, so that both code paths are compared with the server. */
-async function fileHash({ source, head }: Taken, revision: bigint, compactRevision: bigint): Promise<number> {
-  const spill = revision % 4n === 0n ? { scratch: createScratch(folder, { encrypted: revision % 8n === 0n }), limitBytes: 0 } : {};
+async function fileHash({ source, head }: OpenSnapshot, revision: bigint, compactRevision: bigint): Promise<number> {
+  const spill = revision % 4n === 0n ? { scratch: createScratch(directory, { encrypted: revision % 8n === 0n }), limitBytes: 0 } : {};
   return hashKv(source, { revision, compactRevision, compactionFinished: head.compactionFinished, seed: Number(revision), ...spill });
 }
 
 /** Runs the integrity scan in file order, feeding it the file in chunks as a store does. */
-async function examine(path: string): Promise<Examined> {
-  const examination = await createExamination({ scratch: createScratch(folder, { encrypted: false }), heldBytes: 0 });
+async function scanFile(path: string): Promise<IntegrityScanResult> {
+  const scan = await createIntegrityScan({ scratch: createScratch(directory, { encrypted: false }), heldBytes: 0 });
   const file = await openFile(path);
   try {
     const { signal } = new AbortController();
-    for (let at = 0; at < file.size; at += 300_000) examination.write(await file.read(at, Math.min(300_000, file.size - at)));
-    const { hashKv: hash, ...found } = await examination.finish(file, signal);
+    for (let at = 0; at < file.size; at += 300_000) scan.write(await file.read(at, Math.min(300_000, file.size - at)));
+    const { hashKv: hash, ...found } = await scan.finish(file, signal);
     // The hash function works only while the scan is open, so compute all hashes now.
     const hashes = new Map<bigint, number>();
     for (let c = found.head.compactRevision || -1n; c <= found.head.revision; c += 1n) hashes.set(c, await hash(c, signal));
     return { ...found, hashKv: (compactRevision) => Promise.resolve(hashes.get(compactRevision)!) };
   } finally {
     await file.close();
-    await examination.close();
+    await scan.close();
   }
 }
 
 /** Computes what `snapshot status` shows: the CRC32C of each bucket's name and entries, and the number of records in all buckets. */
-async function statusOf(db: Bolt): Promise<{ hash: number; entries: number }> {
+async function computeStatus(db: Bolt): Promise<{ hash: number; entries: number }> {
   const sum = createRunningSum();
   let entries = 0;
   for (const name of await db.bucketNames()) {
@@ -159,16 +159,16 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   let cluster: Cluster;
   let etcd: ReturnType<typeof writer>;
   const opened: OpenFile[] = [];
-  let empty: Taken;
+  let empty: OpenSnapshot;
   let emptyHash: number | undefined;
-  let before: Taken;
+  let before: OpenSnapshot;
 
   beforeAll(async () => {
     const name = minor < '3.6' ? 'experimental-compaction-batch-limit' : 'compaction-batch-limit';
     // With a few records per batch and a 10 ms pause after each, a compaction lasts long enough to take a snapshot during it.
     cluster = await startCluster({ minor, flags: [`--${name}=6`, '--max-request-bytes=2097152'] });
     etcd = writer(cluster, seeded(Number(minor.slice(2))));
-    empty = await take();
+    empty = await takeSnapshot();
     emptyHash = (await etcd.hash(1n))?.hash;
     await etcd.mixed(120);
     await etcd.put('large', Buffer.alloc(MIB_AND_A_HALF, 'l'));
@@ -176,49 +176,49 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await etcd.remove('a');
     await etcd.put('a', Buffer.from('back again'));
     await etcd.mixed(20);
-    before = await take();
+    before = await takeSnapshot();
   });
   afterAll(async () => {
     await cluster?.stop();
     for (const file of opened) await file.close();
   });
 
-  async function take(): Promise<Taken> {
-    const path = join(folder, `${minor}-${opened.length}.db`);
+  async function takeSnapshot(): Promise<OpenSnapshot> {
+    const path = join(directory, `${minor}-${opened.length}.db`);
     await cluster.etcdctl(['snapshot', 'save', path]);
     return open(path);
   }
 
-  async function open(path: string): Promise<Taken> {
+  async function open(path: string): Promise<OpenSnapshot> {
     const file = await openFile(path);
     opened.push(file);
     const db = await openBolt(file);
-    const [head, source, examined] = [await readHead(db), await recordsOf(db), await examine(path)];
+    const [head, source, examined] = [await readHead(db), await openRecords(db), await scanFile(path)];
     expect(examined.head).toEqual(head);
     expect(examined.keyCount).toBe(await countKeys(source, head, head.revision));
-    return { path, db, head, source, examined };
+    return { path, db, head, source, scanResult: examined };
   }
 
   /**
    * Compares the hashes of the file and the server at each revision that both have.
    * @returns the number of revisions compared
    */
-  async function compareHashes(taken: Taken, revisions: readonly bigint[]): Promise<number> {
+  async function compareHashes(snapshot: OpenSnapshot, revisions: readonly bigint[]): Promise<number> {
     let compared = 0;
     for (const revision of revisions) {
       const server = await etcd.hash(revision);
       // After a compaction at N, a server may return the hash for N that it computed before the compaction.
-      if (server === undefined || server.compactRevision < (taken.head.compactRevision || -1n)) continue;
+      if (server === undefined || server.compactRevision < (snapshot.head.compactRevision || -1n)) continue;
       const { compactRevision } = server;
-      expect(await fileHash(taken, revision, compactRevision), `${taken.path}: R=${revision} C=${compactRevision}`).toBe(server.hash);
-      if (revision === taken.head.revision)
-        expect(await taken.examined.hashKv(compactRevision, new AbortController().signal), `C=${compactRevision}`).toBe(server.hash);
+      expect(await fileHash(snapshot, revision, compactRevision), `${snapshot.path}: R=${revision} C=${compactRevision}`).toBe(server.hash);
+      if (revision === snapshot.head.revision)
+        expect(await snapshot.scanResult.hashKv(compactRevision, new AbortController().signal), `C=${compactRevision}`).toBe(server.hash);
       compared += 1;
     }
     return compared;
   }
 
-  async function compareStates({ source, head }: Taken, revisions: readonly bigint[]): Promise<void> {
+  async function compareStates({ source, head }: OpenSnapshot, revisions: readonly bigint[]): Promise<void> {
     for (const revision of revisions) {
       const server = await etcd.range(revision);
       expect(await countKeys(source, head, revision)).toBe(server.length);
@@ -235,7 +235,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     }
   }
 
-  function some(from: bigint, to: bigint, step = 9n): bigint[] {
+  function sampleRevisions(from: bigint, to: bigint, step = 9n): bigint[] {
     const all: bigint[] = [];
     for (let at = from; at < to; at += step) all.push(at);
     return [...all, to - 1n, to];
@@ -245,7 +245,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     const { revision } = before.head;
     expect(revision).toBe(await etcd.revision());
     expect(before.head.compactRevision).toBe(0n);
-    expect(await compareHashes(before, some(2n, revision))).toBeGreaterThan(12);
+    expect(await compareHashes(before, sampleRevisions(2n, revision))).toBeGreaterThan(12);
     expect(await fileHash(empty, 1n, -1n)).toBe(emptyHash);
     expect(await countKeys(empty.source, empty.head, 1n)).toBe(0);
     await compareStates(before, [1n, 50n, revision]);
@@ -255,7 +255,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   test('`snapshot status` shows the same hash, revision, size and number of keys; `hashkv` the same hash', async () => {
     const tool = program(minor === '3.4' ? 'etcdctl' : 'etcdutl', minor);
     const status = JSON.parse(await run(tool, ['snapshot', 'status', before.path, '-w', 'json'])) as Record<string, number>;
-    const { hash, entries } = await statusOf(before.db);
+    const { hash, entries } = await computeStatus(before.db);
     const { revision } = before.head;
     expect(status).toMatchObject({
       hash,
@@ -264,13 +264,13 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
       totalSize: before.db.length,
     });
     if (minor < '3.6') return;
-    for (const asked of [revision, revision - 7n]) {
+    for (const hashRevision of [revision, revision - 7n]) {
       // etcdutl opens the file for writing, so it gets a copy.
-      const copy = join(folder, `${minor}-hashkv.db`);
+      const copy = join(directory, `${minor}-hashkv.db`);
       copyFileSync(before.path, copy);
-      const answer = JSON.parse(await run(tool, ['hashkv', copy, '--rev', String(asked), '-w', 'json'])) as Record<string, number>;
-      const compactRevision = BigInt(answer['compactRevision'] ?? answer['compact_revision'] ?? -1);
-      expect(answer['hash']).toBe(await fileHash(before, asked, compactRevision));
+      const output = JSON.parse(await run(tool, ['hashkv', copy, '--rev', String(hashRevision), '-w', 'json'])) as Record<string, number>;
+      const compactRevision = BigInt(output['compactRevision'] ?? output['compact_revision'] ?? -1);
+      expect(output['hash']).toBe(await fileHash(before, hashRevision, compactRevision));
     }
   });
 
@@ -281,30 +281,30 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await etcd.put('leased', Buffer.from('stays'), kept);
     for (const name of ['gone/1', 'gone/2', 'gone/3']) await etcd.put(name, Buffer.from('goes'), revoked);
     await etcd.revoke(revoked);
-    const taken = await take();
-    expect(await Array.fromAsync(leaseIdsOf(taken.db))).toEqual([kept]);
-    await compareStates(taken, [taken.head.revision]);
+    const snapshot = await takeSnapshot();
+    expect(await Array.fromAsync(readLeaseIds(snapshot.db))).toEqual([kept]);
+    await compareStates(snapshot, [snapshot.head.revision]);
     const status = await cluster.members[0]!.status();
     const { peer, endpoint } = cluster.members[0]!;
-    expect(await membersOf(taken.db)).toEqual({
+    expect(await readStoredMembers(snapshot.db)).toEqual({
       members: [{ id: status.memberId, name: 'm1', peerUrls: [peer], clientUrls: [endpoint], isLearner: false }],
       removed: [],
     });
-    expect(await compareHashes(taken, some(taken.head.revision - 8n, taken.head.revision, 1n))).toBeGreaterThan(8);
-    expect(await checkContinuity(taken.source, 0n)).toBeGreaterThan(140);
+    expect(await compareHashes(snapshot, sampleRevisions(snapshot.head.revision - 8n, snapshot.head.revision, 1n))).toBeGreaterThan(8);
+    expect(await checkContinuity(snapshot.source, 0n)).toBeGreaterThan(140);
   });
 
   test('hashes match after a compaction exactly at a tombstone, also for a snapshot taken before the compaction', async () => {
     await etcd.put('victim', Buffer.from('x'));
     const tombstone = await etcd.remove('victim');
     await etcd.mixed(60);
-    const older = await take();
+    const older = await takeSnapshot();
     await etcd.compact(tombstone, true);
     const { revision } = older.head;
-    expect(await compareHashes(older, some(tombstone, revision))).toBeGreaterThan(5);
-    const compacted = await take();
+    expect(await compareHashes(older, sampleRevisions(tombstone, revision))).toBeGreaterThan(5);
+    const compacted = await takeSnapshot();
     expect(compacted.head).toMatchObject({ compactRevision: tombstone, compactionFinished: tombstone, revision });
-    expect(await compareHashes(compacted, some(tombstone, revision))).toBeGreaterThan(5);
+    expect(await compareHashes(compacted, sampleRevisions(tombstone, revision))).toBeGreaterThan(5);
     await compareStates(compacted, [tombstone, tombstone + 3n, revision]);
     expect(await checkContinuity(compacted.source, tombstone)).toBeGreaterThan(50);
     await expect(countKeys(compacted.source, compacted.head, tombstone - 1n)).rejects.toMatchObject({ code: 'revision-compacted' });
@@ -312,29 +312,30 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     const middle = tombstone + (revision - tombstone) / 2n;
     await etcd.mixed(10);
     await etcd.compact(middle, true);
-    for (const taken of [older, compacted]) expect(await compareHashes(taken, some(middle, revision, 3n))).toBeGreaterThan(4);
+    for (const snapshot of [older, compacted])
+      expect(await compareHashes(snapshot, sampleRevisions(middle, revision, 3n))).toBeGreaterThan(4);
   });
 
   test('a snapshot taken during a compaction matches the server', async () => {
-    let midst: Taken;
+    let midCompaction: OpenSnapshot;
     let revision: bigint;
     // On a busy host, the compaction may finish before the snapshot starts.
     do {
       await etcd.mixed(250);
       revision = await etcd.revision();
       await etcd.compact(revision - 20n, false);
-      midst = await take();
-    } while (midst.head.compactionFinished === revision - 20n);
-    expect(midst.head.compactRevision).toBe(revision - 20n);
-    expect(await compareHashes(midst, some(revision - 20n, revision, 3n))).toBeGreaterThan(5);
-    await compareStates(midst, [revision - 20n, revision]);
-    await checkContinuity(midst.source, revision - 20n);
+      midCompaction = await takeSnapshot();
+    } while (midCompaction.head.compactionFinished === revision - 20n);
+    expect(midCompaction.head.compactRevision).toBe(revision - 20n);
+    expect(await compareHashes(midCompaction, sampleRevisions(revision - 20n, revision, 3n))).toBeGreaterThan(5);
+    await compareStates(midCompaction, [revision - 20n, revision]);
+    await checkContinuity(midCompaction.source, revision - 20n);
   });
 
   test('a store without live keys matches the server', async () => {
     await etcd.call('KV/DeleteRange', encode([1, Buffer.alloc(1)], [2, Buffer.alloc(1)]));
     await etcd.compact((await etcd.revision()) - 1n, true);
-    const nothing = await take();
+    const nothing = await takeSnapshot();
     const { revision } = nothing.head;
     expect(await countKeys(nothing.source, nothing.head, revision)).toBe(0);
     expect(await compareHashes(nothing, [revision])).toBe(1);
@@ -345,34 +346,34 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   test.each(minor === '3.4' ? [] : [1_000_000_000])(
     'a cluster restored with its revision bumped by %i matches the server, before it starts and after writes',
     async (by) => {
-      const dataDir = join(folder, `${minor}-raised`);
-      const raise = ['--bump-revision', String(by), '--mark-compacted'];
-      await run(program('etcdutl', minor), ['snapshot', 'restore', before.path, '--data-dir', dataDir, ...raise]);
-      const raised = before.head.revision + BigInt(by);
+      const dataDir = join(directory, `${minor}-raised`);
+      const bumpFlags = ['--bump-revision', String(by), '--mark-compacted'];
+      await run(program('etcdutl', minor), ['snapshot', 'restore', before.path, '--data-dir', dataDir, ...bumpFlags]);
+      const bumped = before.head.revision + BigInt(by);
       // Work on a copy, so that etcd finds its file unchanged.
-      const path = join(folder, `${minor}-raised.db`);
+      const path = join(directory, `${minor}-raised.db`);
       copyFileSync(join(dataDir, 'member/snap/db'), path);
       const file = await open(path);
-      expect(file.head).toMatchObject({ revision: raised, compactRevision: raised, compactionFinished: 0n });
-      expect(await checkContinuity(file.source, raised)).toBeGreaterThan(140);
+      expect(file.head).toMatchObject({ revision: bumped, compactRevision: bumped, compactionFinished: 0n });
+      expect(await checkContinuity(file.source, bumped)).toBeGreaterThan(140);
       // The bump marker remains as the live key "", which no range request returns.
       const keys = await countKeys(before.source, before.head, before.head.revision);
-      expect(await countKeys(file.source, file.head, raised)).toBe(keys + 1);
+      expect(await countKeys(file.source, file.head, bumped)).toBe(keys + 1);
 
       await using restored = await startCluster({ minor, dataDir, flags: ['--force-new-cluster'] });
       const server = writer(restored, seeded(9));
-      const first = await server.hash(raised);
-      if (first !== undefined) expect(await fileHash(file, raised, first.compactRevision)).toBe(first.hash);
+      const first = await server.hash(bumped);
+      if (first !== undefined) expect(await fileHash(file, bumped, first.compactRevision)).toBe(first.hash);
       await server.mixed(30);
-      const later = join(folder, `${minor}-raised-later.db`);
+      const later = join(directory, `${minor}-raised-later.db`);
       await restored.etcdctl(['snapshot', 'save', later]);
       const after = await open(later);
-      expect(after.head).toMatchObject({ compactRevision: raised, revision: await server.revision() });
+      expect(after.head).toMatchObject({ compactRevision: bumped, revision: await server.revision() });
       const { hash, compactRevision } = (await server.hash(after.head.revision))!;
-      expect(compactRevision).toBe(raised);
-      expect(await fileHash(after, after.head.revision, raised)).toBe(hash);
+      expect(compactRevision).toBe(bumped);
+      expect(await fileHash(after, after.head.revision, bumped)).toBe(hash);
       expect(await countKeys(after.source, after.head, after.head.revision)).toBe((await server.range(after.head.revision)).length + 1);
-      await checkContinuity(after.source, raised);
+      await checkContinuity(after.source, bumped);
     },
   );
 
@@ -381,7 +382,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await cluster.etcdctl(['role', 'add', 'reader']);
     await cluster.etcdctl(['role', 'grant-permission', 'reader', 'read', 'dir/', '--prefix']);
     await cluster.etcdctl(['user', 'grant-role', 'root', 'reader']);
-    const { db } = await take();
-    expect(await authOf(db)).toEqual({ enabled: false, users: ['root'], roles: ['reader'] });
+    const { db } = await takeSnapshot();
+    expect(await readAuth(db)).toEqual({ enabled: false, users: ['root'], roles: ['reader'] });
   });
 });

@@ -8,28 +8,28 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { freePorts, run, startProcess, until } from '../../support/processes.ts';
 import { startReceiver } from '../../support/receiver.ts';
 import { runWarden, startDaemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 beforeAll(async () => {
-  folder = temporaryFolder('notify');
+  directory = temporaryDirectory('notify');
   cluster = await startCluster({ minor: '3.6' });
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
-const test_ = (env: Record<string, string>) => runWarden(['notify', 'test', '--json'], { env, timeoutMs: 40_000 });
+const notifyTest = (env: Record<string, string>) => runWarden(['notify', 'test', '--json'], { env, timeoutMs: 40_000 });
 
 describe('notify test', () => {
   test('Alertmanager shows the alert', async () => {
     const [port] = await freePorts(1);
-    writeFileSync(join(folder, 'alertmanager.yml'), 'route: {receiver: none}\nreceivers: [{name: none}]\n');
+    writeFileSync(join(directory, 'alertmanager.yml'), 'route: {receiver: none}\nreceivers: [{name: none}]\n');
     const alertmanager = startProcess(program('alertmanager'), [
-      `--config.file=${join(folder, 'alertmanager.yml')}`,
-      `--storage.path=${join(folder, 'alertmanager')}`,
+      `--config.file=${join(directory, 'alertmanager.yml')}`,
+      `--storage.path=${join(directory, 'alertmanager')}`,
       `--web.listen-address=127.0.0.1:${port}`,
       '--cluster.listen-address=',
     ]);
@@ -43,7 +43,7 @@ describe('notify test', () => {
           ),
         () => alertmanager.output(),
       );
-      expect(await test_({ ETCD_WARDEN_NOTIFY_ALERTMANAGER_URL: url })).toMatchObject({ code: 0, stderr: '' });
+      expect(await notifyTest({ ETCD_WARDEN_NOTIFY_ALERTMANAGER_URL: url })).toMatchObject({ code: 0, stderr: '' });
       const alerts = await (await fetch(`${url}/api/v2/alerts`)).json();
       expect(alerts).toMatchObject([
         { labels: { alertname: 'EtcdWardenTest', cluster: 'default', severity: 'warning' }, status: { state: 'active' } },
@@ -63,7 +63,7 @@ describe('notify test', () => {
       else if (!path.startsWith('/hangs')) response.end('{"code":0}');
     });
     try {
-      const answer = await test_({
+      const result = await notifyTest({
         ETCD_WARDEN_NOTIFY_WEBHOOK_URL: `${receiver.url}/error/s3cr3t-k3y`,
         ETCD_WARDEN_NOTIFY_ALERTMANAGER_URL: `${receiver.url}/away/s3cr3t-k3y`,
         ETCD_WARDEN_NOTIFY_SLACK_URL: `${receiver.url}/hangs/s3cr3t-k3y`,
@@ -71,8 +71,8 @@ describe('notify test', () => {
         ETCD_WARDEN_NOTIFY_FEISHU_URL: `${receiver.url}/moved/s3cr3t-k3y`,
         ETCD_WARDEN_NOTIFY_WECOM_URL: 'http://127.0.0.1:1/s3cr3t-k3y',
       });
-      expect(answer.code).toBe(1);
-      const { sent } = answer.json<{ sent: { receiver: string; outcome: string; error?: { message: string } }[] }>();
+      expect(result.code).toBe(1);
+      const { sent } = result.json<{ sent: { receiver: string; outcome: string; error?: { message: string } }[] }>();
       const host = receiver.url.replace('http://', '');
       expect(Object.fromEntries(sent.map(({ receiver: name, error }) => [name, error?.message ?? 'sent']))).toEqual({
         webhook: `webhook: ${host} responded with status 500`,
@@ -82,7 +82,7 @@ describe('notify test', () => {
         feishu: 'sent',
         wecom: '127.0.0.1:1 is unreachable: ECONNREFUSED',
       });
-      expect(answer.stdout + answer.stderr).not.toContain('s3cr3t');
+      expect(result.stdout + result.stderr).not.toContain('s3cr3t');
       expect(elsewhere.heard).toEqual([]);
     } finally {
       await receiver.close();
@@ -93,66 +93,69 @@ describe('notify test', () => {
   test('a receiver in a NO_PROXY network is reached without the proxy, like a store', async () => {
     const receiver = await startReceiver();
     const proxy = { HTTP_PROXY: 'http://127.0.0.1:1', NO_PROXY: '127.0.0.0/8' };
-    expect(await test_({ ETCD_WARDEN_NOTIFY_WEBHOOK_URL: receiver.url, ...proxy })).toMatchObject({ code: 0 });
+    expect(await notifyTest({ ETCD_WARDEN_NOTIFY_WEBHOOK_URL: receiver.url, ...proxy })).toMatchObject({ code: 0 });
     expect(receiver.heard).toHaveLength(1);
     await receiver.close();
   });
 
   test('an invalid URL is a configuration error that does not reveal the URL', async () => {
-    const answer = await test_({ ETCD_WARDEN_NOTIFY_SLACK_URL: 'hooks.slack.com/s3cr3t' });
-    expect(answer.code).toBe(2);
-    expect(answer.stderr + answer.stdout).toMatch(/a URL that starts with https/);
-    expect(answer.stderr + answer.stdout).not.toContain('s3cr3t');
-    expect(await test_({})).toMatchObject({ code: 2 });
+    const result = await notifyTest({ ETCD_WARDEN_NOTIFY_SLACK_URL: 'hooks.slack.com/s3cr3t' });
+    expect(result.code).toBe(2);
+    expect(result.stderr + result.stdout).toMatch(/a URL that starts with https/);
+    expect(result.stderr + result.stdout).not.toContain('s3cr3t');
+    expect(await notifyTest({})).toMatchObject({ code: 2 });
   });
 });
 
 describe('one backup', () => {
   const backup = (endpoints: string, env: Record<string, string> = {}) =>
-    runWarden(['backup', '--endpoints', endpoints, '--to', join(folder, 'store'), '--metrics-file', join(folder, 'textfile/warden.prom')], {
-      env,
-    });
-  const metrics = (): string => readFileSync(join(folder, 'textfile/warden.prom'), 'utf8');
+    runWarden(
+      ['backup', '--endpoints', endpoints, '--to', join(directory, 'store'), '--metrics-file', join(directory, 'textfile/warden.prom')],
+      {
+        env,
+      },
+    );
+  const metrics = (): string => readFileSync(join(directory, 'textfile/warden.prom'), 'utf8');
 
   test('calls the heartbeat only after a success, and writes metrics that keep the last success after a failure', async () => {
     const receiver = await startReceiver();
-    mkdirSync(join(folder, 'textfile'));
+    mkdirSync(join(directory, 'textfile'));
     const env = { ETCD_WARDEN_HEARTBEAT_URL: `${receiver.url}/ping/abc` };
     try {
       expect(await backup(cluster.endpoints.join(','), env)).toMatchObject({ code: 0, stderr: '' });
       expect(receiver.heard).toMatchObject([{ method: 'GET', path: '/ping/abc' }]);
       const last = /^etcd_warden_backup_last_success_timestamp_seconds\{cluster="default",store=""\} (.+)$/m;
-      const taken = last.exec(metrics())?.[1];
-      expect(Math.abs(Number(taken) - Date.now() / 1000)).toBeLessThan(60);
+      const lastSuccess = last.exec(metrics())?.[1];
+      expect(Math.abs(Number(lastSuccess) - Date.now() / 1000)).toBeLessThan(60);
       expect(metrics()).toContain('etcd_warden_backup_consecutive_failures{cluster="default"} 0');
       await backup('http://127.0.0.1:1', env);
       expect((await backup('http://127.0.0.1:1', env)).code).toBe(1);
       expect(receiver.heard).toHaveLength(1);
-      expect(last.exec(metrics())?.[1]).toBe(taken);
+      expect(last.exec(metrics())?.[1]).toBe(lastSuccess);
       expect(metrics()).toContain('etcd_warden_backup_consecutive_failures{cluster="default"} 2');
       await run(program('promtool'), ['check', 'metrics'], { input: metrics() });
-      expect(readdirSync(join(folder, 'textfile'))).toEqual(['warden.prom']);
-      expect(statSync(join(folder, 'textfile/warden.prom')).mode & 0o777).toBe(0o644);
+      expect(readdirSync(join(directory, 'textfile'))).toEqual(['warden.prom']);
+      expect(statSync(join(directory, 'textfile/warden.prom')).mode & 0o777).toBe(0o644);
     } finally {
       await receiver.close();
     }
   });
 
   test('succeeds even if its heartbeat fails and its metrics cannot be written', async () => {
-    const words = [
+    const args = [
       'backup',
       '--endpoints',
       cluster.endpoints.join(','),
       '--to',
-      join(folder, 'store'),
+      join(directory, 'store'),
       '--metrics-file',
-      join(folder, 'none/x.prom'),
+      join(directory, 'none/x.prom'),
     ];
-    const answer = await runWarden(words, { env: { ETCD_WARDEN_HEARTBEAT_URL: 'http://127.0.0.1:1/s3cr3t' } });
-    expect(answer.code).toBe(0);
-    expect(answer.stderr).toMatch(/cannot write the metrics/);
-    expect(answer.stderr).toMatch(/the heartbeat failed: 127.0.0.1:1 is unreachable/);
-    expect(answer.stderr).not.toContain('s3cr3t');
+    const result = await runWarden(args, { env: { ETCD_WARDEN_HEARTBEAT_URL: 'http://127.0.0.1:1/s3cr3t' } });
+    expect(result.code).toBe(0);
+    expect(result.stderr).toMatch(/cannot write the metrics/);
+    expect(result.stderr).toMatch(/the heartbeat failed: 127.0.0.1:1 is unreachable/);
+    expect(result.stderr).not.toContain('s3cr3t');
   });
 });
 
@@ -161,10 +164,10 @@ describe('the daemon', () => {
     const receiver = await startReceiver();
     const hanging = await startReceiver(() => undefined);
     const file = (name: string, text: string): string => {
-      writeFileSync(join(folder, name), text, { mode: 0o600 });
-      return join(folder, name);
+      writeFileSync(join(directory, name), text, { mode: 0o600 });
+      return join(directory, name);
     };
-    const blocked = join(folder, 'daemon-store');
+    const blocked = join(directory, 'daemon-store');
     writeFileSync(blocked, 'a file instead of the directory');
     const daemon = await startDaemon({
       clusters: {
@@ -181,14 +184,14 @@ describe('the daemon', () => {
         after: '1s',
       },
     });
-    const told = (): { status: string; code: string; cluster: string }[] =>
+    const notices = (): { status: string; code: string; cluster: string }[] =>
       receiver.heard.filter(({ path }) => path === '/hook').flatMap(({ body }) => (JSON.parse(body) as { notices: never[] }).notices);
     try {
-      await until(() => told().some(({ code, status }) => code === 'backup-failed' && status === 'firing'), daemon.output);
+      await until(() => notices().some(({ code, status }) => code === 'backup-failed' && status === 'firing'), daemon.output);
       expect(receiver.heard[0]).toMatchObject({ method: 'POST', authorization: 'Bearer tok3n' });
       expect(receiver.heard.filter(({ path }) => path === '/beat')).toEqual([]);
-      removeFolder(blocked);
-      await until(() => told().some(({ code, status }) => code === 'backup-failed' && status === 'resolved'), daemon.output);
+      removeDirectory(blocked);
+      await until(() => notices().some(({ code, status }) => code === 'backup-failed' && status === 'resolved'), daemon.output);
       await until(() => receiver.heard.filter(({ path }) => path === '/beat').length >= 2, daemon.output);
       const sent = (): Promise<number | undefined> => daemon.metric('etcd_warden_messages_total', { receiver: 'webhook', outcome: 'ok' });
       await until(async () => ((await sent()) ?? 0) >= 2, daemon.output);

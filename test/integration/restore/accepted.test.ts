@@ -8,7 +8,7 @@ import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restored.ts';
 import { runWarden, startDaemon, type WardenResult } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Listed {
   readonly backups: readonly { readonly id: string }[];
@@ -23,7 +23,7 @@ interface Checked {
 }
 
 describe('a restored cluster under the name of the old one', () => {
-  let folder: string;
+  let directory: string;
   let sites: Site[];
   let subject: Product;
   let before: string;
@@ -33,29 +33,36 @@ describe('a restored cluster under the name of the old one', () => {
   const list = async (): Promise<Listed> => (await warden('list')).json<Listed>();
 
   beforeAll(async () => {
-    folder = temporaryFolder('restore-accepted');
-    sites = await newSites(3, join(folder, 'members'));
+    directory = temporaryDirectory('restore-accepted');
+    sites = await newSites(3, join(directory, 'members'));
     await using old = await startCluster({ minor: '3.6' });
     await old.fill({ keys: 100, valueBytes: 100 });
     before = (await old.members[0]!.status()).clusterId.toString(16);
     // Back up with coordination, so that the backup contains the lock of the process that took it.
     const settings = { retention: { keepLast: 1 } };
-    await product({ folder, cluster: old, clusterOptions: settings }).backup();
-    first = (await product({ folder, cluster: old, clusterOptions: settings }).backup()).id;
-    subject = product({ folder, cluster: { endpoints: sites.map(({ client }) => client) }, clusterOptions: settings });
+    await product({ directory, cluster: old, clusterOptions: settings }).backup();
+    first = (await product({ directory, cluster: old, clusterOptions: settings }).backup()).id;
+    subject = product({ directory, cluster: { endpoints: sites.map(({ client }) => client) }, clusterOptions: settings });
   });
   afterAll(async () => {
     await cluster?.stop();
-    removeFolder(folder);
+    removeDirectory(directory);
   });
 
   /** Restores the same backup into the given directory. */
-  async function restore(folders: string, ...more: string[]): Promise<{ readonly clusterId: string; readonly token: string }> {
-    mkdirSync(join(folder, folders), { recursive: true });
-    const flags = ['--member', 'all', '--data-dir', join(folder, folders, '{member}'), '--initial-cluster', initialClusterOf(sites)];
+  async function restore(subdirectory: string, ...more: string[]): Promise<{ readonly clusterId: string; readonly token: string }> {
+    mkdirSync(join(directory, subdirectory), { recursive: true });
+    const flags = [
+      '--member',
+      'all',
+      '--data-dir',
+      join(directory, subdirectory, '{member}'),
+      '--initial-cluster',
+      initialClusterOf(sites),
+    ];
     const result = await warden('restore', first, ...flags, ...more);
     expect(result.code, result.stdout + result.stderr).toBe(0);
-    return JSON.parse(readFileSync(join(folder, folders, 'm1.restore.json'), 'utf8')) as { clusterId: string; token: string };
+    return JSON.parse(readFileSync(join(directory, subdirectory, 'm1.restore.json'), 'utf8')) as { clusterId: string; token: string };
   }
 
   async function check(...args: string[]): Promise<WardenResult> {
@@ -79,27 +86,27 @@ describe('a restored cluster under the name of the old one', () => {
 
   test('the check finds the record in the stores, next to the data directory or at --record, and prints a table without --json', async () => {
     for (const args of [
-      ['--record', join(folder, 'members', 'm2.restore.json')],
+      ['--record', join(directory, 'members', 'm2.restore.json')],
       ['--data-dir', sites[2]!.dataDir],
     ]) {
       const result = await check(sites[0]!.client, ...args);
       expect(result.code, result.stdout + result.stderr).toBe(0);
     }
-    const people = await runWarden(['restore', '--check', '--config', subject.configPath]);
-    expect(people.code).toBe(0);
-    expect(people.stdout).toMatch(/^restored: all 3 members of cluster \w+ have exactly the restored data from /);
-    expect(people.stdout).toMatch(/m3 .*yes/);
+    const textResult = await runWarden(['restore', '--check', '--config', subject.configPath]);
+    expect(textResult.code).toBe(0);
+    expect(textResult.stdout).toMatch(/^restored: all 3 members of cluster \w+ have exactly the restored data from /);
+    expect(textResult.stdout).toMatch(/m3 .*yes/);
   });
 
   test('the first backup is accepted automatically through the record of the running attempt, not of the one that never ran', async () => {
-    const taken = await warden('backup');
-    expect(taken.code, taken.stdout + taken.stderr).toBe(0);
-    const { id, newGeneration } = taken.json<{ id: string; newGeneration: { reason: string; accepted: boolean } }>();
+    const backupResult = await warden('backup');
+    expect(backupResult.code, backupResult.stdout + backupResult.stderr).toBe(0);
+    const { id, newGeneration } = backupResult.json<{ id: string; newGeneration: { reason: string; accepted: boolean } }>();
     expect(newGeneration).toMatchObject({
       accepted: true,
       reason: expect.stringMatching(/the cluster ID is .*it was restored on .* from/) as string,
     });
-    const { clusterId } = JSON.parse(readFileSync(join(folder, 'members', 'm1.restore.json'), 'utf8')) as { clusterId: string };
+    const { clusterId } = JSON.parse(readFileSync(join(directory, 'members', 'm1.restore.json'), 'utf8')) as { clusterId: string };
     expect((await list()).generations).toMatchObject([
       { clusterId: before, accepted: true },
       { clusterId, accepted: true },
@@ -121,10 +128,10 @@ describe('a restored cluster under the name of the old one', () => {
   });
 
   test('a cluster that no restore announced is still refused', async () => {
-    await using stranger = await startCluster({ minor: '3.6' });
+    await using foreignCluster = await startCluster({ minor: '3.6' });
     const config = product({
-      folder: join(folder, 'stranger'),
-      cluster: stranger,
+      directory: join(directory, 'stranger'),
+      cluster: foreignCluster,
       clusterOptions: { coordinate: false },
       options: { stores: { disk: { type: 'local', path: subject.disk } } },
     });
@@ -142,7 +149,7 @@ describe('a restored cluster under the name of the old one', () => {
     const { clusterId, token } = await restore('third', '--attempt', '3');
     cluster = await startRestored({
       minor: '3.6',
-      sites: sites.map((site) => ({ ...site, dataDir: join(folder, 'third', site.name) })),
+      sites: sites.map((site) => ({ ...site, dataDir: join(directory, 'third', site.name) })),
       token,
     });
     await using daemon = await startDaemon({

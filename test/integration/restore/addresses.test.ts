@@ -17,7 +17,7 @@ import { startCluster } from '../../support/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MINORS = variants<EtcdMinor>(['3.7'], ['3.4']);
 
@@ -25,9 +25,9 @@ const MINORS = variants<EtcdMinor>(['3.7'], ['3.4']);
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 /** A mount namespace gives processes their own /etc/hosts without changing the host. It needs a privilege that containers may lack. */
 const NAMESPACE = ['unshare', ...(process.geteuid?.() === 0 ? [] : ['--user', '--map-root-user']), '--mount'] as const;
-const HAS_NAMES = mayBind();
+const HAS_NAMES = canBindMount();
 
-function mayBind(): boolean {
+function canBindMount(): boolean {
   try {
     execFileSync(NAMESPACE[0], [...NAMESPACE.slice(1), 'mount', '--bind', '/etc/hosts', '/etc/hosts'], { stdio: 'ignore' });
     return true;
@@ -68,41 +68,41 @@ const FORMS: readonly { readonly title: string; readonly urls: readonly (readonl
       },
 ];
 
-let folder: string;
+let directory: string;
 let bin: string;
-let place: string;
+let workDir: string;
 let running: Running[];
 beforeAll(() => {
-  folder = temporaryFolder('addresses');
-  writeFileSync(join(folder, 'hosts'), HOSTS);
+  directory = temporaryDirectory('addresses');
+  writeFileSync(join(directory, 'hosts'), HOSTS);
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 beforeEach(() => {
-  place = temporaryFolder('addressed');
+  workDir = temporaryDirectory('addressed');
   running = [];
 });
 afterEach(async () => {
   await Promise.all(running.map((each) => each.stop()));
-  removeFolder(place);
+  removeDirectory(workDir);
 });
 
 /** Returns the argv that runs one shell line. With `own`, the line uses the /etc/hosts of this test. */
 function shell(line: string, own: boolean): [string, ...string[]] {
   const script = ['bash', '-e', '-o', 'pipefail', '-c'];
   return own
-    ? [...NAMESPACE, ...script, `mount --bind ${join(folder, 'hosts')} /etc/hosts; ${line}`]
+    ? [...NAMESPACE, ...script, `mount --bind ${join(directory, 'hosts')} /etc/hosts; ${line}`]
     : (['bash', ...script.slice(1), line] as [string, ...string[]]);
 }
 
 const environment = (): NodeJS.ProcessEnv => ({
   PATH: `${bin}:${process.env['PATH']}`,
-  HOME: folder,
-  STATE_DIRECTORY: join(folder, 'state'),
+  HOME: directory,
+  STATE_DIRECTORY: join(directory, 'state'),
 });
 
 function paste(line: string, own = false): Promise<string> {
-  const [command, ...words] = shell(line, own);
-  return run(command, words, { env: environment(), timeoutMs: 90_000 });
+  const [command, ...args] = shell(line, own);
+  return run(command, args, { env: environment(), timeoutMs: 90_000 });
 }
 
 function commandsOf({ steps }: RestorePlan, name: string): readonly string[] {
@@ -113,8 +113,8 @@ describe.each(MINORS)('on etcd %s, three independent invocations form one cluste
   let source: ReturnType<typeof plannedSource>;
   let store: string;
   beforeAll(async () => {
-    bin = join(folder, `bin-${minor}`);
-    store = join(folder, `store-${minor}`);
+    bin = join(directory, `bin-${minor}`);
+    store = join(directory, `store-${minor}`);
     mkdirSync(bin);
     for (const name of ['etcd', 'etcdctl', ...(minor === '3.4' ? [] : (['etcdutl'] as const))] as const)
       symlinkSync(program(name, minor), join(bin, name));
@@ -144,7 +144,7 @@ describe.each(MINORS)('on etcd %s, three independent invocations form one cluste
           sourceFlags: ['--from', store],
           targets: clients.map((client, index) => ({
             member: `m${index + 1}`,
-            dataDir: join(place, `m${index + 1}`),
+            dataDir: join(workDir, `m${index + 1}`),
             walDir: undefined,
             here: true,
             occupied: false,
@@ -156,26 +156,26 @@ describe.each(MINORS)('on etcd %s, three independent invocations form one cluste
     );
     // One member is built with etcdutl, which must derive the same IDs from the same arguments.
     const [first, second, third] = plan.members;
-    const quiet = '--endpoints http://127.0.0.1:1';
+    const noCluster = '--endpoints http://127.0.0.1:1';
     await Promise.all([
-      paste(`${first!.restore} --builder native ${quiet}`, own),
-      paste(`${second!.restore} --builder etcdutl ${quiet}`, own),
-      paste(`${third!.restore} --builder native ${quiet}`, own),
+      paste(`${first!.restore} --builder native ${noCluster}`, own),
+      paste(`${second!.restore} --builder etcdutl ${noCluster}`, own),
+      paste(`${third!.restore} --builder native ${noCluster}`, own),
     ]);
     for (const line of commandsOf(plan, 'start-etcd')) {
-      const [command, ...words] = shell(`exec ${line} --log-level=warn ${minor === '3.4' ? '' : '--unsafe-no-fsync'}`, own);
-      running.push(startProcess(command, words, { env: environment(), cwd: place }));
+      const [command, ...args] = shell(`exec ${line} --log-level=warn ${minor === '3.4' ? '' : '--unsafe-no-fsync'}`, own);
+      running.push(startProcess(command, args, { env: environment(), cwd: workDir }));
     }
-    const said = await paste(commandsOf(plan, 'check')[0]!, own).catch((error: Error) => {
+    const output = await paste(commandsOf(plan, 'check')[0]!, own).catch((error: Error) => {
       throw new Error(`${error.message}\n${running.map((each) => each.output().slice(-1_500)).join('\n')}`);
     });
-    expect(said).toMatch(/restored/u);
+    expect(output).toMatch(/restored/u);
     const listed = JSON.parse(await paste(`ETCDCTL_API=3 etcdctl --endpoints ${clients.join(',')} member list -w json`, own)) as {
       readonly members: readonly { readonly name: string; readonly peerURLs: readonly string[] }[];
     };
     const expected = [...parseInitialCluster(peers.join(','))].map(([name, list]) => `${name} ${list.join(',')}`);
     expect(listed.members.map(({ name, peerURLs }) => `${name} ${peerURLs.join(',')}`).toSorted()).toEqual(expected);
-    const record = JSON.parse(readFileSync(`${join(place, 'm2')}.restore.json`, 'utf8')) as { readonly builder: unknown };
+    const record = JSON.parse(readFileSync(`${join(workDir, 'm2')}.restore.json`, 'utf8')) as { readonly builder: unknown };
     expect(JSON.stringify(record.builder)).toContain('etcdutl');
   });
 });

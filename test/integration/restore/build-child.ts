@@ -8,41 +8,41 @@ import { errorDetails } from '../../../src/errors.ts';
 import { buildMembers } from '../../../src/restore/build.ts';
 import type { BuildRequest } from '../../../src/restore/types.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
-import { restoreContext, snapshotSource, WHOLE } from '../../support/database-source.ts';
+import { restoreContext, snapshotSource, FULL_CONTENT } from '../../support/database-source.ts';
 
-export interface BuildOrder extends Partial<Pick<BuildRequest, 'minor' | 'builder' | 'etcdutl' | 'replace' | 'owner' | 'content'>> {
+export interface BuildSpec extends Partial<Pick<BuildRequest, 'minor' | 'builder' | 'etcdutl' | 'replace' | 'owner' | 'content'>> {
   /** Path of the snapshot. */
   readonly snapshot: string;
   readonly initialCluster: string;
   readonly token?: string;
   readonly targets: readonly { readonly member: string; readonly dataDir: string; readonly walDir?: string }[];
-  readonly scratchFolder: string;
+  readonly scratchDirectory: string;
 }
 
 export type BuildReport =
   | { readonly ok: true; readonly kept: readonly string[]; readonly builder: string; readonly reason: string; readonly hash: number }
   | { readonly ok: false; readonly code: string; readonly message: string; readonly hint?: string };
 
-export function requestOf(order: BuildOrder): BuildRequest {
+export function requestOf(spec: BuildSpec): BuildRequest {
   return {
-    source: snapshotSource(readFileSync(order.snapshot)),
-    cluster: newCluster(parseInitialCluster(order.initialCluster), order.token ?? 'token'),
-    targets: order.targets.map(({ member, dataDir, walDir }) => ({ member, dataDir, walDir })),
-    content: order.content ?? WHOLE,
-    minor: order.minor ?? '3.6',
-    builder: order.builder ?? 'native',
-    etcdutl: order.etcdutl,
-    replace: order.replace === true,
-    owner: order.owner,
+    source: snapshotSource(readFileSync(spec.snapshot)),
+    cluster: newCluster(parseInitialCluster(spec.initialCluster), spec.token ?? 'token'),
+    targets: spec.targets.map(({ member, dataDir, walDir }) => ({ member, dataDir, walDir })),
+    content: spec.content ?? FULL_CONTENT,
+    minor: spec.minor ?? '3.6',
+    builder: spec.builder ?? 'native',
+    etcdutl: spec.etcdutl,
+    replace: spec.replace === true,
+    owner: spec.owner,
     acceptSuspect: false,
     attempt: 1,
-    scratchFolder: order.scratchFolder,
+    scratchDirectory: spec.scratchDirectory,
   };
 }
 
-export async function carryOut(order: BuildOrder): Promise<BuildReport> {
+export async function runBuild(spec: BuildSpec): Promise<BuildReport> {
   try {
-    const { targets, builder, record } = await buildMembers(requestOf(order), restoreContext());
+    const { targets, builder, record } = await buildMembers(requestOf(spec), restoreContext());
     return { ok: true, kept: targets.flatMap(({ kept }) => kept), builder: builder.name, reason: builder.reason, hash: record.hash };
   } catch (error) {
     return { ok: false, ...errorDetails(error) };
@@ -52,5 +52,5 @@ export async function carryOut(order: BuildOrder): Promise<BuildReport> {
 if (import.meta.main) {
   // Node writes the compile cache on exit, which a killed process never reaches.
   flushCompileCache();
-  process.stdout.write(JSON.stringify(await carryOut(JSON.parse(process.argv[2]!) as BuildOrder)));
+  process.stdout.write(JSON.stringify(await runBuild(JSON.parse(process.argv[2]!) as BuildSpec)));
 }

@@ -7,10 +7,10 @@ import { chooseBuilder, type BuilderOptions } from '../../../src/restore/builder
 import type { BuildResult } from '../../../src/restore/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
-import { restoreContext, WHOLE } from '../../support/database-source.ts';
+import { restoreContext, FULL_CONTENT } from '../../support/database-source.ts';
 import { until } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
-import { requestOf, type BuildOrder } from './build-child.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { requestOf, type BuildSpec } from './build-child.ts';
 
 const { signal } = new AbortController();
 
@@ -18,7 +18,7 @@ let common: string;
 /** Snapshots from etcd 3.4, which every release can restore. */
 const snapshots = { plain: '', kubernetes: '', alarmed: '' };
 beforeAll(async () => {
-  common = temporaryFolder('restore-builder');
+  common = temporaryDirectory('restore-builder');
   await using cluster = await startCluster({ minor: '3.4', members: 1 });
   async function save(name: keyof typeof snapshots): Promise<void> {
     snapshots[name] = join(common, `${name}.db`);
@@ -32,43 +32,43 @@ beforeAll(async () => {
   await cluster.etcdctl(['del', '/registry/pods/default/a']);
   await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
   await save('alarmed');
-  return () => removeFolder(common);
+  return () => removeDirectory(common);
 });
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('restore-builder');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('restore-builder');
+  return () => removeDirectory(directory);
 });
 
-function order(changes: Partial<BuildOrder> = {}): BuildOrder {
+function buildSpec(changes: Partial<BuildSpec> = {}): BuildSpec {
   return {
     snapshot: snapshots.plain,
     initialCluster: 'm1=http://127.0.0.1:2380',
-    targets: [{ member: 'm1', dataDir: join(folder, 'm1') }],
-    scratchFolder: common,
+    targets: [{ member: 'm1', dataDir: join(directory, 'm1') }],
+    scratchDirectory: common,
     builder: 'auto',
     ...changes,
   };
 }
 
-const build = (changes: Partial<BuildOrder>, until_: AbortSignal = signal): Promise<BuildResult> =>
-  buildMembers(requestOf(order(changes)), restoreContext(until_));
+const build = (changes: Partial<BuildSpec>, abortSignal: AbortSignal = signal): Promise<BuildResult> =>
+  buildMembers(requestOf(buildSpec(changes)), restoreContext(abortSignal));
 
 /** Writes a script that reports itself as etcdutl 3.6, and runs `script` for any other command. */
 function fakeTool(script: string): string {
-  const path = join(folder, 'etcdutl');
+  const path = join(directory, 'etcdutl');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = version ] && { echo 'etcdutl version: 3.6.99'; exit; }\n${script}\n`);
   chmodSync(path, 0o755);
   return path;
 }
 
-const left = (): string[] => readdirSync(folder).filter((name) => name !== 'etcdutl' && name !== 'said');
+const leftovers = (): string[] => readdirSync(directory).filter((name) => name !== 'etcdutl' && name !== 'said');
 
 describe('the builder', () => {
   const choose = (changes: Partial<BuilderOptions>): ReturnType<typeof chooseBuilder> =>
     chooseBuilder(
-      { builder: 'auto', etcdutl: undefined, minor: '3.6', content: WHOLE, kubernetes: false, alarms: false, ...changes },
+      { builder: 'auto', etcdutl: undefined, minor: '3.6', content: FULL_CONTENT, kubernetes: false, alarms: false, ...changes },
       signal,
     );
 
@@ -80,7 +80,7 @@ describe('the builder', () => {
       expect(chosen).toEqual({
         name: 'etcdutl',
         reason: expect.stringMatching(/^etcdutl 3\.\d\.\d+ supports everything that was requested$/),
-        program: tool,
+        binary: tool,
       });
     },
   );
@@ -91,21 +91,21 @@ describe('the builder', () => {
       name: 'native',
       reason: expect.stringContaining('members of the old'),
     });
-    expect(await choose({ minor: '3.4', etcdutl, builder: 'etcdutl' })).toMatchObject({ name: 'etcdutl', program: etcdutl });
+    expect(await choose({ minor: '3.4', etcdutl, builder: 'etcdutl' })).toMatchObject({ name: 'etcdutl', binary: etcdutl });
   });
 
   test('is native if etcdutl is from a different minor version, is missing, or is not really etcdutl', async () => {
     const other = program('etcdutl', '3.5');
-    const silent = fakeTool('');
-    writeFileSync(silent, '#!/bin/sh\necho hello\n');
+    const impostor = fakeTool('');
+    writeFileSync(impostor, '#!/bin/sh\necho hello\n');
     for (const [etcdutl, reason] of [
       [other, /is from etcd 3\.5\.\d+, but the data directory is for etcd 3\.6$/],
       ['/nowhere/etcdutl', /^\/nowhere\/etcdutl does not exist$/],
       ['etcdutl-that-nobody-has', /^there is no etcdutl-that-nobody-has on the PATH$/],
-      [silent, /does not print its version in the format of etcdutl$/],
-      [folder, /cannot be run: spawn .* EACCES$/],
+      [impostor, /does not print its version in the format of etcdutl$/],
+      [directory, /cannot be run: spawn .* EACCES$/],
     ] as const) {
-      expect(await choose({ etcdutl })).toEqual({ name: 'native', reason: expect.stringMatching(reason), program: undefined });
+      expect(await choose({ etcdutl })).toEqual({ name: 'native', reason: expect.stringMatching(reason), binary: undefined });
       await expect(choose({ etcdutl, builder: 'etcdutl' })).rejects.toMatchObject({
         code: 'refused',
         message: expect.stringMatching(/^the etcdutl builder cannot be used: /),
@@ -114,11 +114,11 @@ describe('the builder', () => {
   });
 
   test.each([
-    ['an older revision', { content: { ...WHOLE, revision: 5n } }, /older revision/],
-    ['some of the keys', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, /exclude keys/],
-    ['all but some keys', { content: { ...WHOLE, without: [Buffer.from('/a')] } }, /exclude keys/],
-    ['a defragmented database', { content: { ...WHOLE, defragmented: true } }, /copies the database/],
-    ['bumped revisions', { content: { ...WHOLE, bump: { by: 5n } } }, /bumps revisions/],
+    ['an older revision', { content: { ...FULL_CONTENT, revision: 5n } }, /older revision/],
+    ['some of the keys', { content: { ...FULL_CONTENT, only: [Buffer.from('/a')] } }, /exclude keys/],
+    ['all but some keys', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, /exclude keys/],
+    ['a defragmented database', { content: { ...FULL_CONTENT, defragmented: true } }, /copies the database/],
+    ['bumped revisions', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, /bumps revisions/],
     ['dropped alarms', { alarms: true }, /keeps the alarms/],
   ] as const)('for %s is native, even if etcdutl is available', async (_, changes, reason) => {
     const etcdutl = program('etcdutl', '3.6');
@@ -139,22 +139,22 @@ describe('etcdutl', () => {
 
   test('is replaced by the native builder if the full read finds Kubernetes keys or an alarm', async () => {
     const etcdutl = program('etcdutl', '3.6');
-    const content = { ...WHOLE, bump: 'auto' } as const;
-    const raised = await build({ etcdutl, snapshot: snapshots.kubernetes, content });
-    expect(raised.builder).toEqual({ name: 'native', reason: expect.stringContaining('bumps revisions') });
-    expect(raised.record.raisedFrom).toBe('4');
-    const dropped = await build({ etcdutl, snapshot: snapshots.alarmed, targets: [{ member: 'm1', dataDir: join(folder, 'm2') }] });
+    const content = { ...FULL_CONTENT, bump: 'auto' } as const;
+    const bumped = await build({ etcdutl, snapshot: snapshots.kubernetes, content });
+    expect(bumped.builder).toEqual({ name: 'native', reason: expect.stringContaining('bumps revisions') });
+    expect(bumped.record.raisedFrom).toBe('4');
+    const dropped = await build({ etcdutl, snapshot: snapshots.alarmed, targets: [{ member: 'm1', dataDir: join(directory, 'm2') }] });
     expect(dropped.builder).toEqual({ name: 'native', reason: expect.stringContaining('keeps the alarms') });
     expect(dropped.database.droppedAlarms).toBe(1);
   });
 
   test('is refused if it was requested explicitly and the full read shows that it cannot do the restore', async () => {
-    const asked = { etcdutl: program('etcdutl', '3.6'), builder: 'etcdutl' } as const;
-    await expect(build({ ...asked, snapshot: snapshots.alarmed })).rejects.toMatchObject({ code: 'refused' });
-    await expect(build({ ...asked, snapshot: snapshots.kubernetes, content: { ...WHOLE, bump: 'auto' } })).rejects.toThrow(
+    const requested = { etcdutl: program('etcdutl', '3.6'), builder: 'etcdutl' } as const;
+    await expect(build({ ...requested, snapshot: snapshots.alarmed })).rejects.toMatchObject({ code: 'refused' });
+    await expect(build({ ...requested, snapshot: snapshots.kubernetes, content: { ...FULL_CONTENT, bump: 'auto' } })).rejects.toThrow(
       /bumps revisions/,
     );
-    expect(left()).toEqual([]);
+    expect(leftovers()).toEqual([]);
   });
 
   test('that fails is replaced by the native builder, unless it was requested explicitly, and its last output line is reported', async () => {
@@ -163,36 +163,36 @@ describe('etcdutl', () => {
       name: 'native',
       reason: `${etcdutl} failed: Error: no space left on device (7)`,
     });
-    const other = { etcdutl, builder: 'etcdutl', targets: [{ member: 'm1', dataDir: join(folder, 'other') }] } as const;
+    const other = { etcdutl, builder: 'etcdutl', targets: [{ member: 'm1', dataDir: join(directory, 'other') }] } as const;
     await expect(build(other)).rejects.toMatchObject({ code: 'failed', hint: 'use --builder native' });
-    expect(left()).toEqual(['m1', 'm1.restore.json']);
+    expect(leftovers()).toEqual(['m1', 'm1.restore.json']);
   });
 
   test('that exits with code 0 but creates nothing fails the restore', async () => {
     await expect(build({ etcdutl: fakeTool('exit 0'), builder: 'etcdutl' })).rejects.toMatchObject({ code: 'failed' });
-    expect(left()).toEqual([]);
+    expect(leftovers()).toEqual([]);
   });
 
   test('that hangs is killed when the restore is aborted, and nothing is left behind', async () => {
     const stop = new AbortController();
-    const etcdutl = fakeTool(`echo $$ >${join(folder, 'said')}; exec sleep 1000`);
+    const etcdutl = fakeTool(`echo $$ >${join(directory, 'said')}; exec sleep 1000`);
     const building = build({ etcdutl }, stop.signal);
     building.catch(() => undefined);
     await until(
-      () => existsSync(join(folder, 'said')) && readFileSync(join(folder, 'said'), 'utf8') !== '',
+      () => existsSync(join(directory, 'said')) && readFileSync(join(directory, 'said'), 'utf8') !== '',
       () => 'the tool was not started',
     );
     stop.abort(new Error('stopped'));
     await expect(building).rejects.toThrow('stopped');
-    expect(existsSync(`/proc/${readFileSync(join(folder, 'said'), 'utf8').trim()}`)).toBe(false);
-    expect(left()).toEqual([]);
+    expect(existsSync(`/proc/${readFileSync(join(directory, 'said'), 'utf8').trim()}`)).toBe(false);
+    expect(leftovers()).toEqual([]);
   });
 
   test('does not inherit the environment of etcd-warden', async () => {
     process.env['ETCDUTL_DATA_DIR'] = '/elsewhere';
     process.env['AWS_SECRET_ACCESS_KEY'] = 'secret';
-    await build({ etcdutl: fakeTool(`env >${join(folder, 'said')}; exit 1`) });
-    const names = readFileSync(join(folder, 'said'), 'utf8')
+    await build({ etcdutl: fakeTool(`env >${join(directory, 'said')}; exit 1`) });
+    const names = readFileSync(join(directory, 'said'), 'utf8')
       .split('\n')
       .map((line) => line.split('=')[0]);
     expect(names).toEqual(expect.arrayContaining(['PATH', 'ETCDCTL_API']));

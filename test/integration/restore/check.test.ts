@@ -7,23 +7,23 @@ import { MemberClient } from '../../../src/etcd/member.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../../src/format/types.ts';
 import { checkRestored, type RestoredCheck } from '../../../src/restore/check/check.ts';
-import { recordOfCluster } from '../../../src/restore/check/find-record.ts';
+import { findRestoreRecord } from '../../../src/restore/check/find-record.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import { writeCertificates } from '../../support/certificates.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { patiently } from '../../support/elections.ts';
+import { retryDuringElections } from '../../support/elections.ts';
 import { sampleRestore } from '../../support/manifests.ts';
 import { run, until } from '../../support/processes.ts';
 import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
 const { signal } = new AbortController();
 
-let folder: string;
+let directory: string;
 beforeAll(() => {
-  folder = temporaryFolder('restore-check');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('restore-check');
+  return () => removeDirectory(directory);
 });
 
 interface Snapshot {
@@ -35,8 +35,8 @@ interface Snapshot {
 }
 
 /** Takes a snapshot of an idle cluster, together with the hash and revisions that its member reports. */
-async function snapshotOf(source: Cluster, name: string): Promise<Snapshot> {
-  const path = join(folder, `${name}.db`);
+async function takeSnapshot(source: Cluster, name: string): Promise<Snapshot> {
+  const path = join(directory, `${name}.db`);
   const endpoint = source.members[0]!.direct;
   await source.etcdctl(['snapshot', 'save', path], { endpoints: [endpoint] });
   const client = new MemberClient(source.access(), endpoint);
@@ -79,9 +79,9 @@ function recordOf(snapshot: Snapshot, sites: readonly Site[], changes: Partial<R
   });
 }
 
-interface Told {
+interface CheckRun {
   readonly result: RestoredCheck;
-  readonly told: readonly string[];
+  readonly messages: readonly string[];
 }
 
 async function check(
@@ -91,11 +91,11 @@ async function check(
   // A final outcome is reported immediately. The check only waits while the outcome can still change.
   timeoutMs = 20_000,
   requestTimeoutMs = 5_000,
-): Promise<Told> {
-  const told: string[] = [];
+): Promise<CheckRun> {
+  const messages: string[] = [];
   const access = cluster.access({ requestTimeoutMs, ...(endpoints === undefined ? {} : { endpoints }) });
-  const progress = ({ message }: { readonly message?: string }): void => void told.push(message ?? '');
-  return { result: await checkRestored({ record, access, signal, progress, timeoutMs }), told };
+  const progress = ({ message }: { readonly message?: string }): void => void messages.push(message ?? '');
+  return { result: await checkRestored({ record, access, signal, progress, timeoutMs }), messages };
 }
 
 describe('three members', () => {
@@ -110,8 +110,8 @@ describe('three members', () => {
     await source.fill({ keys: 300, valueBytes: 200 });
     await source.etcdctl(['compact', '2']);
     await source.fill({ keys: 50, valueBytes: 200, seed: 2 });
-    snapshot = await snapshotOf(source, 'three');
-    sites = await newSites(3, join(folder, 'three'));
+    snapshot = await takeSnapshot(source, 'three');
+    sites = await newSites(3, join(directory, 'three'));
     for (const site of sites) await etcdutl(snapshot, sites, site);
     record = recordOf(snapshot, sites);
     cluster = await startRestored({ minor: '3.6', sites, token: TOKEN });
@@ -123,24 +123,24 @@ describe('three members', () => {
 
   test('are restored once each has passed every check; they are hashed one at a time, the leader last', async () => {
     let leader = '';
-    let checked: Told | undefined;
+    let checked: CheckRun | undefined;
     await until(
       async () => {
-        leader = await leaderOf(cluster);
+        leader = await fetchLeader(cluster);
         checked = await check(record, cluster);
-        return leader === (await leaderOf(cluster));
+        return leader === (await fetchLeader(cluster));
       },
       () => 'the leader keeps changing',
     );
-    const { result, told } = checked!;
+    const { result, messages } = checked!;
     expect(result).toMatchObject({ outcome: 'restored', reasons: [] });
     expect(result.members.map((member) => member.asRecorded)).toEqual([true, true, true]);
     expect(result.members.map(({ name, endpoint }) => [name, endpoint])).toEqual(
       record.members.map(({ name }) => [name, sites.find((site) => site.name === name)!.client]),
     );
-    const leading = result.members.find(({ name }) => told.at(-1)?.startsWith(name));
+    const leading = result.members.find(({ name }) => messages.at(-1)?.startsWith(name));
     expect(leader).toBe(leading?.id);
-    expect(told.filter((line) => line.includes('blocks writes on it for about'))).toHaveLength(3);
+    expect(messages.filter((line) => line.includes('blocks writes on it for about'))).toHaveLength(3);
   });
 
   test('are restored even if etcd runs with different member names, and a note reports that', async () => {
@@ -179,7 +179,7 @@ describe('three members', () => {
 
   test('an alarm is reported with its member', async () => {
     const [member] = record.members;
-    await raise(cluster, BigInt(`0x${member!.id}`));
+    await raiseNoSpace(cluster, BigInt(`0x${member!.id}`));
     try {
       expect((await check(record, cluster)).result).toMatchObject({
         outcome: 'differs',
@@ -198,7 +198,7 @@ describe('three members', () => {
     const early = await check(record, cluster, undefined, 3_000);
     expect(early.result.outcome).toBe('waiting');
     expect(early.result.reasons.join()).toContain(`m3 (${record.members.find(({ name }) => name === 'm3')!.id}) did not respond`);
-    expect(early.told[0]).toMatch(/^2 of 3 members respond; waiting: /);
+    expect(early.messages[0]).toMatch(/^2 of 3 members respond; waiting: /);
     const [late] = await Promise.all([check(record, cluster, undefined, 30_000), third.restart()]);
     expect(late.result.outcome).toBe('restored');
   });
@@ -217,13 +217,13 @@ describe('three members', () => {
   test('after a compaction exactly at the recorded revision, members return their cached hash, which matches the record', async () => {
     await cluster.etcdctl(['compact', String(snapshot.revision), '--physical']);
     // Each member caches the hash when its own compaction finishes.
-    let told: Told | undefined;
+    let messages: CheckRun | undefined;
     await until(
-      async () => (told = await check(record, cluster)).result.outcome === 'restored',
-      () => JSON.stringify(told?.result),
+      async () => (messages = await check(record, cluster)).result.outcome === 'restored',
+      () => JSON.stringify(messages?.result),
       { everyMs: 200 },
     );
-    expect(told?.result.members.map(({ compactRevision }) => compactRevision)).toEqual(['2', '2', '2']);
+    expect(messages?.result.members.map(({ compactRevision }) => compactRevision)).toEqual(['2', '2', '2']);
     // A restart clears the cached hash.
     await cluster.members[1]!.restart();
     expect((await check(record, cluster, undefined, 30_000)).result).toMatchObject({ outcome: 'agreed' });
@@ -242,7 +242,7 @@ describe('three members', () => {
   });
 
   test('a fourth member that is not in the record is reported', async () => {
-    const [more] = await newSites(1, join(folder, 'fourth'));
+    const [more] = await newSites(1, join(directory, 'fourth'));
     await cluster.grow({ ...more!, name: 'm4' });
     const { result } = await check(record, cluster);
     expect(result.outcome).toBe('differs');
@@ -256,8 +256,8 @@ test('only the member that was built from different data is reported', async () 
     // Both clusters get the same key at the same revision, with different values.
     await sources[0].etcdctl(['put', 'key', 'value']);
     await sources[1].etcdctl(['put', 'key', 'other']);
-    const [good, bad] = await Promise.all(sources.map((source, index) => snapshotOf(source, `data-${index}`)));
-    const sites = await newSites(3, join(folder, 'data'));
+    const [good, bad] = await Promise.all(sources.map((source, index) => takeSnapshot(source, `data-${index}`)));
+    const sites = await newSites(3, join(directory, 'data'));
     for (const [index, site] of sites.entries()) await etcdutl(index === 2 ? bad! : good!, sites, site);
     await using cluster = await startRestored({ minor: '3.5', sites, token: TOKEN });
     const { result } = await check(recordOf(good!, sites), cluster);
@@ -277,12 +277,12 @@ test('keys that expire after the restore do not count as client writes, even if 
     [, lease = ''] = /lease (\w+) granted/.exec(await source.etcdctl(['lease', 'grant', '600']))!;
     for (const key of ['leased/a', 'leased/b']) await source.etcdctl(['put', key, 'x', `--lease=${lease}`]);
     await source.etcdctl(['compact', '4']);
-    snapshot = await snapshotOf(source, 'leased');
+    snapshot = await takeSnapshot(source, 'leased');
   } finally {
     await source.stop();
   }
   expect(snapshot).toMatchObject({ revision: 4n, compactRevision: 4n });
-  const sites = await newSites(1, join(folder, 'leased'));
+  const sites = await newSites(1, join(directory, 'leased'));
   await etcdutl(snapshot, sites, sites[0]!);
   const record = recordOf(snapshot, sites, { keyCount: 3 });
   await using cluster = await startRestored({ minor: '3.4', sites, token: TOKEN });
@@ -306,8 +306,8 @@ describe('a cluster with authentication', () => {
     await using source = await startCluster({ minor: '3.7', auth: true });
     await source.etcdctl(['user', 'add', 'reader:secret']);
     await source.etcdctl(['put', 'key', 'value']);
-    const snapshot = await snapshotOf(source, 'users');
-    const sites = await newSites(1, join(folder, 'users'));
+    const snapshot = await takeSnapshot(source, 'users');
+    const sites = await newSites(1, join(directory, 'users'));
     await etcdutl(snapshot, sites, sites[0]!);
     record = recordOf(snapshot, sites);
     cluster = await startRestored({ minor: '3.7', sites, token: TOKEN, auth: root });
@@ -322,8 +322,10 @@ describe('a cluster with authentication', () => {
     ['no user', undefined, 'login-failed', /./],
     ['a wrong password', { user: 'root', password: 'new' }, 'login-failed', /./],
     ['a user without the root role', { user: 'reader', password: 'secret' }, 'permission-denied', /grant-role reader root/],
-  ] as const)('with %s, the check fails immediately and reports why', async (_who, login, code, hint) => {
-    const access = cluster.access(login === undefined ? { user: undefined } : { user: login.user, password: () => login.password });
+  ] as const)('with %s, the check fails immediately and reports why', async (_who, credentials, code, hint) => {
+    const access = cluster.access(
+      credentials === undefined ? { user: undefined } : { user: credentials.user, password: () => credentials.password },
+    );
     const started = performance.now();
     await expect(checkRestored({ record, access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
       code,
@@ -331,7 +333,7 @@ describe('a cluster with authentication', () => {
     });
     // The search for the matching record fails just as fast. The Status call needs a user, but no role.
     if (code === 'login-failed')
-      await expect(recordOfCluster({ records: [record], access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
+      await expect(findRestoreRecord({ records: [record], access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
         code,
       });
     expect(performance.now() - started).toBeLessThan(28_000);
@@ -339,31 +341,31 @@ describe('a cluster with authentication', () => {
 });
 
 test('a cluster that requires client certificates can only be checked with one', async () => {
-  const certificates = writeCertificates(folder, { clientCertRequired: true });
+  const certificates = writeCertificates(directory, { clientCertRequired: true });
   const { caFile, certFile, keyFile, serverCertFile, serverKeyFile } = certificates.tls;
   await using source = await startCluster({ minor: '3.6' });
   await source.etcdctl(['put', 'key', 'value']);
-  const snapshot = await snapshotOf(source, 'tls');
-  const sites = (await newSites(1, join(folder, 'tls'))).map((site) => ({ ...site, client: site.client.replace('http:', 'https:') }));
+  const snapshot = await takeSnapshot(source, 'tls');
+  const sites = (await newSites(1, join(directory, 'tls'))).map((site) => ({ ...site, client: site.client.replace('http:', 'https:') }));
   await etcdutl(snapshot, sites, sites[0]!);
   const flags = [`--cert-file=${serverCertFile}`, `--key-file=${serverKeyFile}`, `--trusted-ca-file=${caFile}`, '--client-cert-auth'];
   await using cluster = await startRestored({ minor: '3.6', sites, token: TOKEN, flags, wait: false });
   await cluster.members[0]!.waitHealthy();
   const record = recordOf(snapshot, sites);
-  const ask = (tls: ClusterAccess['tls'], timeoutMs: number): Promise<RestoredCheck> =>
+  const checkWith = (tls: ClusterAccess['tls'], timeoutMs: number): Promise<RestoredCheck> =>
     checkRestored({ record, access: cluster.access({ tls }), signal, progress: () => {}, timeoutMs });
-  expect(await ask({ caFile, certFile, keyFile }, 30_000)).toMatchObject({ outcome: 'restored' });
-  const without = await ask({ caFile }, 500);
+  expect(await checkWith({ caFile, certFile, keyFile }, 30_000)).toMatchObject({ outcome: 'restored' });
+  const without = await checkWith({ caFile }, 500);
   expect(without.outcome).toBe('waiting');
   expect(without.reasons.join()).toMatch(/m1 \(\w+\) did not respond: .*TLS connection to .* failed: .* client certificate/);
 });
 
-async function leaderOf(cluster: RestoredCluster): Promise<string> {
+async function fetchLeader(cluster: RestoredCluster): Promise<string> {
   const { leader } = await cluster.members[0]!.status();
   return leader.toString(16);
 }
 
 /** Raises a NOSPACE alarm for one member without filling its database. */
-async function raise(cluster: RestoredCluster, memberId: bigint): Promise<void> {
-  await patiently(() => cluster.members[0]!.rpc.call('etcdserverpb.Maintenance/Alarm', encode([1, 1], [2, memberId], [3, 1])));
+async function raiseNoSpace(cluster: RestoredCluster, memberId: bigint): Promise<void> {
+  await retryDuringElections(() => cluster.members[0]!.rpc.call('etcdserverpb.Maintenance/Alarm', encode([1, 1], [2, memberId], [3, 1])));
 }

@@ -5,9 +5,9 @@ import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/directory/wal.ts';
 import { startCluster } from '../../support/cluster.ts';
-import { PoweredDisk, traceCalls, type Call, type DiskState } from '../../support/power-loss.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
-import type { BuildOrder, BuildReport } from './build-child.ts';
+import { DiskModel, traceCalls, type Call, type DiskState } from '../../support/power-loss.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import type { BuildSpec, BuildReport } from './build-child.ts';
 
 const CHILD = join(import.meta.dirname, 'build-child.ts');
 const INITIAL_CLUSTER = 'm1=http://127.0.0.1:2380';
@@ -20,35 +20,35 @@ const OLD_LOGS = ['0000000000000007-0000000000000abc.wal', '0000000000000008-000
 let common: string;
 let snapshot: string;
 beforeAll(async () => {
-  common = temporaryFolder('restore-power');
+  common = temporaryDirectory('restore-power');
   snapshot = join(common, 'snapshot.db');
   await using cluster = await startCluster({ minor: '3.4', members: 1 });
   await cluster.etcdctl(['put', 'a', 'b']);
   await cluster.etcdctl(['snapshot', 'save', snapshot]);
-  return () => removeFolder(common);
+  return () => removeDirectory(common);
 });
 
 /**
  * Creates the files of a member that has run, and traces a restore over them. The WAL is in a separate directory or in
  * the data directory.
  */
-async function traced(walDir: boolean): Promise<{ root: string; disks: PoweredDisk[]; calls: Call[] }> {
-  const base = temporaryFolder('restore-power');
-  onTestFinished(() => removeFolder(base));
+async function traceRestore(walDir: boolean): Promise<{ root: string; disks: DiskModel[]; calls: Call[] }> {
+  const base = temporaryDirectory('restore-power');
+  onTestFinished(() => removeDirectory(base));
   const root = join(base, 'disk');
   const logs = walDir ? join(root, 'logs') : join(root, 'm1/member/wal');
-  for (const folder of [join(root, 'm1/member/snap'), logs]) mkdirSync(folder, { recursive: true });
+  for (const directory of [join(root, 'm1/member/snap'), logs]) mkdirSync(directory, { recursive: true });
   writeFileSync(join(root, 'm1/member/snap/db'), 'old database');
   for (const name of OLD_LOGS) writeFileSync(join(logs, name), `old ${name}`);
-  const disks = [new PoweredDisk(root), new PoweredDisk(root, 'file'), new PoweredDisk(root, 'folder')];
-  const order: BuildOrder = {
+  const disks = [new DiskModel(root), new DiskModel(root, 'file'), new DiskModel(root, 'folder')];
+  const spec: BuildSpec = {
     snapshot,
     initialCluster: INITIAL_CLUSTER,
     targets: [{ member: 'm1', dataDir: join(root, 'm1'), ...(walDir ? { walDir: logs } : {}) }],
-    scratchFolder: base,
+    scratchDirectory: base,
     replace: true,
   };
-  const command = [process.execPath, CHILD, JSON.stringify(order)];
+  const command = [process.execPath, CHILD, JSON.stringify(spec)];
   const { calls, stdout } = await traceCalls(command, { PATH: process.env['PATH'] }, join(base, 'trace'));
   expect(JSON.parse(stdout) as BuildReport).toMatchObject({ ok: true });
   return { root, disks, calls };
@@ -59,7 +59,7 @@ describe.each([
   ['in a separate directory', true, 'logs/'],
 ])('a power loss while replacing a member whose WAL is %s', (_, walDir, logs) => {
   test('at any system call, etcd starts on the complete old data, on the complete new data or not at all, and no old data is lost', async () => {
-    const { root, disks, calls } = await traced(walDir);
+    const { root, disks, calls } = await traceRestore(walDir);
     const newDatabase = readFileSync(join(root, 'm1/member/snap/db'));
     const cluster = newCluster(parseInitialCluster(INITIAL_CLUSTER), 'token');
     const newLog = encodeWal(cluster.members[0]!, cluster, '3.6');
@@ -91,15 +91,15 @@ describe.each([
       return found.includes('unfinished-restore.wal') ? undefined : 'the log is missing, and nothing prevents etcd from starting';
     }
 
-    function problemsOn(disk: PoweredDisk): { readonly problems: ReadonlySet<string>; readonly states: number } {
+    function problemsOn(disk: DiskModel): { readonly problems: ReadonlySet<string>; readonly states: number } {
       const problems = new Set<string>();
       const seen = new Set<string>();
       for (const call of calls) {
         if (!disk.apply(call)) continue;
         for (const state of disk.afterPowerLoss()) {
-          const moment = `${state.key}\n${disk.reported}`;
-          if (seen.has(moment)) continue;
-          seen.add(moment);
+          const stateKey = `${state.key}\n${disk.reported}`;
+          if (seen.has(stateKey)) continue;
+          seen.add(stateKey);
           const problem = problemOf(state, disk.reported);
           if (problem !== undefined) problems.add(`${problem} (${state.description}):\n${state.key}`);
         }
@@ -107,12 +107,12 @@ describe.each([
       return { problems, states: seen.size };
     }
 
-    const [disk, withoutFiles, withoutFolders] = disks as [PoweredDisk, PoweredDisk, PoweredDisk];
+    const [disk, withoutFiles, withoutDirectories] = disks as [DiskModel, DiskModel, DiskModel];
     const { problems, states } = problemsOn(disk);
     expect([...problems]).toEqual([]);
     expect(states).toBeGreaterThan(30);
     // Replay the same calls on disks that ignore file syncs or directory syncs. The check must find problems on both.
     expect(problemsOn(withoutFiles).problems.size).toBeGreaterThan(0);
-    expect(problemsOn(withoutFolders).problems.size).toBeGreaterThan(0);
+    expect(problemsOn(withoutDirectories).problems.size).toBeGreaterThan(0);
   });
 });

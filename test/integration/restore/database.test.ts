@@ -7,22 +7,22 @@ import { openFile } from '../../../src/archive/file-access.ts';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { check } from '../../../src/boltdb/check.ts';
 import { readHead } from '../../../src/mvcc/head.ts';
-import { membersOf } from '../../../src/mvcc/members.ts';
+import { readStoredMembers } from '../../../src/mvcc/members.ts';
 import { measureDatabase } from '../../../src/restore/database/measure.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import type { BuiltDatabase, Content, EtcdMinor } from '../../../src/restore/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
-import { buildDataDir, restoreContext, snapshotSource, WHOLE } from '../../support/database-source.ts';
+import { buildDataDir, restoreContext, snapshotSource, FULL_CONTENT } from '../../support/database-source.ts';
 import { run } from '../../support/processes.ts';
 import { initialClusterOf, newSites, type RestoredCluster, startRestored } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-const folder = temporaryFolder('restore-database');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('restore-database');
+afterAll(() => removeDirectory(directory));
 
-interface Taken {
+interface Snapshot {
   readonly path: string;
   readonly revision: bigint;
   readonly compactRevision: bigint;
@@ -30,17 +30,17 @@ interface Taken {
   readonly whileLeased: bigint;
 }
 
-const snapshots = new Map<string, Promise<Taken>>();
+const snapshots = new Map<string, Promise<Snapshot>>();
 
-function snapshotOf(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Taken> {
+function loadSnapshot(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Snapshot> {
   const name = `${minor} ${keys}`;
-  const taken = snapshots.get(name) ?? takeSnapshot(minor, keys);
-  snapshots.set(name, taken);
-  return taken;
+  const saved = snapshots.get(name) ?? takeSnapshot(minor, keys);
+  snapshots.set(name, saved);
+  return saved;
 }
 
 /** Takes a snapshot with history, leases, deletions, a compaction, optional Kubernetes keys, and a NOSPACE alarm. */
-async function takeSnapshot(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Taken> {
+async function takeSnapshot(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Snapshot> {
   await using cluster = await startCluster({ minor });
   const member = cluster.members[0]!;
   const call = (method: string, request: Buffer): Promise<unknown> => member.rpc.call(`etcdserverpb.${method}`, request);
@@ -62,7 +62,7 @@ async function takeSnapshot(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Pro
   await put('/big', 'z'.repeat(300_000));
   await call('KV/DeleteRange', encode([1, '/other/00000001']));
   await cluster.raiseAlarm('NOSPACE', member);
-  const path = join(folder, `${minor}-${keys}.db`);
+  const path = join(directory, `${minor}-${keys}.db`);
   const { revision } = await member.status();
   await run(program('etcdctl', minor), [`--endpoints=${member.direct}`, 'snapshot', 'save', path], {
     env: { ...process.env, ETCDCTL_API: '3' },
@@ -76,13 +76,13 @@ interface Started extends AsyncDisposable {
   readonly database: string;
 }
 
-async function restored(
+async function restoreAndStart(
   minor: EtcdMinor,
   snapshot: string,
   content: Content,
   options: { readonly encrypted?: boolean } = {},
 ): Promise<Started> {
-  const sites = await newSites(1, join(folder, `built-${(count += 1)}`));
+  const sites = await newSites(1, join(directory, `built-${(count += 1)}`));
   const token = `token-${count}`;
   const cluster = newCluster(parseInitialCluster(initialClusterOf(sites)), token);
   const { dataDir } = sites[0]!;
@@ -101,7 +101,7 @@ async function restored(
     database,
     async [Symbol.asyncDispose]() {
       await started.stop();
-      removeFolder(dataDir);
+      removeDirectory(dataDir);
     },
   };
 }
@@ -113,7 +113,7 @@ async function checkFile(path: string, built: BuiltDatabase, ids: readonly bigin
   try {
     expect(file.size).toBe(built.bytes);
     await check(file);
-    const membership = await membersOf(await openBolt(file));
+    const membership = await readStoredMembers(await openBolt(file));
     expect(new Set(membership.members.map(({ id }) => id))).toEqual(new Set(ids));
     expect(membership.removed).toEqual([]);
   } finally {
@@ -126,7 +126,7 @@ async function checkFile(path: string, built: BuiltDatabase, ids: readonly bigin
   expect(BigInt(status.revision)).toBeLessThanOrEqual(lastRecord);
 }
 
-async function hashOf(cluster: RestoredCluster): Promise<{ revision: bigint; compactRevision: bigint; hash: number }> {
+async function fetchHash(cluster: RestoredCluster): Promise<{ revision: bigint; compactRevision: bigint; hash: number }> {
   const text = await cluster.etcdctl(['endpoint', 'hashkv', '-w', 'json']);
   const revision = /"revision":(\d+)/.exec(text)![1]!;
   const compacted = /"compact_revision":(-?\d+)/.exec(text)?.[1] ?? '0';
@@ -142,9 +142,9 @@ async function put(cluster: RestoredCluster, key: string): Promise<bigint> {
 }
 
 /** Asserts that etcd reports the computed revisions, hash and key count, and has no alarm that would block writes. */
-async function expectAnswers({ built, cluster }: Started): Promise<void> {
+async function expectComputedValues({ built, cluster }: Started): Promise<void> {
   const { revision, compactRevision, hash } = built;
-  expect(await hashOf(cluster)).toEqual({ revision, compactRevision, hash });
+  expect(await fetchHash(cluster)).toEqual({ revision, compactRevision, hash });
   expect(await keyCount(cluster)).toBe(built.keyCount);
   expect(await cluster.etcdctl(['alarm', 'list'])).toBe('');
 }
@@ -153,30 +153,30 @@ async function expectAnswers({ built, cluster }: Started): Promise<void> {
 async function expectServes(started: Started): Promise<void> {
   const { built, cluster } = started;
   const { revision } = built;
-  await expectAnswers(started);
+  await expectComputedValues(started);
   expect(await put(cluster, '/after')).toBe(revision + 1n);
   await cluster.etcdctl(['compact', String(revision + 1n), '--physical']);
   await cluster.etcdctl(['defrag']);
-  const before = await hashOf(cluster);
+  const before = await fetchHash(cluster);
   await cluster.members[0]!.stop();
   await cluster.members[0]!.restart();
-  expect(await hashOf(cluster)).toEqual(before);
+  expect(await fetchHash(cluster)).toEqual(before);
   expect(await keyCount(cluster)).toBe(built.keyCount + 1);
 }
 
 describe.each(minorsUnderTest())('etcd %s starts on a built database and reports the computed values', (minor) => {
-  let taken: Taken;
-  let kubernetes: Taken;
+  let saved: Snapshot;
+  let kubernetes: Snapshot;
   beforeAll(async () => {
-    [taken, kubernetes] = await Promise.all([snapshotOf(minor, 'plain'), snapshotOf(minor, 'kubernetes')]);
+    [saved, kubernetes] = await Promise.all([loadSnapshot(minor, 'plain'), loadSnapshot(minor, 'kubernetes')]);
   });
 
   test('a copy contains everything except the alarm', async () => {
-    await using started = await restored(minor, taken.path, { ...WHOLE, bump: 'auto' });
+    await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, bump: 'auto' });
     const { built } = started;
     expect(built).toMatchObject({
-      revision: taken.revision,
-      compactRevision: taken.compactRevision,
+      revision: saved.revision,
+      compactRevision: saved.compactRevision,
       raisedFrom: undefined,
       kubernetes: false,
       droppedAlarms: 1,
@@ -187,7 +187,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
   });
 
   test('revisions are bumped for Kubernetes keys, and an earlier watch fails with a compaction error', async () => {
-    await using started = await restored(minor, kubernetes.path, { ...WHOLE, bump: 'auto' });
+    await using started = await restoreAndStart(minor, kubernetes.path, { ...FULL_CONTENT, bump: 'auto' });
     const { built, cluster } = started;
     const target = kubernetes.revision + 1_000_000_000n;
     expect(built).toMatchObject({ revision: target, compactRevision: target, raisedFrom: kubernetes.revision, kubernetes: true });
@@ -201,68 +201,72 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
   });
 
   test('a small bump removes superseded revisions', async () => {
-    await using started = await restored(minor, taken.path, { ...WHOLE, bump: { by: 7n } });
-    expect(started.built).toMatchObject({ revision: taken.revision + 7n, compactRevision: taken.revision + 7n });
-    await expectAnswers(started);
+    await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, bump: { by: 7n } });
+    expect(started.built).toMatchObject({ revision: saved.revision + 7n, compactRevision: saved.revision + 7n });
+    await expectComputedValues(started);
   });
 
   test('a defragmented database has the same data as a copy', async () => {
-    await using started = await restored(minor, taken.path, { ...WHOLE, defragmented: true });
-    expect(started.built).toMatchObject({ revision: taken.revision, compactRevision: taken.compactRevision });
-    await expectAnswers(started);
+    await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, defragmented: true });
+    expect(started.built).toMatchObject({ revision: saved.revision, compactRevision: saved.compactRevision });
+    await expectComputedValues(started);
   });
 
   test('a restore of some keys keeps the revision and drops the history', async () => {
-    const content = { ...WHOLE, only: [Buffer.from('/other/'), Buffer.from('/leased/')], without: [Buffer.from('/other/0000001')] };
-    await using started = await restored(minor, taken.path, content);
-    expect(started.built).toMatchObject({ revision: taken.revision, compactRevision: taken.revision, keyCount: 200 - 1 - 10 + 1 });
+    const content = { ...FULL_CONTENT, only: [Buffer.from('/other/'), Buffer.from('/leased/')], without: [Buffer.from('/other/0000001')] };
+    await using started = await restoreAndStart(minor, saved.path, content);
+    expect(started.built).toMatchObject({ revision: saved.revision, compactRevision: saved.revision, keyCount: 200 - 1 - 10 + 1 });
     expect(await started.cluster.etcdctl(['get', '/big'])).toBe('');
     expect(await started.cluster.etcdctl(['lease', 'timetolive', '4d', '--keys'])).toContain('/leased/kept');
     await expectServes(started);
   });
 
   test('a restore of an older revision drops later changes, and a key whose lease is gone never expires', async () => {
-    await using started = await restored(minor, taken.path, { ...WHOLE, revision: taken.whileLeased });
-    expect(started.built).toMatchObject({ revision: taken.whileLeased, compactRevision: taken.compactRevision, orphanedLeases: 1 });
+    await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, revision: saved.whileLeased });
+    expect(started.built).toMatchObject({ revision: saved.whileLeased, compactRevision: saved.compactRevision, orphanedLeases: 1 });
     expect(await started.cluster.etcdctl(['get', '/leased/gone', '--print-value-only'])).toContain('y');
     expect(await started.cluster.etcdctl(['get', '/big'])).toBe('');
-    await expectAnswers(started);
+    await expectComputedValues(started);
   });
 
   test('an older revision can be bumped', async () => {
-    await using started = await restored(minor, kubernetes.path, { ...WHOLE, revision: kubernetes.whileLeased, bump: 'auto' });
+    await using started = await restoreAndStart(minor, kubernetes.path, {
+      ...FULL_CONTENT,
+      revision: kubernetes.whileLeased,
+      bump: 'auto',
+    });
     expect(started.built).toMatchObject({ revision: kubernetes.whileLeased + 1_000_000_000n, raisedFrom: kubernetes.whileLeased });
-    await expectAnswers(started);
+    await expectComputedValues(started);
   });
 });
 
 test('an encrypted snapshot of 3.5 starts on 3.6', async () => {
-  const { path, revision } = await snapshotOf('3.5', 'plain');
-  await using started = await restored('3.6', path, WHOLE, { encrypted: true });
+  const { path, revision } = await loadSnapshot('3.5', 'plain');
+  await using started = await restoreAndStart('3.6', path, FULL_CONTENT, { encrypted: true });
   expect(started.built.revision).toBe(revision);
   await expectServes(started);
 });
 
 test('a backup of a cluster with bumped revisions can be proved before its first compaction', async () => {
-  const { path } = await snapshotOf('3.6', 'kubernetes');
-  await using started = await restored('3.6', path, { ...WHOLE, bump: 'auto' });
+  const { path } = await loadSnapshot('3.6', 'kubernetes');
+  await using started = await restoreAndStart('3.6', path, { ...FULL_CONTENT, bump: 'auto' });
   for (const key of ['/registry/pods/00000001', '/other/00000002', '/new']) await put(started.cluster, key);
-  const later = join(folder, 'later.db');
+  const later = join(directory, 'later.db');
   await started.cluster.etcdctl(['snapshot', 'save', later]);
-  const sites = await newSites(1, join(folder, 'later'));
+  const sites = await newSites(1, join(directory, 'later'));
   const cluster = newCluster(parseInitialCluster(initialClusterOf(sites)), 'later');
   const source = snapshotSource(readFileSync(later));
-  const built = await buildDataDir({ source, dataDir: sites[0]!.dataDir, member: 'm1', cluster, minor: '3.6', content: WHOLE });
+  const built = await buildDataDir({ source, dataDir: sites[0]!.dataDir, member: 'm1', cluster, minor: '3.6', content: FULL_CONTENT });
   const { revision, compactRevision, hash } = built;
-  expect({ revision, compactRevision, hash }).toEqual(await hashOf(started.cluster));
+  expect({ revision, compactRevision, hash }).toEqual(await fetchHash(started.cluster));
   expect(built.keyCount).toBe(await keyCount(started.cluster));
 });
 
 test.each(minorsUnderTest())(
   'a database built by the etcd %s tool is measured correctly, and has only the members of the new cluster',
   async (minor) => {
-    const { path } = await snapshotOf(minor, 'plain');
-    const dataDir = join(folder, `tool-${minor}`);
+    const { path } = await loadSnapshot(minor, 'plain');
+    const dataDir = join(directory, `tool-${minor}`);
     const members = 'm1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480';
     const args = [
       '--name=m1',
@@ -277,7 +281,7 @@ test.each(minorsUnderTest())(
     const measured = await measureDatabase(database, cluster, restoreContext());
     const file = await openFile(database);
     const db = await openBolt(file);
-    expect((await membersOf(db)).members.map(({ id, name }) => ({ id, name }))).toEqual(
+    expect((await readStoredMembers(db)).members.map(({ id, name }) => ({ id, name }))).toEqual(
       cluster.members.map(({ id, name }) => ({ id, name })).toSorted((a, b) => (a.id.toString(16) < b.id.toString(16) ? -1 : 1)),
     );
     expect((await readHead(db)).alarms).toEqual([]);
@@ -288,7 +292,7 @@ test.each(minorsUnderTest())(
       member: 'm1',
       cluster,
       minor,
-      content: WHOLE,
+      content: FULL_CONTENT,
     });
     const { revision, compactRevision, hash, keyCount: keys, kubernetes } = native;
     expect(measured).toMatchObject({ revision, compactRevision, hash, keyCount: keys, kubernetes });

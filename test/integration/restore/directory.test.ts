@@ -20,9 +20,9 @@ import { findProcessUsing } from '../../../src/local-data/in-use.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { restoreContext, snapshotSource } from '../../support/database-source.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
-import { carryOut, requestOf, type BuildOrder, type BuildReport } from './build-child.ts';
+import { runBuild, requestOf, type BuildSpec, type BuildReport } from './build-child.ts';
 
 const CHILD = join(import.meta.dirname, 'build-child.ts');
 const WAL = '0000000000000000-0000000000000000.wal';
@@ -32,7 +32,7 @@ let common: string;
 let snapshot: string;
 let cluster: Cluster;
 beforeAll(async () => {
-  common = temporaryFolder('restore-directory');
+  common = temporaryDirectory('restore-directory');
   chmodSync(common, 0o755); // One test runs as a different user.
   snapshot = join(common, 'snapshot.db');
   cluster = await startCluster({ minor: '3.6', members: 1 });
@@ -41,31 +41,31 @@ beforeAll(async () => {
   chmodSync(snapshot, 0o644);
   return async () => {
     await cluster.stop();
-    removeFolder(common);
+    removeDirectory(common);
   };
 });
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('restore-directory');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('restore-directory');
+  return () => removeDirectory(directory);
 });
 
-const at = (...names: string[]): string => join(folder, ...names);
+const at = (...names: string[]): string => join(directory, ...names);
 
-function order(changes: Partial<BuildOrder> = {}): BuildOrder {
+function buildSpec(changes: Partial<BuildSpec> = {}): BuildSpec {
   return {
     snapshot,
     initialCluster: 'm1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380',
     targets: [{ member: 'm1', dataDir: at('m1') }],
-    scratchFolder: common,
+    scratchDirectory: common,
     ...changes,
   };
 }
 
 /** Runs the build in a child process that is started through `command`. */
-function carryOutBy(command: readonly string[], what: BuildOrder, options: { readonly uid?: number } = {}): BuildReport {
-  const [program, ...args] = [...command, process.execPath, CHILD, JSON.stringify(what)];
+function runBuildVia(command: readonly string[], spec: BuildSpec, options: { readonly uid?: number } = {}): BuildReport {
+  const [program, ...args] = [...command, process.execPath, CHILD, JSON.stringify(spec)];
   const { stdout, stderr, status } = spawnSync(program, args, { encoding: 'utf8', timeout: 60_000, ...options });
   const report = stdout.split('\n').find((line) => line.startsWith('{'));
   if (report === undefined) throw new Error(`the child exited with code ${status}: ${stderr}`);
@@ -81,7 +81,7 @@ describe('the data directory of a running etcd', () => {
   test('is refused as in use, even with --replace, and the error names the process', async () => {
     const { dataDir, pid } = cluster.members[0]!;
     for (const replace of [false, true]) {
-      expect(await carryOut(order({ replace, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
+      expect(await runBuild(buildSpec({ replace, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
         ok: false,
         code: 'refused',
         message: expect.stringMatching(new RegExp(`^${dataDir} is in use: process ${pid} \\(etcd\\) has .* open$`)),
@@ -100,7 +100,7 @@ describe('the data directory of a running etcd', () => {
   test.runIf(canMount)('is detected as in use even if the etcd process is not visible', () => {
     const { dataDir } = cluster.members[0]!;
     const elsewhere = ['unshare', '-rpf', '--mount-proc'];
-    expect(carryOutBy(elsewhere, order({ replace: true, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
+    expect(runBuildVia(elsewhere, buildSpec({ replace: true, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
       code: 'refused',
       message: expect.stringMatching(/is in use: a process (that is not visible in \/proc )?holds (a|the) lock on .*/),
     });
@@ -108,28 +108,28 @@ describe('the data directory of a running etcd', () => {
 
   test('is not built for an unknown member, for the same member twice, or for no member', async () => {
     const [one, two] = [at('a'), at('b')];
-    expect(await carryOut(order({ targets: [{ member: 'm4', dataDir: one }] }))).toMatchObject({
+    expect(await runBuild(buildSpec({ targets: [{ member: 'm4', dataDir: one }] }))).toMatchObject({
       code: 'usage',
       message: 'the initial cluster has no member "m4"',
       hint: 'its members are m1, m3, m2',
     });
     const twice = [one, two].map((dataDir) => ({ member: 'm1', dataDir }));
-    expect(await carryOut(order({ targets: twice }))).toMatchObject({ code: 'usage', message: 'member m1 was specified twice' });
-    expect(await carryOut(order({ targets: [] }))).toMatchObject({ code: 'usage' });
-    expect(readdirSync(folder)).toEqual([]);
+    expect(await runBuild(buildSpec({ targets: twice }))).toMatchObject({ code: 'usage', message: 'member m1 was specified twice' });
+    expect(await runBuild(buildSpec({ targets: [] }))).toMatchObject({ code: 'usage' });
+    expect(readdirSync(directory)).toEqual([]);
   });
 });
 
 describe('members that are built', () => {
   test('a data directory that holds only lost+found is empty', async () => {
     mkdirSync(at('m1/lost+found'), { recursive: true });
-    expect(await carryOut(order())).toMatchObject({ ok: true });
+    expect(await runBuild(buildSpec())).toMatchObject({ ok: true });
     expect(readdirSync(at('m1')).sort()).toEqual(['lost+found', 'member']);
   });
 
   test('on one host share one read of the source, differ only in their WALs, and each have a restore record', async () => {
     let reads = 0;
-    const request = requestOf(order({ targets: ['m1', 'm2', 'm3'].map((member) => ({ member, dataDir: at(member) })) }));
+    const request = requestOf(buildSpec({ targets: ['m1', 'm2', 'm3'].map((member) => ({ member, dataDir: at(member) })) }));
     const source = snapshotSource(readFileSync(snapshot), { onBlock: (offset) => (reads += offset === 0 ? 1 : 0) });
     const { record, targets } = await buildMembers({ ...request, source }, restoreContext());
     expect(reads).toBe(1);
@@ -141,12 +141,12 @@ describe('members that are built', () => {
       expect(path).toBe(`${dataDir}.restore.json`);
       expect(decodeRestoreRecord(readFileSync(path))).toEqual(record);
     }
-    expect(readdirSync(folder).sort()).toEqual(['m1', 'm1.restore.json', 'm2', 'm2.restore.json', 'm3', 'm3.restore.json']);
+    expect(readdirSync(directory).sort()).toEqual(['m1', 'm1.restore.json', 'm2', 'm2.restore.json', 'm3', 'm3.restore.json']);
   });
 
   test('have files and directories that only the owner can access, and sparse WAL files', async () => {
-    expect(await carryOut(order())).toMatchObject({ ok: true });
-    const modes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => {
+    expect(await runBuild(buildSpec())).toMatchObject({ ok: true });
+    const modes = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
       const { mode } = statSync(at(name));
       return `${name} ${(mode & 0o777).toString(8)}`;
     });
@@ -169,14 +169,14 @@ describe('members that are built', () => {
     fillOld(at('m1'));
     chmodSync(at('m1'), 0o750);
     writeFileSync(at('m1.restore.json'), 'old record');
-    const { targets } = await buildMembers(requestOf(order({ replace: true })), { ...restoreContext(), now: () => now });
+    const { targets } = await buildMembers(requestOf(buildSpec({ replace: true })), { ...restoreContext(), now: () => now });
     const kept = at('m1.before-restore-20261123T123456Z');
     expect(targets[0]!.kept).toEqual([kept]);
     expect(readFileSync(join(kept, 'member/wal', WAL), 'utf8')).toBe('old');
     expect(readFileSync(`${kept}.restore.json`, 'utf8')).toBe('old record');
     expect(statSync(at('m1')).mode & 0o777).toBe(0o750);
     // Restore again within the same second.
-    const again = await buildMembers(requestOf(order({ replace: true })), { ...restoreContext(), now: () => now });
+    const again = await buildMembers(requestOf(buildSpec({ replace: true })), { ...restoreContext(), now: () => now });
     expect(again.targets[0]!.kept).toEqual([`${kept}-2`]);
   });
 
@@ -186,13 +186,13 @@ describe('members that are built', () => {
       { member: 'm2', dataDir: at('m2'), walDir: at('m2/wal') },
     ];
     mkdirSync(at('logs'));
-    expect(await carryOut(order({ targets }))).toMatchObject({ ok: true, kept: [] });
+    expect(await runBuild(buildSpec({ targets }))).toMatchObject({ ok: true, kept: [] });
     expect([readdirSync(at('logs')), readdirSync(at('m2/wal'))]).toEqual([[WAL], [WAL]]);
     expect([existsSync(at('m1/member/wal')), existsSync(at('m2/member/wal'))]).toEqual([false, false]);
-    const report = await carryOut(order({ targets, replace: true }));
+    const report = await runBuild(buildSpec({ targets, replace: true }));
     expect(report).toMatchObject({ ok: true });
     const kept = report.ok ? report.kept : [];
-    expect(kept.map((path) => path.slice(folder.length).replace(/\d{8}T\d{6}Z/, 'TIME'))).toEqual([
+    expect(kept.map((path) => path.slice(directory.length).replace(/\d{8}T\d{6}Z/, 'TIME'))).toEqual([
       '/logs.before-restore-TIME',
       '/m1.before-restore-TIME',
       '/m2.before-restore-TIME',
@@ -203,7 +203,7 @@ describe('members that are built', () => {
 
   test('are all rolled back if the directory of the last member has been filled in the meantime', async () => {
     const request = requestOf(
-      order({
+      buildSpec({
         replace: true,
         targets: [
           { member: 'm1', dataDir: at('m1'), walDir: at('logs') },
@@ -215,17 +215,17 @@ describe('members that are built', () => {
     mkdirSync(at('logs'));
     writeFileSync(at('logs', WAL), 'old log');
     let calls = 0;
-    const taken = (): Date => {
+    const occupyOnSecondCall = (): Date => {
       // Simulate an etcd that is started between the last check and the first rename.
       calls += 1;
       if (calls === 2) fillOld(at('m2'));
       return new Date();
     };
-    await expect(buildMembers(request, { ...restoreContext(), now: taken })).rejects.toMatchObject({
+    await expect(buildMembers(request, { ...restoreContext(), now: occupyOnSecondCall })).rejects.toMatchObject({
       code: 'refused',
       message: `${at('m2')} was changed while the restore was being built`,
     });
-    expect(readdirSync(folder).sort()).toEqual(['logs', 'm1', 'm2']);
+    expect(readdirSync(directory).sort()).toEqual(['logs', 'm1', 'm2']);
     expect(readFileSync(at('m1/member/wal', WAL), 'utf8')).toBe('old');
     expect(readdirSync(at('logs'))).toEqual([WAL]);
     expect(readFileSync(at('logs', WAL), 'utf8')).toBe('old log');
@@ -233,7 +233,7 @@ describe('members that are built', () => {
 
   test('do not move the data of an etcd that was started during the build', async () => {
     fillOld(at('m1'));
-    const request = requestOf(order({ replace: true, targets: [{ member: 'm1', dataDir: at('m1') }] }));
+    const request = requestOf(buildSpec({ replace: true, targets: [{ member: 'm1', dataDir: at('m1') }] }));
     let user: ChildProcess | undefined;
     const source = snapshotSource(readFileSync(snapshot), {
       onBlock: () => {
@@ -254,7 +254,7 @@ describe('members that are built', () => {
     const changed = snapshotSource(readFileSync(snapshot), { onBlock: () => writeFileSync(at('m2/new'), '') });
     const targets = [{ member: 'm2', dataDir: at('m2'), walDir: undefined }];
     await expect(buildMembers({ ...request, source: changed, targets }, restoreContext())).rejects.toThrow(/was changed while/);
-    expect(readdirSync(folder).sort()).toEqual(['m1', 'm2']);
+    expect(readdirSync(directory).sort()).toEqual(['m1', 'm2']);
   });
 
   test('leave nothing behind if the source fails midway or the restore is aborted', async () => {
@@ -264,11 +264,11 @@ describe('members that are built', () => {
         if (offset > 0) throw new Error('the copy broke off');
       },
     });
-    await expect(buildMembers({ ...requestOf(order()), source: bad }, restoreContext())).rejects.toThrow('the copy broke off');
+    await expect(buildMembers({ ...requestOf(buildSpec()), source: bad }, restoreContext())).rejects.toThrow('the copy broke off');
     const stop = new AbortController();
     const slow = snapshotSource(bytes, { onBlock: () => stop.abort(new Error('stopped')) });
-    await expect(buildMembers({ ...requestOf(order()), source: slow }, restoreContext(stop.signal))).rejects.toThrow('stopped');
-    expect(readdirSync(folder)).toEqual([]);
+    await expect(buildMembers({ ...requestOf(buildSpec()), source: slow }, restoreContext(stop.signal))).rejects.toThrow('stopped');
+    expect(readdirSync(directory)).toEqual([]);
   });
 });
 
@@ -279,8 +279,8 @@ describe('a disk', () => {
   ])('that fills up %s is left clean', (_, kibibytes) => {
     // A file size limit simulates a full disk that the free space check cannot detect. POSIX shells count it in units of 512 bytes.
     const limited = ['sh', '-c', `ulimit -f ${2 * kibibytes} && exec "$@"`, 'sh'];
-    expect(carryOutBy(limited, order())).toMatchObject({ ok: false, code: 'disk-full' });
-    expect(readdirSync(folder)).toEqual([]);
+    expect(runBuildVia(limited, buildSpec())).toMatchObject({ ok: false, code: 'disk-full' });
+    expect(readdirSync(directory)).toEqual([]);
   });
 
   test.runIf(canMount)('that is too small is refused before anything is written, and the hint shows the space needed', () => {
@@ -293,7 +293,7 @@ describe('a disk', () => {
       `mount -t tmpfs -o size=60m tmpfs ${at('disk')} && "$@"; echo; find ${at('disk')} -type f`,
       'sh',
     ];
-    const report = carryOutBy(mounted, order({ targets: [{ member: 'm1', dataDir: at('disk/m1') }] }));
+    const report = runBuildVia(mounted, buildSpec({ targets: [{ member: 'm1', dataDir: at('disk/m1') }] }));
     expect(report).toMatchObject({
       ok: false,
       code: 'disk-full',
@@ -308,19 +308,19 @@ describe('a disk', () => {
     // copy of the database.
     const size = 64_000_000 + 2 ** 20 + Math.ceil(1.5 * statSync(snapshot).size);
     const mounted = ['unshare', '-rm', 'sh', '-c', `mount -t tmpfs -o size=${size} tmpfs ${at('disk')} && "$@"`, 'sh'];
-    const asked = { etcdutl: program('etcdutl', '3.6'), targets: [{ member: 'm1', dataDir: at('disk/m1') }] };
-    expect(carryOutBy(mounted, order({ ...asked, builder: 'auto' }))).toMatchObject({
+    const requested = { etcdutl: program('etcdutl', '3.6'), targets: [{ member: 'm1', dataDir: at('disk/m1') }] };
+    expect(runBuildVia(mounted, buildSpec({ ...requested, builder: 'auto' }))).toMatchObject({
       ok: true,
       builder: 'native',
       reason: 'not enough disk space for the plain snapshot file that etcdutl reads',
     });
-    expect(carryOutBy(mounted, order({ ...asked, builder: 'etcdutl' }))).toMatchObject({ ok: false, code: 'disk-full' });
+    expect(runBuildVia(mounted, buildSpec({ ...requested, builder: 'etcdutl' }))).toMatchObject({ ok: false, code: 'disk-full' });
   });
 
   test.runIf(canMount)('that is mounted inside the old data is refused, because the old WAL would reappear after the next boot', () => {
     mkdirSync(at('data/member/wal'), { recursive: true });
     const mounted = ['unshare', '-rm', 'sh', '-c', `mount -t tmpfs tmpfs ${at('data/member/wal')} && "$@"`, 'sh'];
-    expect(carryOutBy(mounted, order({ replace: true, targets: [{ member: 'm1', dataDir: at('data') }] }))).toMatchObject({
+    expect(runBuildVia(mounted, buildSpec({ replace: true, targets: [{ member: 'm1', dataDir: at('data') }] }))).toMatchObject({
       ok: false,
       code: 'refused',
       message: expect.stringContaining(`${at('data/member/wal')} is a mount point`),
@@ -329,8 +329,8 @@ describe('a disk', () => {
 
   test.runIf(canMount)('that is mounted at the data directory or the WAL directory is restored in place', () => {
     for (const name of ['data', 'logs']) mkdirSync(at(name));
-    const what = order({ targets: [{ member: 'm1', dataDir: at('data'), walDir: at('logs') }] });
-    const replace = JSON.stringify({ ...what, replace: true });
+    const spec = buildSpec({ targets: [{ member: 'm1', dataDir: at('data'), walDir: at('logs') }] });
+    const replace = JSON.stringify({ ...spec, replace: true });
     const script = [
       `mount -t tmpfs tmpfs ${at('data')} && mount -t tmpfs tmpfs ${at('logs')} && mkdir ${at('data/lost+found')}`,
       '"$@"; echo',
@@ -338,27 +338,27 @@ describe('a disk', () => {
       `"$1" "$2" '${replace}'; echo`,
       `find ${at('data')} ${at('logs')} -type f | sort`,
     ].join('\n');
-    const { stdout, stderr } = spawnSync('unshare', ['-rm', 'sh', '-c', script, 'sh', process.execPath, CHILD, JSON.stringify(what)], {
+    const { stdout, stderr } = spawnSync('unshare', ['-rm', 'sh', '-c', script, 'sh', process.execPath, CHILD, JSON.stringify(spec)], {
       encoding: 'utf8',
       timeout: 60_000,
     });
     const lines = stdout
       .split('\n')
       .filter((line) => line !== '')
-      .map((line) => (line.startsWith('{') ? line : line.slice(folder.length).replace(/\d{8}T\d{6}Z/, 'TIME')));
+      .map((line) => (line.startsWith('{') ? line : line.slice(directory.length).replace(/\d{8}T\d{6}Z/, 'TIME')));
     expect(
       lines.filter((line) => line.startsWith('{')).map((line) => (JSON.parse(line) as BuildReport).ok),
       stderr,
     ).toEqual([true, true]);
-    const whole = ['/data/member/snap/0000000000000001-0000000000000003.snap', '/data/member/snap/db', `/logs/${WAL}`];
+    const restoredFiles = ['/data/member/snap/0000000000000001-0000000000000003.snap', '/data/member/snap/db', `/logs/${WAL}`];
     const old = [
       '/data/member.before-restore-TIME/snap/0000000000000001-0000000000000003.snap',
       '/data/member.before-restore-TIME/snap/db',
       `/logs/logs.before-restore-TIME/${WAL}`,
     ];
-    expect(lines.filter((line) => !line.startsWith('{')).sort()).toEqual([...whole, ...whole, ...old].sort());
+    expect(lines.filter((line) => !line.startsWith('{')).sort()).toEqual([...restoredFiles, ...restoredFiles, ...old].sort());
     expect(
-      readdirSync(folder)
+      readdirSync(directory)
         .filter((name) => name.includes('restore'))
         .sort(),
     ).toEqual([expect.stringMatching(/^data\.before-restore-.*\.restore\.json$/), 'data.restore.json']);
@@ -369,12 +369,12 @@ describe.runIf(isRoot)('the owner', () => {
   test('is that of the replaced directory, else that of the parent directory, unless one is specified', async () => {
     fillOld(at('m1'));
     chownSync(at('m1'), 1234, 2345);
-    expect(await carryOut(order({ replace: true }))).toMatchObject({ ok: true });
-    chownSync(folder, 3456, 4567);
-    const around = [{ member: 'm2', dataDir: at('m2'), walDir: at('logs') }];
-    expect(await carryOut(order({ targets: around }))).toMatchObject({ ok: true });
-    const named = order({ owner: { uid: 11, gid: 22 }, targets: [{ member: 'm3', dataDir: at('m3') }] });
-    expect(await carryOut(named)).toMatchObject({ ok: true });
+    expect(await runBuild(buildSpec({ replace: true }))).toMatchObject({ ok: true });
+    chownSync(directory, 3456, 4567);
+    const inheriting = [{ member: 'm2', dataDir: at('m2'), walDir: at('logs') }];
+    expect(await runBuild(buildSpec({ targets: inheriting }))).toMatchObject({ ok: true });
+    const named = buildSpec({ owner: { uid: 11, gid: 22 }, targets: [{ member: 'm3', dataDir: at('m3') }] });
+    expect(await runBuild(named)).toMatchObject({ ok: true });
     const owners = (name: string): string[] => {
       const paths = [name, ...readdirSync(at(name), { recursive: true, encoding: 'utf8' }).map((below) => join(name, below))];
       return [...new Set(paths.map((path) => `${statSync(at(path)).uid}:${statSync(at(path)).gid}`))];
@@ -383,17 +383,17 @@ describe.runIf(isRoot)('the owner', () => {
   });
 
   test('is refused if a non-root user cannot write to the parent directory or change file ownership', () => {
-    chmodSync(folder, 0o755);
+    chmodSync(directory, 0o755);
     const nobody = { uid: 65_534 };
-    const theirs = order({ targets: [{ member: 'm1', dataDir: at('m1') }] });
-    expect(carryOutBy([], theirs, nobody)).toMatchObject({
+    const theirs = buildSpec({ targets: [{ member: 'm1', dataDir: at('m1') }] });
+    expect(runBuildVia([], theirs, nobody)).toMatchObject({
       code: 'refused',
-      message: `cannot create ${at('m1')}: the current user (65534) has no write permission for ${folder}`,
+      message: `cannot create ${at('m1')}: the current user (65534) has no write permission for ${directory}`,
     });
     mkdirSync(at('open'));
     chmodSync(at('open'), 0o777);
-    const away = order({ owner: { uid: 1, gid: 1 }, targets: [{ member: 'm1', dataDir: at('open/m1') }] });
-    expect(carryOutBy([], away, nobody)).toMatchObject({
+    const otherOwner = buildSpec({ owner: { uid: 1, gid: 1 }, targets: [{ member: 'm1', dataDir: at('open/m1') }] });
+    expect(runBuildVia([], otherOwner, nobody)).toMatchObject({
       code: 'refused',
       message: `${at('open/m1')} must belong to user 1 and group 1, but the current user (65534) is not permitted to change file ownership`,
     });

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { drill, type DrillLine, type DrillRequest } from '../../../src/restore/drill/drill.ts';
+import { drill, type DrillResult, type DrillRequest } from '../../../src/restore/drill/drill.ts';
 import type { JobContext } from '../../../src/context.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import type { RestoreRecord } from '../../../src/format/restore-record.ts';
@@ -19,28 +19,32 @@ import { processesWith, run, startProcess, until } from '../../support/processes
 import { product, type Product } from '../../support/product.ts';
 import { readManifest } from '../../support/recover.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = temporaryFolder('drill');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('drill');
+  return () => removeDirectory(directory);
 });
 
 /** The test clusters are on the same in-memory file system, so the disk is always shared. */
-function drilled(of: Product, request: Partial<DrillRequest> = {}, changes: Partial<JobContext> = {}): Promise<readonly DrillLine[]> {
-  return drill({ cluster: 'main', ...request }, of.context(changes));
+function runDrill(
+  subject: Product,
+  request: Partial<DrillRequest> = {},
+  changes: Partial<JobContext> = {},
+): Promise<readonly DrillResult[]> {
+  return drill({ cluster: 'main', ...request }, subject.context(changes));
 }
 
 function withDrill(cluster: Cluster, options: Readonly<Record<string, unknown>>, more: Readonly<Record<string, unknown>> = {}): Product {
-  return product({ folder, cluster, clusterOptions: { coordinate: false, drill: { sharedDisk: true, ...options }, ...more } });
+  return product({ directory, cluster, clusterOptions: { coordinate: false, drill: { sharedDisk: true, ...options }, ...more } });
 }
 
-const left = (of: Product): string[] =>
-  existsSync(join(of.config.stateDir, 'drill')) ? readdirSync(join(of.config.stateDir, 'drill')) : [];
+const leftovers = (subject: Product): string[] =>
+  existsSync(join(subject.config.stateDir, 'drill')) ? readdirSync(join(subject.config.stateDir, 'drill')) : [];
 
 /** Writes a history of puts, a deletion and a compaction. */
-async function live(cluster: Cluster): Promise<void> {
+async function writeHistory(cluster: Cluster): Promise<void> {
   await cluster.fill({ keys: 300, valueBytes: 500, seed: 6 });
   const { header } = JSON.parse(await cluster.etcdctl(['put', 'again', '1', '-w', 'json'])) as { header: { revision: number } };
   await cluster.etcdctl(['del', 'again']);
@@ -53,17 +57,17 @@ test.each(minorsUnderTest())(
   'a scratch etcd serves a backup of etcd %s with the same hash, key count and values, and nothing is left behind',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1 });
-    let of: Product;
+    let subject: Product;
     let backup: Awaited<ReturnType<Product['backup']>>;
     try {
-      await live(cluster);
-      of = withDrill(cluster, { etcd: program('etcd', minor) });
-      backup = await of.backup();
+      await writeHistory(cluster);
+      subject = withDrill(cluster, { etcd: program('etcd', minor) });
+      backup = await subject.backup();
     } finally {
       await cluster.stop();
     }
-    const manifest = readManifest(of.disk, backup);
-    const [line, ...others] = await drilled(of);
+    const manifest = readManifest(subject.disk, backup);
+    const [line, ...others] = await runDrill(subject);
     expect(others).toEqual([]);
     expect(line).toMatchObject({
       store: 'disk',
@@ -77,9 +81,9 @@ test.each(minorsUnderTest())(
       recoveryMs: expect.any(Number),
     });
     expect(line).not.toHaveProperty('reason');
-    expect(left(of)).toEqual([]);
-    expect(processesWith(of.config.stateDir)).toEqual([]);
-    const checks = join(of.disk, 'main', 'checks', backup.id);
+    expect(leftovers(subject)).toEqual([]);
+    expect(processesWith(subject.config.stateDir)).toEqual([]);
+    const checks = join(subject.disk, 'main', 'checks', backup.id);
     const [name] = readdirSync(checks).filter((each) => each.includes('-drill-'));
     expect(JSON.parse(readFileSync(join(checks, name!), 'utf8'))).toMatchObject({
       kind: 'drill',
@@ -94,17 +98,17 @@ test.each(['3.4', '3.7'] as const)(
   'a drill works on a backup of etcd %s that has authentication enabled, without disabling it',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1, auth: true });
-    let of: Product;
+    let subject: Product;
     try {
       await cluster.fill({ keys: 20, valueBytes: 50, seed: 2 });
-      const passwordFile = join(folder, 'password');
+      const passwordFile = join(directory, 'password');
       writeFileSync(passwordFile, 'root', { mode: 0o600 });
-      of = withDrill(cluster, { etcd: program('etcd', minor), sample: 10 }, { user: 'root', passwordFile });
-      await of.backup();
+      subject = withDrill(cluster, { etcd: program('etcd', minor), sample: 10 }, { user: 'root', passwordFile });
+      await subject.backup();
     } finally {
       await cluster.stop();
     }
-    expect(await drilled(of)).toMatchObject([{ outcome: 'ok', level: 'started', keyCount: 20, sampled: 10 }]);
+    expect(await runDrill(subject)).toMatchObject([{ outcome: 'ok', level: 'started', keyCount: 20, sampled: 10 }]);
   },
 );
 
@@ -112,7 +116,7 @@ test.each(['3.4', '3.6'] as const)(
   'on etcd %s, revisions are bumped for Kubernetes as in a restore, and values are still compared',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1 });
-    let of: Product;
+    let subject: Product;
     let revision: string;
     try {
       for (const name of ['a', 'b', 'c']) await cluster.etcdctl(['put', `/registry/configmaps/default/${name}`, name]);
@@ -124,12 +128,12 @@ test.each(['3.4', '3.6'] as const)(
         '/registry/masterleases/x',
         'x',
       ]);
-      of = withDrill(cluster, { etcd: program('etcd', minor) });
-      ({ revision } = await of.backup());
+      subject = withDrill(cluster, { etcd: program('etcd', minor) });
+      ({ revision } = await subject.backup());
     } finally {
       await cluster.stop();
     }
-    const [line] = await drilled(of);
+    const [line] = await runDrill(subject);
     expect(line).toMatchObject({ outcome: 'ok', level: 'started', keyCount: 4, sampled: 4, etcd: expect.stringContaining(minor) });
     expect(Number(line!.revision)).toBeGreaterThan(Number(revision) + 1_000_000);
   },
@@ -141,7 +145,7 @@ describe('with one shared cluster', () => {
   let gateway: Gateway;
   beforeAll(async () => {
     [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway()]);
-    await live(cluster);
+    await writeHistory(cluster);
   });
   afterAll(async () => {
     await cluster[Symbol.asyncDispose]();
@@ -150,23 +154,23 @@ describe('with one shared cluster', () => {
 
   test('an encrypted backup is drilled from a disk and from S3 separately; without the identity, the drill is inconclusive', async () => {
     const keys = await run(program('age-keygen'), []);
-    const identityFile = join(folder, 'identity');
+    const identityFile = join(directory, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
     const recipients = [/public key: (\S+)/.exec(keys)![1]!];
     await gateway.createBucket('drill');
     const options = (encryption: object) => ({
-      folder,
+      directory,
       cluster,
       s3: { gateway, bucket: 'drill' },
       clusterOptions: { coordinate: false, drill: { sharedDisk: true, etcd, sample: 20 }, encryption },
     });
-    const of = product(options({ recipients, identityFile }));
-    const { id } = await of.backup();
-    expect(await drilled(of)).toMatchObject([
+    const subject = product(options({ recipients, identityFile }));
+    const { id } = await subject.backup();
+    expect(await runDrill(subject)).toMatchObject([
       { store: 'disk', id, outcome: 'ok', level: 'started', sampled: 20 },
       { store: 's3', id, outcome: 'ok', level: 'started', sampled: 20 },
     ]);
-    const [locked, ...others] = await drilled(product(options({ recipients })), { stores: ['s3'] });
+    const [locked, ...others] = await runDrill(product(options({ recipients })), { stores: ['s3'] });
     expect(others).toEqual([]);
     expect(locked).toMatchObject({
       store: 's3',
@@ -176,15 +180,15 @@ describe('with one shared cluster', () => {
       reason: expect.stringContaining('no identity'),
     });
     expect(locked).not.toHaveProperty('level');
-    expect(left(of)).toEqual([]);
+    expect(leftovers(subject)).toEqual([]);
   });
 
   test('a host without etcd checks the restored files, and reports that this is a weaker check', async () => {
-    const of = withDrill(cluster, {});
-    const { id, keyCount } = await of.backup();
-    vi.stubEnv('PATH', folder);
+    const subject = withDrill(cluster, {});
+    const { id, keyCount } = await subject.backup();
+    vi.stubEnv('PATH', directory);
     onTestFinished(() => void vi.unstubAllEnvs());
-    const [line] = await drilled(of);
+    const [line] = await runDrill(subject);
     expect(line).toMatchObject({
       id,
       outcome: 'ok',
@@ -193,46 +197,46 @@ describe('with one shared cluster', () => {
       sampled: 0,
       reason: expect.stringMatching(/no etcd on the PATH.*weaker check/),
     });
-    expect(left(of)).toEqual([]);
+    expect(leftovers(subject)).toEqual([]);
   });
 
   test('the drill is inconclusive if the configured etcd is missing, or too old for the data', async () => {
-    const missing = withDrill(cluster, { etcd: join(folder, 'no-such-etcd') });
+    const missing = withDrill(cluster, { etcd: join(directory, 'no-such-etcd') });
     const { id } = await missing.backup();
-    expect(await drilled(missing)).toMatchObject([
+    expect(await runDrill(missing)).toMatchObject([
       { id, outcome: 'inconclusive', code: 'refused', reason: expect.stringMatching(/no-such-etcd is not a working etcd.*drill\.etcd/) },
     ]);
-    const older = product({ folder, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.5') } } });
-    expect(await drilled(older)).toMatchObject([
+    const older = product({ directory, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.5') } } });
+    expect(await runDrill(older)).toMatchObject([
       { id, outcome: 'inconclusive', code: 'refused', reason: expect.stringMatching(/cannot start etcd .*etcd 3\.6.*3\.5/) },
     ]);
-    const later = product({ folder, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.7') } } });
-    expect(await drilled(later)).toMatchObject([{ outcome: 'ok', level: 'started', etcd: expect.stringContaining('3.7.') }]);
-    expect(left(later)).toEqual([]);
+    const later = product({ directory, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.7') } } });
+    expect(await runDrill(later)).toMatchObject([{ outcome: 'ok', level: 'started', etcd: expect.stringContaining('3.7.') }]);
+    expect(leftovers(later)).toEqual([]);
   });
 
   test('the drill is refused and inconclusive on the disk of a local etcd', async () => {
-    const of = product({ folder, cluster, clusterOptions: { coordinate: false, drill: { etcd } } });
-    await of.backup();
-    const [line] = await drilled(of);
+    const subject = product({ directory, cluster, clusterOptions: { coordinate: false, drill: { etcd } } });
+    await subject.backup();
+    const [line] = await runDrill(subject);
     expect(line).toMatchObject({
       outcome: 'inconclusive',
       code: 'refused',
       reason: expect.stringMatching(/on the same disk as the etcd data directory.*drill\.folder/),
     });
-    expect(left(of)).toEqual([]);
+    expect(leftovers(subject)).toEqual([]);
   });
 
   test('the drill is inconclusive if its directory cannot be created', async () => {
-    writeFileSync(join(folder, 'file'), '');
-    const of = withDrill(cluster, { etcd, folder: join(folder, 'file') });
-    await of.backup();
-    expect(await drilled(of)).toMatchObject([{ outcome: 'inconclusive', code: 'disk-failed' }]);
+    writeFileSync(join(directory, 'file'), '');
+    const subject = withDrill(cluster, { etcd, folder: join(directory, 'file') });
+    await subject.backup();
+    expect(await runDrill(subject)).toMatchObject([{ outcome: 'inconclusive', code: 'disk-failed' }]);
   });
 
   describe('an etcd whose data differs from the restore record or the backup', () => {
-    const of = () => ({ signal: new AbortController().signal, progress: () => {} });
-    async function comparison(changes: (right: RestoreRecord) => Partial<RestoreRecord>): Promise<Comparison> {
+    const subject = () => ({ signal: new AbortController().signal, progress: () => {} });
+    async function comparison(changes: (expected: RestoreRecord) => Partial<RestoreRecord>): Promise<Comparison> {
       const access = cluster.access();
       const client = new MemberClient(access, access.endpoints[0]!);
       const status = await client.status();
@@ -240,7 +244,7 @@ describe('with one shared cluster', () => {
       const [member] = (await client.memberList()).members;
       client.close();
       const { count } = JSON.parse(await cluster.etcdctl(['get', '', '--prefix', '--limit=1', '-w', 'json'])) as { count: number };
-      const right: RestoreRecord = {
+      const expected: RestoreRecord = {
         ...sampleRestore(),
         clusterId: status.clusterId.toString(16),
         members: [{ id: status.memberId.toString(16), name: 'm1', peerUrls: member!.peerUrls }],
@@ -249,23 +253,23 @@ describe('with one shared cluster', () => {
         hash,
         keyCount: count,
       };
-      delete (right as { raisedFrom?: string }).raisedFrom;
-      return new Comparison(access, { ...right, ...changes(right) }, of());
+      delete (expected as { raisedFrom?: string }).raisedFrom;
+      return new Comparison(access, { ...expected, ...changes(expected) }, subject());
     }
 
-    test.each<[string, (right: RestoreRecord) => Partial<RestoreRecord>, RegExp]>([
+    test.each<[string, (expected: RestoreRecord) => Partial<RestoreRecord>, RegExp]>([
       ['a different cluster', () => ({ clusterId: 'abc' }), /belongs to cluster/],
       ['a later revision', ({ revision }) => ({ revision: String(BigInt(revision) + 1n) }), /is at revision \d+, below/],
       ['a different hash', ({ hash }) => ({ hash: hash + 1 }), /hash/i],
       ['one more key', ({ keyCount }) => ({ keyCount: keyCount + 1 }), /counts \d+ keys/],
-    ])('%s fails', async (_what, changes, sentence) => {
+    ])('%s fails', async (_what, changes, message) => {
       const compared = await comparison(changes);
-      const ask = async (): Promise<number> => {
+      const compare = async (): Promise<number> => {
         await compared.record();
         return compared.count();
       };
-      await expect(ask()).rejects.toThrow(sentence);
-      await expect(ask()).rejects.toMatchObject({ code: 'verification-failed' });
+      await expect(compare()).rejects.toThrow(message);
+      await expect(compare()).rejects.toMatchObject({ code: 'verification-failed' });
       compared.close();
     });
 
@@ -305,55 +309,56 @@ describe('with one shared cluster', () => {
 
   test('a damaged copy fails, and the copy of the same backup in the other store passes', async () => {
     await gateway.createBucket('damaged');
-    const of = product({
-      folder,
+    const subject = product({
+      directory,
       cluster,
       s3: { gateway, bucket: 'damaged' },
       clusterOptions: { coordinate: false, drill: { sharedDisk: true, etcd, sample: 5 } },
     });
-    await of.backup();
+    await subject.backup();
     const data = join(
-      of.disk,
+      subject.disk,
       'main',
-      readdirSync(join(of.disk, 'main')).find((name) => name.endsWith('.db.zst'))!,
+      readdirSync(join(subject.disk, 'main')).find((name) => name.endsWith('.db.zst'))!,
     );
     const bytes = readFileSync(data);
     bytes[Math.floor(bytes.length / 2)]! ^= 4;
     writeFileSync(data, bytes);
-    expect(await drilled(of)).toMatchObject([
+    expect(await runDrill(subject)).toMatchObject([
       { store: 'disk', outcome: 'failed', reason: expect.any(String), code: expect.any(String) },
       { store: 's3', outcome: 'ok' },
     ]);
   });
 
   test('an aborted drill leaves nothing behind', async () => {
-    const of = withDrill(cluster, { etcd });
-    await of.backup();
+    const subject = withDrill(cluster, { etcd });
+    await subject.backup();
     const stop = new AbortController();
     const progress: JobContext['progress'] = ({ message }) => {
       if (message?.startsWith('comparing the scratch etcd')) stop.abort(new Error('enough'));
     };
-    await expect(drilled(of, {}, { signal: stop.signal, progress })).rejects.toThrow('enough');
-    expect(left(of)).toEqual([]);
-    expect(processesWith(of.config.stateDir)).toEqual([]);
+    await expect(runDrill(subject, {}, { signal: stop.signal, progress })).rejects.toThrow('enough');
+    expect(leftovers(subject)).toEqual([]);
+    expect(processesWith(subject.config.stateDir)).toEqual([]);
   });
 
   test('a drill that times out is inconclusive', async () => {
-    const of = withDrill(cluster, { etcd: stubbornEtcd(etcd), timeout: '1m' });
-    await of.backup();
-    Object.assign(of.config.clusters['main']!.drill, { timeoutMs: 3_000 });
-    expect(await drilled(of)).toMatchObject([{ outcome: 'inconclusive', code: 'timeout', reason: expect.stringContaining('3s') }]);
-    expect(left(of)).toEqual([]);
-    expect(processesWith(of.config.stateDir)).toEqual([]);
+    const subject = withDrill(cluster, { etcd: unresponsiveEtcd(etcd), timeout: '1m' });
+    await subject.backup();
+    Object.assign(subject.config.clusters['main']!.drill, { timeoutMs: 3_000 });
+    expect(await runDrill(subject)).toMatchObject([{ outcome: 'inconclusive', code: 'timeout', reason: expect.stringContaining('3s') }]);
+    expect(leftovers(subject)).toEqual([]);
+    expect(processesWith(subject.config.stateDir)).toEqual([]);
   });
 
   test('kill -9 of the drill stops its etcd immediately, and the next drill sweeps its directory', async () => {
-    const of = withDrill(cluster, { etcd: slowEtcd(etcd) });
-    await of.backup();
-    const warden = startWarden(['drill', '--config', of.configPath, '--json']);
-    const parent = join(of.config.stateDir, 'drill');
+    const subject = withDrill(cluster, { etcd: slowEtcd(etcd) });
+    await subject.backup();
+    const warden = startWarden(['drill', '--config', subject.configPath, '--json']);
+    const parent = join(subject.config.stateDir, 'drill');
     await until(
-      () => processesWith(parent).some((words) => words.includes('--data-dir')) && existsSync(join(parent, left(of)[0]!, 'etcd.pid')),
+      () =>
+        processesWith(parent).some((args) => args.includes('--data-dir')) && existsSync(join(parent, leftovers(subject)[0]!, 'etcd.pid')),
       () => `no etcd was started: ${warden.stderr()}${warden.stdout()}`,
       { timeoutMs: 60_000 },
     );
@@ -363,14 +368,14 @@ describe('with one shared cluster', () => {
       () => processesWith(parent).length === 0,
       () => `these processes outlived the drill: ${processesWith(parent).join('\n')}`,
     );
-    expect(left(of)).toHaveLength(1);
-    expect(await drilled(of)).toMatchObject([{ outcome: 'ok' }]);
-    expect(left(of)).toEqual([]);
+    expect(leftovers(subject)).toHaveLength(1);
+    expect(await runDrill(subject)).toMatchObject([{ outcome: 'ok' }]);
+    expect(leftovers(subject)).toEqual([]);
   });
 
   test('the sweep kills an etcd that outlived even its guard, but not the etcd of a running drill', async () => {
-    const of = withDrill(cluster, { etcd });
-    const parent = join(of.config.stateDir, 'drill');
+    const subject = withDrill(cluster, { etcd });
+    const parent = join(subject.config.stateDir, 'drill');
     const dead = join(parent, temporaryName().replace(/^warden-\d+/, 'warden-1'));
     const alive = join(parent, temporaryName());
     const orphans = [dead, alive].map((path) => {
@@ -379,41 +384,50 @@ describe('with one shared cluster', () => {
       writeFileSync(join(path, 'etcd.pid'), `${running.pid}\n`);
       return running;
     });
-    const stranger = join(parent, 'not-ours');
-    mkdirSync(stranger);
+    const foreignDir = join(parent, 'not-ours');
+    mkdirSync(foreignDir);
     expect(
-      await sweepDrills(of.config.stateDir, { olderThanMs: 3_600_000, now: new Date(), signal: new AbortController().signal }),
+      await sweepDrills(subject.config.stateDir, { olderThanMs: 3_600_000, now: new Date(), signal: new AbortController().signal }),
     ).toEqual([dead]);
     expect((await orphans[0]!.exited).signal).toBe('SIGKILL');
     expect(orphans[1]!.result()).toBeUndefined();
-    expect(existsSync(stranger)).toBe(true);
+    expect(existsSync(foreignDir)).toBe(true);
     await orphans[1]!.stop(0);
   });
 
   test('a manual drill without a configuration prints a table with the recovery time, and the exit code reflects the outcome', async () => {
-    const of = withDrill(cluster, { etcd });
-    await of.backup();
-    const from = ['drill', '--from', of.disk, '--shared-disk', '--state-dir', join(folder, 'state')];
-    const told = await runWarden([...from, '--etcd', etcd]);
-    expect(told.stdout).toMatch(/STORE +ID +RESULT +RECOVERY +ETCD.*\n.* ok +[\d.]+m?s +3\.6\./);
-    expect(told.code).toBe(0);
-    const nobody = await runWarden(['drill', '--from', of.disk, '--state-dir', join(folder, 'state'), '--data-dir', folder, '--json']);
-    expect(nobody.json()).toMatchObject({ cluster: 'main', results: [{ outcome: 'inconclusive', code: 'refused' }] });
-    expect(nobody.code).toBe(1);
+    const subject = withDrill(cluster, { etcd });
+    await subject.backup();
+    const from = ['drill', '--from', subject.disk, '--shared-disk', '--state-dir', join(directory, 'state')];
+    const textResult = await runWarden([...from, '--etcd', etcd]);
+    expect(textResult.stdout).toMatch(/STORE +ID +RESULT +RECOVERY +ETCD.*\n.* ok +[\d.]+m?s +3\.6\./);
+    expect(textResult.code).toBe(0);
+    const refused = await runWarden([
+      'drill',
+      '--from',
+      subject.disk,
+      '--state-dir',
+      join(directory, 'state'),
+      '--data-dir',
+      directory,
+      '--json',
+    ]);
+    expect(refused.json()).toMatchObject({ cluster: 'main', results: [{ outcome: 'inconclusive', code: 'refused' }] });
+    expect(refused.code).toBe(1);
     expect((await runWarden([...from, '20990101', '--json'])).code).toBe(10);
   });
 });
 
 /** Returns an etcd that starts slowly, so that the test can observe the running drill. */
 function slowEtcd(real: string): string {
-  const path = join(folder, 'slow');
+  const path = join(directory, 'slow');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = --version ] || sleep 2\nexec ${real} "$@"\n`, { mode: 0o755 });
   return path;
 }
 
 /** Returns an etcd that starts, but never responds. */
-function stubbornEtcd(real: string): string {
-  const path = join(folder, 'stubborn');
+function unresponsiveEtcd(real: string): string {
+  const path = join(directory, 'stubborn');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = --version ] && exec ${real} --version\nexec sleep 1000\n`, { mode: 0o755 });
   return path;
 }

@@ -8,10 +8,10 @@ import { product } from '../../support/product.ts';
 import { initialClusterOf, newSites } from '../../support/restored.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { startS3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('frozen');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('frozen');
+afterAll(() => removeDirectory(directory));
 
 test('if the newest backup is archived, `restore --latest` names the newest readable backup, and a drill is inconclusive', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
@@ -21,12 +21,12 @@ test('if the newest backup is archived, `restore --latest` names the newest read
     await using proxy = await startS3FaultProxy(gateway.endpoint);
     const clusterOptions = { index: { enabled: false }, coordinate: false, drill: { sharedDisk: true } };
     const s3 = { gateway: { ...gateway, endpoint: proxy.url }, bucket: 'backups' };
-    const subject = product({ folder, cluster, clusterOptions, s3, noDisk: true });
+    const subject = product({ directory, cluster, clusterOptions, s3, noDisk: true });
     const older = await subject.backup();
     const newest = await subject.backup();
     const message = "The operation is not valid for the object's storage class";
     proxy.fail({ verb: 'Get', path: `${newest.id}.db`, times: Infinity, action: { status: 403, code: 'InvalidObjectState', message } });
-    const [site] = await newSites(1, join(folder, 'sites'));
+    const [site] = await newSites(1, join(directory, 'sites'));
     const from = ['--config', subject.configPath, '--json'];
     const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!])];
     const restored = await runWarden(['restore', '--latest', ...from, ...target]);

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 
 const CHILD = fileURLToPath(new URL('./in-use-child.ts', import.meta.url));
@@ -18,8 +18,8 @@ interface Users {
  * Mounts two new tmpfs file systems, on which the databases have the same inode number.
  * @returns the processes that use `own` and `other`
  */
-function usersOf(holdOther: string): Users {
-  const folder = temporaryFolder('in-use');
+function findUsers(holdOther: string): Users {
+  const directory = temporaryDirectory('in-use');
   const script = `
     set -e; cd "$1"; mkdir own other
     for disk in own other; do mount -t tmpfs "$disk" "$disk"; mkdir "$disk/snap"; echo x > "$disk/snap/db"; done
@@ -29,11 +29,11 @@ function usersOf(holdOther: string): Users {
     grep -c ":$(stat -c %i other/snap/db) " /proc/locks || true
     "$2" "$3" "$1/own"; "$2" "$3" "$1/other"
     kill $pid`;
-  const { stdout, stderr } = spawnSync('unshare', ['-rm', 'bash', '-c', script, 'bash', folder, process.execPath, CHILD], {
+  const { stdout, stderr } = spawnSync('unshare', ['-rm', 'bash', '-c', script, 'bash', directory, process.execPath, CHILD], {
     encoding: 'utf8',
     timeout: 60_000,
   });
-  removeFolder(folder);
+  removeDirectory(directory);
   const [first, second, locks, own, other] = stdout.trim().split('\n');
   if (other === undefined) throw new Error(stderr);
   return {
@@ -45,13 +45,13 @@ function usersOf(holdOther: string): Users {
 }
 
 test.runIf(canMount)('the lock of a different etcd is ignored, although its database has the same inode number on another disk', () => {
-  const { sameInode, locked, own, other } = usersOf('(flock 9; exec sleep 30) 9< other/snap/db');
+  const { sameInode, locked, own, other } = findUsers('(flock 9; exec sleep 30) 9< other/snap/db');
   expect({ sameInode, locked }).toEqual({ sameInode: true, locked: true });
   expect(own).toBe(null);
   expect(other).toMatch(/^process \d+ \(sleep\) has .*\/other\/snap\/db open$/);
 });
 
 test.runIf(canMount)('a file that is open in a container is ignored, although it has the same path there', () => {
-  const { own } = usersOf(`unshare -m sh -c 'mount --bind other own; exec sleep 30 3< "$0/own/snap/db"' "$1"`);
+  const { own } = findUsers(`unshare -m sh -c 'mount --bind other own; exec sleep 30 3< "$0/own/snap/db"' "$1"`);
   expect(own).toBe(null);
 });

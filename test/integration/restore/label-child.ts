@@ -5,13 +5,13 @@
 import { moveData } from '../../../src/local-data/data-dir.ts';
 import { replaceFile } from '../../../src/local-data/files.ts';
 
-export interface LabelOrder {
+export interface LabelSpec {
   readonly dataDir: string;
   readonly file: string;
 }
 
 if (import.meta.main) {
-  const { dataDir, file } = JSON.parse(process.argv[2]!) as LabelOrder;
+  const { dataDir, file } = JSON.parse(process.argv[2]!) as LabelSpec;
   const signal = AbortSignal.timeout(30_000);
   await moveData({ dataDir, walDir: undefined }, 'NOW', signal);
   await replaceFile(file, 'changed\n', signal);

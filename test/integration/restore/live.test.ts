@@ -1,6 +1,6 @@
 // @programs etcd
 import { expect, test } from 'vitest';
-import { askEndpoints } from '../../../src/etcd/peers.ts';
+import { probeEndpoints } from '../../../src/etcd/peers.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 
@@ -16,13 +16,13 @@ test.each(minorsUnderTest())(
     await using running = await startCluster({ minor, auth: true });
     const [member] = running.members;
     const { clusterId } = await member!.status();
-    const limits = { signal, patienceMs: 5_000 };
-    const [sight, ...others] = await askEndpoints(running.access(), limits);
+    const limits = { signal, timeoutMs: 5_000 };
+    const [observation, ...others] = await probeEndpoints(running.access(), limits);
     expect(others).toEqual([]);
-    expect(sight).toMatchObject({ clusterId, peerUrls: [member!.peer], started: [member!.peer] });
+    expect(observation).toMatchObject({ clusterId, peerUrls: [member!.peer], started: [member!.peer] });
     // etcd 3.4.23 also responds to unauthenticated clients.
-    expect(await askEndpoints(running.access({ user: undefined, password: undefined }), limits)).toHaveLength(minor === '3.4' ? 1 : 0);
-    const nobody = running.access({ user: 'nobody', password: () => 'wrong' });
-    expect(await askEndpoints(nobody, limits)).toHaveLength(minor === '3.4' ? 1 : 0);
+    expect(await probeEndpoints(running.access({ user: undefined, password: undefined }), limits)).toHaveLength(minor === '3.4' ? 1 : 0);
+    const wrongUser = running.access({ user: 'nobody', password: () => 'wrong' });
+    expect(await probeEndpoints(wrongUser, limits)).toHaveLength(minor === '3.4' ? 1 : 0);
   },
 );

@@ -9,18 +9,22 @@ import { startCluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('other-tool');
-const store = join(folder, 'store');
-const snapshot = join(folder, 'snapshot.db');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('other-tool');
+const store = join(directory, 'store');
+const snapshot = join(directory, 'snapshot.db');
+afterAll(() => removeDirectory(directory));
 
-async function warden(words: readonly string[], ask?: () => Promise<boolean>) {
+async function warden(args: readonly string[], ask?: () => Promise<boolean>) {
   const output = recordedOutput();
   const env = { PATH: process.env['PATH'] };
-  const code = await runCli([...words, '--state-dir', join(folder, 'state')], { env, output, ...(ask === undefined ? {} : { ask }) });
-  return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
+  const code = await runCli([...args, '--state-dir', join(directory, 'state')], {
+    env,
+    output,
+    ...(ask === undefined ? {} : { prompt: ask }),
+  });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join('\n') };
 }
 
 beforeAll(async () => {
@@ -31,8 +35,8 @@ beforeAll(async () => {
 });
 
 test('backups of a cluster that etcdutl restored are refused until accept-cluster, which needs no backup of the new cluster', async () => {
-  const dataDir = join(folder, 'restored');
-  const { peer } = (await newSites(1, join(folder, 'ports')))[0]!;
+  const dataDir = join(directory, 'restored');
+  const { peer } = (await newSites(1, join(directory, 'ports')))[0]!;
   const flags = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`, `--data-dir=${dataDir}`];
   await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, ...flags], {});
   await using cluster = await startCluster({ minor: '3.6', members: 1, dataDir });
@@ -45,18 +49,18 @@ test('backups of a cluster that etcdutl restored are refused until accept-cluste
 });
 
 test('in a terminal, `restore --json --replace` needs --yes; without a terminal, --replace is enough', async () => {
-  const [site] = await newSites(1, join(folder, 'sites'));
+  const [site] = await newSites(1, join(directory, 'sites'));
   mkdirSync(join(site!.dataDir, 'member'), { recursive: true });
   writeFileSync(join(site!.dataDir, 'member', 'old'), 'old');
-  const words = ['restore', snapshot, '--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!]), '--replace', '--json'];
+  const args = ['restore', snapshot, '--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!]), '--replace', '--json'];
   const ask = (): Promise<boolean> => Promise.reject(new Error('a script cannot respond to a prompt'));
-  const refused = await warden(words, ask);
+  const refused = await warden(args, ask);
   expect(refused.code).toBe(14);
   expect(JSON.parse(refused.stdout)).toMatchObject({ error: { code: 'refused', hint: 'check the plan with --plan, then add --yes' } });
   expect(readdirSync(join(site!.dataDir, 'member'))).toEqual(['old']);
   // Include the output of the restore in the assertion message.
-  const agreed = await warden([...words, '--yes'], ask);
+  const agreed = await warden([...args, '--yes'], ask);
   expect(agreed.code, agreed.stdout + agreed.stderr).toBe(0);
-  const unattended = await warden(words);
+  const unattended = await warden(args);
   expect(unattended.code, unattended.stdout + unattended.stderr).toBe(0);
 });

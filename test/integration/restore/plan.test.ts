@@ -10,11 +10,11 @@ import { startCluster } from '../../support/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MINOR = '3.6';
 
-let folder: string;
+let directory: string;
 let store: string;
 let bin: string;
 let id: string;
@@ -22,13 +22,13 @@ let objects: string[];
 let source: ReturnType<typeof plannedSource>;
 
 beforeAll(async () => {
-  folder = temporaryFolder('plan');
-  store = join(folder, 'store');
-  bin = join(folder, 'bin');
+  directory = temporaryDirectory('plan');
+  store = join(directory, 'store');
+  bin = join(directory, 'bin');
   mkdirSync(bin);
   for (const command of ['etcd', 'etcdctl', 'etcdutl'] as const) symlinkSync(program(command, MINOR), join(bin, command));
   // The simulated remote host needs this too. As root, the default would be the real state directory of this host.
-  script('etcd-warden', `STATE_DIRECTORY=${join(folder, 'state')} exec ${process.execPath} ${WARDEN} "$@"`);
+  script('etcd-warden', `STATE_DIRECTORY=${join(directory, 'state')} exec ${process.execPath} ${WARDEN} "$@"`);
   // A remote host is simulated by a shell that does not inherit the environment variables.
   script('ssh', 'shift; exec env -i PATH="$PATH" sh -c "$*"');
   await using cluster = await startCluster({ minor: MINOR });
@@ -43,19 +43,19 @@ beforeAll(async () => {
     stores: [{ name: 'disk', address: store, local: true, objects }],
   });
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
-let place = '';
-let carried = '';
+let workDir = '';
+let transferDir = '';
 let running: Running[] = [];
 beforeEach(() => {
-  place = temporaryFolder('planned');
-  carried = join(place, 'carried');
+  workDir = temporaryDirectory('planned');
+  transferDir = join(workDir, 'carried');
   running = [];
 });
 afterEach(async () => {
   await Promise.all(running.map((each) => each.stop()));
-  removeFolder(place);
+  removeDirectory(workDir);
 });
 
 function script(name: string, body: string): void {
@@ -64,21 +64,21 @@ function script(name: string, body: string): void {
 }
 
 /** Redirects the paths in a command to the test's own directories. */
-function moved(line: string): string {
-  return line.replaceAll('/var/tmp/etcd-warden-restore', carried).replaceAll('/etc/kubernetes', join(place, 'kubernetes'));
+function relocate(line: string): string {
+  return line.replaceAll('/var/tmp/etcd-warden-restore', transferDir).replaceAll('/etc/kubernetes', join(workDir, 'kubernetes'));
 }
 
 function environment(): NodeJS.ProcessEnv {
-  return { PATH: `${bin}:${process.env['PATH']}`, HOME: folder };
+  return { PATH: `${bin}:${process.env['PATH']}`, HOME: directory };
 }
 
 function paste(...lines: readonly string[]): Promise<string> {
-  return run('bash', ['-e', '-o', 'pipefail', '-c', lines.map(moved).join('\n')], { env: environment(), timeoutMs: 90_000 });
+  return run('bash', ['-e', '-o', 'pipefail', '-c', lines.map(relocate).join('\n')], { env: environment(), timeoutMs: 90_000 });
 }
 
 function launch(line: string, settings: NodeJS.ProcessEnv = {}): void {
   const env = { ...environment(), ...settings };
-  running.push(startProcess('bash', ['-c', `exec ${line} --log-level=warn --unsafe-no-fsync`], { env, cwd: place }));
+  running.push(startProcess('bash', ['-c', `exec ${line} --log-level=warn --unsafe-no-fsync`], { env, cwd: workDir }));
 }
 
 function commandsOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): readonly string[] {
@@ -86,7 +86,7 @@ function commandsOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): readon
 }
 
 /** Returns the output that a step predicts for its commands, as far as it is known in advance. */
-function answerOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): string {
+function expectedOutputOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): string {
   const answer = /"(?<known>[^"]+?)( \.\.\.)?"/u.exec(steps.find((each) => each.name === name)?.answer ?? '')?.groups?.['known'];
   if (answer === undefined) throw new Error(`step ${name} has no expected output`);
   return answer;
@@ -99,7 +99,7 @@ describe('the commands of a plan', () => {
       name,
       peer: `http://127.0.0.1:${ports[index]}`,
       client: `http://127.0.0.1:${ports[index + 3]}`,
-      dataDir: join(place, `it's ${name}`),
+      dataDir: join(workDir, `it's ${name}`),
     }));
     const plan = planRestore(
       plannedInput(
@@ -130,8 +130,8 @@ describe('the commands of a plan', () => {
     if (!m3!.etcdutl.possible) throw new Error(m3!.etcdutl.reason);
     await paste(...m3!.etcdutl.commands);
     for (const { name } of members) {
-      const kept = readdirSync(place).find((entry) => entry.startsWith(`it's ${name}.before-restore-`));
-      expect(readFileSync(join(place, kept ?? 'nothing', 'member', 'old'), 'utf8')).toBe('old');
+      const kept = readdirSync(workDir).find((entry) => entry.startsWith(`it's ${name}.before-restore-`));
+      expect(readFileSync(join(workDir, kept ?? 'nothing', 'member', 'old'), 'utf8')).toBe('old');
     }
     // One member is started like a systemd unit that is configured only through environment variables.
     for (const { name, environment: settings } of plan.members) {
@@ -146,7 +146,7 @@ describe('the commands of a plan', () => {
     expect(listed.members.map(({ ID, name }) => `${name} ${ID}`).toSorted()).toEqual(plan.members.map((each) => `${each.name} ${each.id}`));
     expect(listed.header.cluster_id).toBe(plan.clusterId);
     await paste(...commandsOf(plan, 'clean-up'));
-    expect(existsSync(carried)).toBe(false);
+    expect(existsSync(transferDir)).toBe(false);
   });
 
   test('can be copied from the text output, and a member whose directory is missing gets its data from the other members', async () => {
@@ -154,8 +154,8 @@ describe('the commands of a plan', () => {
     const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
     const initial = hosts.map((host, index) => `m${index + 1}=http://${host}:${ports[index]}`).join(',');
     const clients = hosts.map((host, index) => `http://${host}:${ports[index + 3]}`).join(',');
-    const asked = `etcd-warden restore latest --from ${store} --plan --platform plain --initial-cluster ${initial} --endpoints ${clients} --data-dir '${place}/{member}'`;
-    const [text, json] = await Promise.all([paste(asked), paste(`${asked} --json`)]);
+    const planCommand = `etcd-warden restore latest --from ${store} --plan --platform plain --initial-cluster ${initial} --endpoints ${clients} --data-dir '${workDir}/{member}'`;
+    const [text, json] = await Promise.all([paste(planCommand), paste(`${planCommand} --json`)]);
     const plan = JSON.parse(json) as RestorePlan;
     // Before the first step, the plan compares the possible data sources.
     const steps = text.slice(text.indexOf('\n1. '));
@@ -164,20 +164,20 @@ describe('the commands of a plan', () => {
     expect(line('etcd-warden restore ')).toEqual([...commandsOf(plan, 'restore'), ...commandsOf(plan, 'check')]);
     expect(commandsOf(plan, 'restore')).toHaveLength(1);
 
-    expect(await paste(line('etcd-warden restore ')[0]!)).toContain(answerOf(plan, 'restore'));
-    expect(text.replaceAll(/\s+/g, ' ')).toContain(`prints: "${answerOf(plan, 'check')}`);
-    renameSync(join(place, 'm3'), join(place, 'elsewhere'));
+    expect(await paste(line('etcd-warden restore ')[0]!)).toContain(expectedOutputOf(plan, 'restore'));
+    expect(text.replaceAll(/\s+/g, ' ')).toContain(`prints: "${expectedOutputOf(plan, 'check')}`);
+    renameSync(join(workDir, 'm3'), join(workDir, 'elsewhere'));
     const [first, second, missing] = line('etcd --name');
     for (const each of [first!, second!]) launch(each);
     // Wait for the other members. Without a reachable peer this member would exit immediately, and a service manager would restart it.
-    await paste(`until etcdctl --endpoints ${clients.split(',')[0]} get x > ${place}/said 2>&1; do sleep 0.2; done`);
+    await paste(`until etcdctl --endpoints ${clients.split(',')[0]} get x > ${workDir}/said 2>&1; do sleep 0.2; done`);
     launch(missing!);
-    expect(await paste(...line('etcd-warden restore --check'))).toContain(answerOf(plan, 'check'));
+    expect(await paste(...line('etcd-warden restore --check'))).toContain(expectedOutputOf(plan, 'check'));
   });
 
   test('park static pods until their containers are gone, and put the same manifests back', async () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) }));
-    const manifests = join(place, 'kubernetes/manifests');
+    const manifests = join(workDir, 'kubernetes/manifests');
     mkdirSync(manifests, { recursive: true });
     const pods = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
     for (const pod of pods)
@@ -185,12 +185,12 @@ describe('the commands of a plan', () => {
     // The kubelet takes a moment, so each pod still exists on the first query.
     script(
       'crictl',
-      `pod=$(printf %s "$4" | tr -d '^$'); if [ -e ${place}/seen-$pod ]; then exit 0; fi; touch ${place}/seen-$pod; echo 1a2b`,
+      `pod=$(printf %s "$4" | tr -d '^$'); if [ -e ${workDir}/seen-$pod ]; then exit 0; fi; touch ${workDir}/seen-$pod; echo 1a2b`,
     );
     script('kubectl', '[ "$3 $4" = "get --raw" ]');
     await paste(...commandsOf(plan, 'stop-clients'), ...commandsOf(plan, 'stop-etcd'));
     expect(readdirSync(manifests)).toEqual([]);
-    expect(pods.filter((pod) => existsSync(join(place, `seen-${pod}`)))).toEqual(pods);
+    expect(pods.filter((pod) => existsSync(join(workDir, `seen-${pod}`)))).toEqual(pods);
     expect(await paste(commandsOf(plan, 'configure')[0]!)).toMatch(/--data-dir=\/var\/lib\/etcd\n.*path: /u);
     await paste(...commandsOf(plan, 'start-etcd'));
     expect(readdirSync(manifests)).toEqual(['etcd.yaml']);

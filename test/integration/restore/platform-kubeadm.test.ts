@@ -15,7 +15,7 @@ import { writeCertificates } from '../../support/certificates.ts';
 import { freePorts, run, startProcess, until, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../fixtures');
 const PODS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
@@ -29,72 +29,72 @@ const RELEASES = [
 ] as const;
 
 describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubeadm, minor) => {
-  let place: string;
+  let workDir: string;
   let ports: readonly number[];
   let kubelet: { stop(): Promise<void>; readonly etcd: () => Running | undefined };
 
   beforeAll(async () => {
-    place = temporaryFolder('kubeadm');
+    workDir = temporaryDirectory('kubeadm');
     ports = await freePorts(3);
-    const pki = join(place, 'kubernetes/pki/etcd');
-    for (const folder of [pki, join(place, 'kubernetes/manifests'), join(place, 'bin'), join(place, 'running')])
-      mkdirSync(folder, { recursive: true });
+    const pki = join(workDir, 'kubernetes/pki/etcd');
+    for (const directory of [pki, join(workDir, 'kubernetes/manifests'), join(workDir, 'bin'), join(workDir, 'running')])
+      mkdirSync(directory, { recursive: true });
     const { authority, write } = writeCertificates(pki);
     // Use the same file names and subject names as kubeadm.
     for (const name of ['server', 'peer'])
       write(name, authority.issue({ commonName: 'cp1', names: ['cp1', 'localhost', '127.0.0.2', '127.0.0.1'] }));
     write('healthcheck-client', authority.issue({ commonName: 'kube-etcd-healthcheck-client' }));
-    for (const name of ['etcd', 'etcdctl', 'etcdutl'] as const) symlinkSync(program(name, minor), join(place, 'bin', name));
+    for (const name of ['etcd', 'etcdctl', 'etcdutl'] as const) symlinkSync(program(name, minor), join(workDir, 'bin', name));
     script('etcd-warden', `exec ${process.execPath} ${WARDEN} "$@"`);
     // The container runtime lists a container as long as its process exists.
     script(
       'crictl',
-      `[ "$1 $2 $3" = 'ps -q --name' ] && pod=$(printf %s "$4" | tr -d '^$') && [ ! -e ${place}/running/$pod ] || echo 1a2b`,
+      `[ "$1 $2 $3" = 'ps -q --name' ] && pod=$(printf %s "$4" | tr -d '^$') && [ ! -e ${workDir}/running/$pod ] || echo 1a2b`,
     );
-    script('kubectl', `[ "$3 $4 $5" = 'get --raw /readyz' ] && [ -e ${place}/running/kube-apiserver ]`);
-    script('systemctl', `echo "$@" >> ${place}/systemctl`);
+    script('kubectl', `[ "$3 $4 $5" = 'get --raw /readyz' ] && [ -e ${workDir}/running/kube-apiserver ]`);
+    script('systemctl', `echo "$@" >> ${workDir}/systemctl`);
     for (const pod of PODS)
       writeFileSync(
-        join(place, 'kubernetes/manifests', `${pod}.yaml`),
-        moved(readFileSync(join(FIXTURES, `kubeadm-${kubeadm}`, `${pod}.yaml`), 'utf8')),
+        join(workDir, 'kubernetes/manifests', `${pod}.yaml`),
+        relocate(readFileSync(join(FIXTURES, `kubeadm-${kubeadm}`, `${pod}.yaml`), 'utf8')),
       );
     kubelet = startKubelet();
   });
   afterAll(async () => {
     await kubelet.stop();
-    removeFolder(place);
+    removeDirectory(workDir);
   });
 
   function script(name: string, body: string): void {
-    writeFileSync(join(place, 'bin', name), `#!/bin/sh\n${body}\n`);
-    chmodSync(join(place, 'bin', name), 0o755);
+    writeFileSync(join(workDir, 'bin', name), `#!/bin/sh\n${body}\n`);
+    chmodSync(join(workDir, 'bin', name), 0o755);
   }
 
   /** Redirects paths, addresses and ports. 10.0.0.1 must not become 127.0.0.1, because etcd listens on both. */
-  function moved(text: string): string {
+  function relocate(text: string): string {
     return text
-      .replaceAll('/etc/kubernetes', join(place, 'kubernetes'))
-      .replaceAll('/var/lib/etcd', join(place, 'etcd'))
-      .replaceAll('find /var/lib ', `find ${place} `)
+      .replaceAll('/etc/kubernetes', join(workDir, 'kubernetes'))
+      .replaceAll('/var/lib/etcd', join(workDir, 'etcd'))
+      .replaceAll('find /var/lib ', `find ${workDir} `)
       .replaceAll('10.0.0.1', '127.0.0.2')
       .replaceAll(/\b(2379|2380|2381)\b/gu, (port) => String(ports[Number(port) - 2379]));
   }
 
   /** Simulates a kubelet for the manifest directory. etcd really runs; the other pods are only marked as running. */
   function startKubelet(): typeof kubelet {
-    const manifests = join(place, 'kubernetes/manifests');
+    const manifests = join(workDir, 'kubernetes/manifests');
     let etcd: Running | undefined;
     let busy: Promise<void> | undefined;
-    const turn = async (): Promise<void> => {
+    const reconcile = async (): Promise<void> => {
       for (const pod of PODS) {
         const path = join(manifests, `${pod}.yaml`);
-        const mark = join(place, 'running', pod);
+        const mark = join(workDir, 'running', pod);
         if (existsSync(path) === existsSync(mark)) continue;
         if (!existsSync(mark)) {
           if (pod === 'etcd') {
             const { spec } = parse(readFileSync(path, 'utf8')) as { spec: { containers: [{ command: [string, ...string[]] }] } };
             const [command, ...flags] = spec.containers[0].command;
-            etcd = startProcess(join(place, 'bin', command), flags);
+            etcd = startProcess(join(workDir, 'bin', command), flags);
           }
           writeFileSync(mark, '');
         } else {
@@ -104,7 +104,7 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
       }
     };
     const timer = setInterval(() => {
-      busy ??= turn().finally(() => (busy = undefined));
+      busy ??= reconcile().finally(() => (busy = undefined));
     }, 50);
     return {
       etcd: () => etcd,
@@ -117,28 +117,28 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
   }
 
   function paste(...lines: readonly string[]): Promise<string> {
-    return run('bash', ['-e', '-o', 'pipefail', '-c', lines.map(moved).join('\n')], {
-      env: { PATH: `${place}/bin:${process.env['PATH']}`, HOME: place, STATE_DIRECTORY: join(place, 'state') },
+    return run('bash', ['-e', '-o', 'pipefail', '-c', lines.map(relocate).join('\n')], {
+      env: { PATH: `${workDir}/bin:${process.env['PATH']}`, HOME: workDir, STATE_DIRECTORY: join(workDir, 'state') },
       timeoutMs: 90_000,
     });
   }
 
-  const etcdctl = (words: string): Promise<string> => paste(`ETCDCTL_API=3 etcdctl --endpoints https://10.0.0.1:2379 ${ACCESS} ${words}`);
+  const etcdctl = (args: string): Promise<string> => paste(`ETCDCTL_API=3 etcdctl --endpoints https://10.0.0.1:2379 ${ACCESS} ${args}`);
 
   test('is backed up, stopped, restored, started and checked with the commands of the plan', async () => {
-    let refusal = '';
+    let lastError = '';
     await until(
       () =>
         etcdctl('put /registry/namespaces/default before').then(
           () => true,
-          (error: Error) => ((refusal = error.message), false),
+          (error: Error) => ((lastError = error.message), false),
         ),
-      () => `etcd does not serve: ${refusal}\n${kubelet.etcd()?.output().slice(-3_000)}`,
+      () => `etcd does not serve: ${lastError}\n${kubelet.etcd()?.output().slice(-3_000)}`,
       { everyMs: 100 },
     );
-    await paste(`etcd-warden backup --endpoints https://10.0.0.1:2379 ${ACCESS} --to ${place}/store`);
+    await paste(`etcd-warden backup --endpoints https://10.0.0.1:2379 ${ACCESS} --to ${workDir}/store`);
     await etcdctl('put /registry/namespaces/default after');
-    const id = readdirSync(join(place, 'store/default'))
+    const id = readdirSync(join(workDir, 'store/default'))
       .find((name) => name.endsWith('.db.zst'))!
       .replace('.db.zst', '');
     const plan = planRestore(
@@ -147,14 +147,14 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
           platform: 'kubeadm',
           minor,
           source: plannedSource({ name: id, cluster: 'default', kubernetes: true, stores: [] }),
-          sourceFlags: ['--from', join(place, 'store')],
+          sourceFlags: ['--from', join(workDir, 'store')],
           targets: [{ member: 'cp1', dataDir: '/var/lib/etcd', walDir: undefined, here: true, occupied: true, clientUrls: undefined }],
         },
         'cp1=https://10.0.0.1:2380',
       ),
     );
     const step = (name: string): readonly string[] => plan.steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
-    const parked = join(place, 'kubernetes/manifests.before-restore');
+    const parked = join(workDir, 'kubernetes/manifests.before-restore');
 
     await paste(...step('stop-clients'), ...step('stop-etcd'));
     expect(readdirSync(parked).toSorted()).toEqual(PODS.map((pod) => `${pod}.yaml`));
@@ -164,8 +164,8 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
     await paste(...step('start-etcd'));
     expect(await paste(...step('check')).catch(withLog)).toMatch(/restored/u);
     await paste(...step('start-clients'), ...step('restart-caches').slice(0, 1));
-    expect(PODS.filter((pod) => existsSync(join(place, 'kubernetes/manifests', `${pod}.yaml`)))).toEqual(PODS);
-    expect(readFileSync(join(place, 'systemctl'), 'utf8')).toBe('restart kubelet\n');
+    expect(PODS.filter((pod) => existsSync(join(workDir, 'kubernetes/manifests', `${pod}.yaml`)))).toEqual(PODS);
+    expect(readFileSync(join(workDir, 'systemctl'), 'utf8')).toBe('restart kubelet\n');
 
     expect((await etcdctl('get /registry/namespaces/default --print-value-only')).trim()).toBe('before');
     const { header } = JSON.parse(await etcdctl('get / -w json')) as { header: { revision: number } };
@@ -184,14 +184,14 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
    * matter with an empty data directory.
    */
   function expectLines(shown: string, { members: [cp1] }: RestorePlan): void {
-    const there = shown.split('\n').flatMap((line) => /- (--\S+)$/u.exec(line)?.[1] ?? []);
-    const wanted = cp1!.flags.map(moved);
-    expect(there.filter((flag) => !wanted.includes(flag))).toEqual([]);
-    const missing = wanted.filter((flag) => !there.includes(flag)).map((flag) => flag.replace(/=.*/u, ''));
+    const present = shown.split('\n').flatMap((line) => /- (--\S+)$/u.exec(line)?.[1] ?? []);
+    const wanted = cp1!.flags.map(relocate);
+    expect(present.filter((flag) => !wanted.includes(flag))).toEqual([]);
+    const missing = wanted.filter((flag) => !present.includes(flag)).map((flag) => flag.replace(/=.*/u, ''));
     expect(missing.filter((flag) => flag.startsWith('--initial-') || flag === '--name' || flag === '--data-dir')).toEqual([
       '--initial-cluster-token',
       '--initial-cluster-state',
     ]);
-    expect(shown).toMatch(new RegExp(`path: ${join(place, 'etcd')}$`, 'mu'));
+    expect(shown).toMatch(new RegExp(`path: ${join(workDir, 'etcd')}$`, 'mu'));
   }
 });

@@ -9,7 +9,7 @@ import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';
 
@@ -32,17 +32,17 @@ interface Previewed {
   readonly newer: readonly { readonly kind: string; readonly revision: string; readonly command: string }[];
 }
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let store: string;
 beforeEach(async () => {
-  folder = temporaryFolder('preview');
-  store = join(folder, 'store');
+  directory = temporaryDirectory('preview');
+  store = join(directory, 'store');
   cluster = await startCluster({ minor: '3.6' });
 });
 afterEach(async () => {
   await cluster.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 async function put(...keys: readonly string[]): Promise<void> {
@@ -50,19 +50,19 @@ async function put(...keys: readonly string[]): Promise<void> {
 }
 
 async function backup(): Promise<void> {
-  const taken = await runWarden(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store, '--state-dir', folder]);
-  expect(taken.code, taken.stderr).toBe(0);
+  const result = await runWarden(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store, '--state-dir', directory]);
+  expect(result.code, result.stderr).toBe(0);
 }
 
-async function call(...words: string[]): Promise<{ readonly code: number; readonly text: string; readonly said: string }> {
+async function call(...args: string[]): Promise<{ readonly code: number; readonly text: string; readonly errLines: string }> {
   const output = recordedOutput();
-  const code = await runCli(['restore', ...words, '--state-dir', folder], { env: {}, output });
-  return { code, text: output.printed.join('\n'), said: output.said.join('\n') };
+  const code = await runCli(['restore', ...args, '--state-dir', directory], { env: {}, output });
+  return { code, text: output.printed.join('\n'), errLines: output.errLines.join('\n') };
 }
 
-async function preview(wanted: number, ...words: string[]): Promise<Previewed> {
-  const { code, text, said } = await call(...words, '--preview', '--json');
-  expect({ code, said: code === wanted ? '' : said }).toEqual({ code: wanted, said: '' });
+async function preview(expectedCode: number, ...args: string[]): Promise<Previewed> {
+  const { code, text, errLines } = await call(...args, '--preview', '--json');
+  expect({ code, said: code === expectedCode ? '' : errLines }).toEqual({ code: expectedCode, said: '' });
   return JSON.parse(text) as Previewed;
 }
 
@@ -75,7 +75,7 @@ function linesOf({ compared }: Previewed): string[] {
   );
 }
 
-async function twoStates(): Promise<void> {
+async function backUpAndChange(): Promise<void> {
   await put('/registry/configmaps/shop/kept', '/registry/deployments/shop/web', '/registry/deployments/shop/old');
   await put('/registry/persistentvolumes/pv-old', '/registry/minions/n1', '/app/settings/a');
   await backup();
@@ -94,15 +94,15 @@ const UNDONE = [
   'changed Deployment shop web',
   'gone /app/settings/ /app/settings/b',
 ];
-const RESTLESS = ['events', 'leases', 'node-status'];
+const VOLATILE = ['events', 'leases', 'node-status'];
 
 describe('with the running cluster', () => {
   test('objects that would disappear, reappear or change are listed; constantly changing objects are only counted', async () => {
-    await twoStates();
+    await backUpAndChange();
     const flags = ['--latest', '--from', store, '--endpoints', cluster.endpoints[0]!];
     const found = await preview(0, ...flags);
     expect(linesOf(found)).toEqual(UNDONE);
-    expect(found.compared?.restless.map(({ what }) => what).toSorted()).toEqual(RESTLESS);
+    expect(found.compared?.restless.map(({ what }) => what).toSorted()).toEqual(VOLATILE);
     expect(found.compared).toMatchObject({ complete: true, with: { kind: 'cluster', quorum: true, sameHistory: true } });
     expect(found.newer).toEqual([]);
     expect(found.ageMs).toBeLessThan(120_000);
@@ -136,12 +136,12 @@ describe('with the running cluster', () => {
       { kind: 'changes', revision: String(written.last) },
       { kind: 'backup', revision: second.revision },
     ]);
-    const words = found.newer[0]!.command.split(' ').slice(2);
-    expect(words.at(-1)).toBe('--preview');
+    const args = found.newer[0]!.command.split(' ').slice(2);
+    expect(args.at(-1)).toBe('--preview');
     // A point in time is compared in the same way.
-    const moment = await preview(0, ...words.slice(0, -1), '--endpoints', cluster.endpoints[0]!);
-    expect(linesOf(moment)).toEqual([]);
-    expect(moment).toMatchObject({ revision: String(written.last), newer: [], compared: { with: { sameHistory: true } } });
+    const pointInTime = await preview(0, ...args.slice(0, -1), '--endpoints', cluster.endpoints[0]!);
+    expect(linesOf(pointInTime)).toEqual([]);
+    expect(pointInTime).toMatchObject({ revision: String(written.last), newer: [], compared: { with: { sameHistory: true } } });
   });
 
   test('values are compared if the cluster has a different history', async () => {
@@ -160,7 +160,7 @@ describe('with the running cluster', () => {
   test('one member is enough after quorum is lost', async () => {
     await cluster.stop();
     cluster = await startCluster({ minor: '3.6', members: 3 });
-    await twoStates();
+    await backUpAndChange();
     // A linearizable read ensures that the surviving member has applied every write.
     await cluster.etcdctl(['get', 'x'], { endpoints: [cluster.members[0]!.direct] });
     await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
@@ -194,7 +194,7 @@ describe('without a running cluster', () => {
   });
 
   test('the database of a stopped member is compared instead, and is not modified', async () => {
-    await twoStates();
+    await backUpAndChange();
     const [member] = cluster.members;
     await member!.stop();
     const database = join(member!.dataDir, 'member/snap/db');

@@ -15,8 +15,8 @@ import { NODE_IP } from '../../support/pods/network.ts';
 import { startNode, type PodNode } from '../../support/pods/node.ts';
 import type { PodSpec } from '../../support/pods/types.ts';
 import { run, until } from '../../support/processes.ts';
-import { ownManifest, plannedInPods, podsIn, sidecarManifest } from '../../support/statefulsets.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { customManifest, plannedInPods, podsIn, sidecarManifest } from '../../support/statefulsets.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Manifest {
   readonly metadata: { readonly name: string };
@@ -87,30 +87,30 @@ const BARE = `args: [${FLAGS}]\nenv: [{ name: NAME, valueFrom: { fieldRef: { fie
 export function followPlansForPods(server: () => Apiserver): void {
   test.each([
     ['restricted', 'runs as a user without privileges', sidecarManifest()],
-    ['baseline', 'runs as root', ownManifest(BARE)],
-    ['privileged', 'may use raw devices', ownManifest(`${BARE}\nsecurityContext: { capabilities: { add: [SYS_RAWIO] } }`)],
+    ['baseline', 'runs as root', customManifest(BARE)],
+    ['privileged', 'may use raw devices', customManifest(`${BARE}\nsecurityContext: { capabilities: { add: [SYS_RAWIO] } }`)],
   ])('the level %s suffices for all Jobs of a plan whose etcd %s', async (level, _, text) => {
     const { object } = podsIn(text).set;
-    expect(await levelOf(server(), podOfSet(object as unknown as StatefulSet, 'tried'))).toBe(level);
+    expect(await probeSecurityLevel(server(), podOfSet(object as unknown as StatefulSet, 'tried'))).toBe(level);
     for (const { manifest } of planRestore(plannedInPods(text)).jobs!)
-      expect(await levelOf(server(), (manifest as unknown as Manifest).spec.template)).toBe(level);
+      expect(await probeSecurityLevel(server(), (manifest as unknown as Manifest).spec.template)).toBe(level);
   });
 
-  describe.each(Object.entries(INSTALLATIONS))('the cluster %s', (_, { namespace, values, etcd, backUp, plan: printing }) => {
+  describe.each(Object.entries(INSTALLATIONS))('the cluster %s', (_, { namespace, values, etcd, backUp, plan: planCommand }) => {
     const kubectl = `kubectl -n ${namespace}`;
-    let folder: string;
+    let directory: string;
     let node: PodNode;
     let plan: PrintedPlan;
     let saved: string;
 
     beforeAll(async () => {
-      folder = temporaryFolder('workstation');
+      directory = temporaryDirectory('workstation');
       const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
       const own = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace, labels } };
       await server().kubectl(['create', '--filename=-'], { input: JSON.stringify(own) });
       node = await startNode({ server: server(), namespace, minor: '3.6', idle: ['etcd-warden'] });
       startStore();
-      await node.paste(`${kubectl} create secret generic etcd-warden --from-file=${join(folder, 'secrets')}`);
+      await node.paste(`${kubectl} create secret generic etcd-warden --from-file=${join(directory, 'secrets')}`);
       await etcd?.(server(), namespace);
       const store = `--set=config.stores.offsite.endpoint=http://${NODE_IP}:9000,config.stores.offsite.pathStyle=true`;
       await run(program('helm'), ['install', 'etcd-warden', CHART, `--namespace=${namespace}`, ...values, store], { env: server().env });
@@ -121,21 +121,21 @@ export function followPlansForPods(server: () => Apiserver): void {
       expect(saved.match(/^key-\d+-before$/gm)).toHaveLength(100);
       await write('after');
       // The store credentials are available, as on the workstation of an authorized operator.
-      plan = JSON.parse(await node.paste(`export CREDENTIALS_DIRECTORY=${folder}/secrets`, printing)) as PrintedPlan;
+      plan = JSON.parse(await node.paste(`export CREDENTIALS_DIRECTORY=${directory}/secrets`, planCommand)) as PrintedPlan;
     });
 
     afterAll(async () => {
       await node?.[Symbol.asyncDispose]();
-      removeFolder(folder);
+      removeDirectory(directory);
     });
 
     /** Starts an S3 server with one bucket on the node. */
     function startStore(): void {
-      const buckets = join(folder, 'buckets');
+      const buckets = join(directory, 'buckets');
       mkdirSync(join(buckets, 'etcd-backups'), { recursive: true });
-      mkdirSync(join(folder, 'secrets'));
-      writeFileSync(join(folder, 'secrets/s3-access-key-id'), 'warden-test');
-      writeFileSync(join(folder, 'secrets/s3-secret-access-key'), 'warden-test-secret');
+      mkdirSync(join(directory, 'secrets'));
+      writeFileSync(join(directory, 'secrets/s3-access-key-id'), 'warden-test');
+      writeFileSync(join(directory, 'secrets/s3-secret-access-key'), 'warden-test-secret');
       const env = { PATH: process.env['PATH'], ROOT_ACCESS_KEY: 'warden-test', ROOT_SECRET_KEY: 'warden-test-secret' };
       node.serve(program('versitygw'), [`--port=${NODE_IP}:9000`, '--region=eu-central-1', '--quiet', 'posix', buckets], env);
     }
@@ -147,7 +147,7 @@ export function followPlansForPods(server: () => Apiserver): void {
       await until(
         () =>
           node.paste(`${kubectl} exec -i etcd-2 -c etcd -- etcdctl --command-timeout=20s txn <<'END'\n${input}END`).then(
-            (answer) => answer.includes('SUCCESS'),
+            (output) => output.includes('SUCCESS'),
             () => false,
           ),
         () => `etcd does not accept writes:\n${node.output()}`,
@@ -167,10 +167,10 @@ export function followPlansForPods(server: () => Apiserver): void {
 
     test('has a Job for each member, whose pod passes the same security checks as the etcd pods', async () => {
       expect(plan.jobs.filter(({ step }) => step === 'restore').map(({ member }) => member)).toEqual(['etcd-0', 'etcd-1', 'etcd-2']);
-      const level = await levelOf(server(), podOfSet(await statefulSet(), 'etcd-0'));
+      const level = await probeSecurityLevel(server(), podOfSet(await statefulSet(), 'etcd-0'));
       expect(level).toBe('restricted');
       for (const { manifest } of plan.jobs) {
-        expect(await levelOf(server(), manifest.spec.template)).toBe(level);
+        expect(await probeSecurityLevel(server(), manifest.spec.template)).toBe(level);
         const path = `/apis/batch/v1/namespaces/${namespace}/jobs?dryRun=All&fieldValidation=Strict`;
         expect(await server().post(path, JSON.stringify(manifest))).toMatchObject({ status: 201 });
       }
@@ -183,7 +183,7 @@ export function followPlansForPods(server: () => Apiserver): void {
       for (const { name, commands } of plan.steps) {
         // A plan for the Bitnami chart starts with a backup before this step.
         if (name === 'pause-gitops') await loseMajority();
-        if (name === 'restore') await refuseWhileInUse();
+        if (name === 'restore') await expectRefusalWhileInUse();
         if (name === 'clean-up') {
           expect(await read()).toBe(saved);
           expect(old()).toHaveLength(1);
@@ -196,7 +196,7 @@ export function followPlansForPods(server: () => Apiserver): void {
     });
 
     async function loseMajority(): Promise<void> {
-      for (const member of ['etcd-0', 'etcd-1']) removeFolder(join(node.claim(`data-${member}`), 'data'));
+      for (const member of ['etcd-0', 'etcd-1']) removeDirectory(join(node.claim(`data-${member}`), 'data'));
       await node.paste(
         `${kubectl} delete pod etcd-0 etcd-1`,
         // The plan must revert this before it stops the pods.
@@ -205,19 +205,19 @@ export function followPlansForPods(server: () => Apiserver): void {
     }
 
     /** Asserts that the restore is refused while a pod outside the StatefulSet uses the volume, such as a pod that an operator started. */
-    async function refuseWhileInUse(): Promise<void> {
+    async function expectRefusalWhileInUse(): Promise<void> {
       const disk = node.claim('data-etcd-2');
       const { spec } = podOfSet(await statefulSet(), 'etcd-2');
       const left = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'left' }, spec: { ...spec, subdomain: undefined } };
       const job = jobOf('etcd-2').manifest;
       const tried = { ...job, metadata: { ...job.metadata, name: 'tried' } };
-      writeFileSync(join(folder, 'left.json'), JSON.stringify(left));
-      writeFileSync(join(folder, 'tried.json'), JSON.stringify(tried));
+      writeFileSync(join(directory, 'left.json'), JSON.stringify(left));
+      writeFileSync(join(directory, 'tried.json'), JSON.stringify(tried));
       const before = readdirSync(disk);
       await node.paste(
-        `${kubectl} create -f ${folder}/left.json`,
+        `${kubectl} create -f ${directory}/left.json`,
         `until ${kubectl} logs left | grep 'opened backend db' > /dev/null; do sleep 0.2; done`,
-        `${kubectl} create -f ${folder}/tried.json`,
+        `${kubectl} create -f ${directory}/tried.json`,
         `${kubectl} wait --for=condition=Failed job/tried --timeout=3m`,
       );
       expect(await node.paste(`${kubectl} logs job/tried`)).toContain('is in use: a process holds a lock');
@@ -230,7 +230,7 @@ export function followPlansForPods(server: () => Apiserver): void {
 const LEVELS = ['restricted', 'baseline', 'privileged'] as const;
 
 /** Returns the strictest Pod Security Standard whose namespace admits such a pod. */
-async function levelOf(server: Apiserver, { spec }: { readonly spec?: object }): Promise<string> {
+async function probeSecurityLevel(server: Apiserver, { spec }: { readonly spec?: object }): Promise<string> {
   const pod = JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'tried' }, spec });
   for (const level of LEVELS) {
     const { status, body } = await server.post(`/api/v1/namespaces/${level}/pods?dryRun=All&fieldValidation=Strict`, pod);

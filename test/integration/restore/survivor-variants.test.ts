@@ -13,43 +13,43 @@ import { recordEncoder } from '../../../src/restore/directory/wal.ts';
 import { emptyEntry } from '../../../src/restore/from-data/entry.ts';
 import { readRaftLog } from '../../../src/restore/from-data/raft-log.ts';
 import { type EtcdMinor, isEveryVariantTested, minorsUnderTest, program } from '../../../tools/programs.ts';
-import { type Called, called } from '../../support/called.ts';
+import { type CliResult, runInProcess } from '../../support/called.ts';
 import { writeCertificates } from '../../support/certificates.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../support/cluster.ts';
 import { follow, planFor, type PrintedPlan, shellWith } from '../../support/followed-plan.ts';
 import type { Member } from '../../support/member.ts';
-import { missingWrites, type NotedWrite, startNotedWriter } from '../../support/noted-writer.ts';
+import { missingWrites, type RecordedWrite, startRecordingWriter } from '../../support/noted-writer.ts';
 import { until } from '../../support/processes.ts';
 import { recordChanges } from '../../support/recorded-changes.ts';
 import { initialClusterOf, newSites, type RestoredCluster, startRestored } from '../../support/restored.ts';
 import { encode, messages } from '../../support/wire.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MINOR = '3.6';
 const { signal } = new AbortController();
 
-let folder: string;
+let directory: string;
 beforeAll(() => {
-  folder = temporaryFolder('survivors');
+  directory = temporaryDirectory('survivors');
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
 let count = 0;
 
-interface Restoring {
+interface RestoreOptions {
   readonly minor?: EtcdMinor;
   readonly flags?: readonly string[];
 }
 
 async function restore(
   dataDir: string,
-  { minor = MINOR, flags = [] }: Restoring = {},
-): Promise<{ answer: Called; start: (auth?: boolean) => Promise<RestoredCluster> }> {
+  { minor = MINOR, flags = [] }: RestoreOptions = {},
+): Promise<{ answer: CliResult; start: (auth?: boolean) => Promise<RestoredCluster> }> {
   count += 1;
-  const place = join(folder, String(count));
-  const sites = await newSites(3, place);
-  const words = `restore --from-data-dir ${dataDir} --etcd ${program('etcd', minor)} --state-dir ${join(folder, 'state')} --member all --initial-cluster ${initialClusterOf(sites)} --data-dir ${place}/{member} --json`;
-  const answer = await called([...words.split(' '), ...flags]);
+  const location = join(directory, String(count));
+  const sites = await newSites(3, location);
+  const commandLine = `restore --from-data-dir ${dataDir} --etcd ${program('etcd', minor)} --state-dir ${join(directory, 'state')} --member all --initial-cluster ${initialClusterOf(sites)} --data-dir ${location}/{member} --json`;
+  const answer = await runInProcess([...commandLine.split(' '), ...flags]);
   return {
     answer,
     async start(auth = false) {
@@ -60,25 +60,25 @@ async function restore(
   };
 }
 
-async function written(cluster: Cluster, learner?: Member): Promise<readonly NotedWrite[]> {
-  const writer = await startNotedWriter(cluster);
-  await until(() => writer.noted.length > 5, 'no writes are acknowledged');
+async function writeAndKill(cluster: Cluster, learner?: Member): Promise<readonly RecordedWrite[]> {
+  const writer = await startRecordingWriter(cluster);
+  await until(() => writer.writes.length > 5, 'no writes are acknowledged');
   await delay(400);
   if (learner !== undefined) {
     // etcd acknowledges writes that a learner does not have yet.
     await writer.stop();
-    const last = writer.noted.reduce((newest, { revision }) => (revision > newest ? revision : newest), 0n);
+    const last = writer.writes.reduce((newest, { revision }) => (revision > newest ? revision : newest), 0n);
     await until(async () => (await learner.status()).revision >= last, 'the learner does not catch up');
   }
   await Promise.all(cluster.members.map((member) => member.kill('SIGKILL')));
   await writer.stop();
-  return writer.noted;
+  return writer.writes;
 }
 
-async function expectAll(options: ClusterOptions, restoring: Restoring = {}, pick = 0): Promise<void> {
+async function expectAllWrites(options: ClusterOptions, restoreOptions: RestoreOptions = {}, pick = 0): Promise<void> {
   await using cluster = await startCluster(options);
-  const noted = await written(cluster, options.learner === true ? cluster.members.at(-1) : undefined);
-  const { start } = await restore(cluster.members.at(pick)!.dataDir, { minor: options.minor, ...restoring });
+  const noted = await writeAndKill(cluster, options.learner === true ? cluster.members.at(-1) : undefined);
+  const { start } = await restore(cluster.members.at(pick)!.dataDir, { minor: options.minor, ...restoreOptions });
   await using running = await start(options.auth);
   const rpc = running.members[0]!.rpc;
   if (options.auth === true) {
@@ -105,31 +105,39 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
   });
 
   test('from its log and a backup, if its database is damaged', async () => {
-    const store = join(folder, 'store');
+    const store = join(directory, 'store');
     await using cluster = await startCluster({ minor: MINOR });
     await cluster.fill({ keys: 200, valueBytes: 500 });
-    expect(await called(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
-    const noted = await written(cluster);
+    expect(await runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
+    const noted = await writeAndKill(cluster);
     const { dataDir } = cluster.members[0]!;
     const database = openSync(join(dataDir, 'member/snap/db'), 'r+');
     for (let page = 4; page < 20; page += 1) writeSync(database, Buffer.alloc(4_096, 'x'), 0, undefined, page * 4_096);
     closeSync(database);
     expect((await restore(dataDir)).answer).toMatchObject({ code: 13, stdout: expect.stringContaining('--onto') as string });
-    const saving = ['export', dataDir, join(folder, 'saved.db'), '--etcd', program('etcd', MINOR), '--state-dir', join(folder, 'state')];
-    expect(await called(saving)).toMatchObject({ code: 13, stderr: expect.stringContaining('--onto') as string });
-    expect(await called([...saving, '--onto', 'latest', '--from', store])).toMatchObject({ code: 0 });
+    const exportArgs = [
+      'export',
+      dataDir,
+      join(directory, 'saved.db'),
+      '--etcd',
+      program('etcd', MINOR),
+      '--state-dir',
+      join(directory, 'state'),
+    ];
+    expect(await runInProcess(exportArgs)).toMatchObject({ code: 13, stderr: expect.stringContaining('--onto') as string });
+    expect(await runInProcess([...exportArgs, '--onto', 'latest', '--from', store])).toMatchObject({ code: 0 });
     const { start } = await restore(dataDir, { flags: ['--onto', 'latest', '--from', store] });
     await using running = await start();
     expect(await missingWrites(running.members[0]!.rpc, noted)).toEqual([]);
   });
 
   test('while the member runs with TLS, until the plan stops it', async () => {
-    const { tls } = writeCertificates(folder, { clientCertRequired: true });
-    const shell = shellWith(MINOR, join(folder, 'running'));
+    const { tls } = writeCertificates(directory, { clientCertRequired: true });
+    const shell = shellWith(MINOR, join(directory, 'running'));
     await using cluster = await startCluster({ minor: MINOR, members: 3, tls });
     const flags = `--cacert ${tls.caFile} --cert ${tls.certFile} --key ${tls.keyFile}`;
     await shell.paste(`etcd-warden backup --endpoints ${cluster.endpoints.join(',')} ${flags} --to ${shell.store}`);
-    const writer = await startNotedWriter(cluster);
+    const writer = await startRecordingWriter(cluster);
     await delay(400);
     const [m1, ...lost] = cluster.members;
     await Promise.all(lost.map((member) => member.kill('SIGKILL')));
@@ -141,27 +149,27 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     const server = `--cert-file ${tls.serverCertFile} --key-file ${tls.serverKeyFile} --trusted-ca-file ${tls.caFile} --client-cert-auth`;
     await using restored = await follow(plan, shell, { stop: () => m1!.stop(), flags: server, tls });
     // The survivor only has the writes that were replicated to it before the other members were lost.
-    const missing = await missingWrites(restored.rpc, writer.noted);
+    const missing = await missingWrites(restored.rpc, writer.writes);
     const newest = BigInt(plan.newest.sources[0]!.revision);
     expect(missing.filter(({ revision }) => revision <= newest)).toEqual([]);
   });
 
   test('and a restore of an older backup over it warns about the newer data', async () => {
-    const store = join(folder, 'older');
+    const store = join(directory, 'older');
     await using cluster = await startCluster({ minor: MINOR });
-    expect(await called(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
-    await written(cluster);
+    expect(await runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
+    await writeAndKill(cluster);
     const { dataDir, peer } = cluster.members[0]!;
     const target = ['--data-dir', dataDir, '--initial-cluster', `m1=${peer}`, '--replace'];
-    const answer = await called(['restore', '--latest', '--from', store, '--endpoints', cluster.endpoints[0]!, ...target]);
+    const answer = await runInProcess(['restore', '--latest', '--from', store, '--endpoints', cluster.endpoints[0]!, ...target]);
     expect(answer).toMatchObject({ code: 0, stderr: expect.stringMatching(/NEWER DATA EXISTS: the disk of m1 .* the backup/) as string });
   });
 
   test('from the change log, if all disks are lost', async () => {
-    const store = join(folder, 'recorded');
+    const store = join(directory, 'recorded');
     await using cluster = await startCluster({ minor: MINOR });
-    const backup = await called(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store, '--json']);
-    const listed = (await called(['list', '--from', store, '--json'])).json<{
+    const backup = await runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store, '--json']);
+    const listed = (await runInProcess(['list', '--from', store, '--json'])).json<{
       backups: { id: string; revision: string; lineage: string }[];
     }>();
     const [{ id, revision, lineage }] = listed.backups as [(typeof listed.backups)[0]];
@@ -171,8 +179,8 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     mkdirSync(join(store, dirname(key)), { recursive: true });
     writeFileSync(join(store, key), body);
     await cluster.members[0]!.kill('SIGKILL');
-    const place = ['--endpoints', cluster.endpoints[0]!, '--data-dir', join(folder, 'lost'), '--platform', 'plain'];
-    const plan = (await called(['restore', '--latest', '--plan', '--from', store, ...place, '--json'])).json<PrintedPlan>();
+    const location = ['--endpoints', cluster.endpoints[0]!, '--data-dir', join(directory, 'lost'), '--platform', 'plain'];
+    const plan = (await runInProcess(['restore', '--latest', '--plan', '--from', store, ...location, '--json'])).json<PrintedPlan>();
     expect(plan.newest.sources.map((source) => [source.kind, source.name])).toEqual([
       ['changes', id],
       ['backup', id],
@@ -181,14 +189,14 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     expect(plan.members[0]!.restore).toContain(`--revision ${last}`);
   });
 
-  test('with authentication enabled', () => expectAll({ minor: MINOR, auth: true }));
+  test('with authentication enabled', () => expectAllWrites({ minor: MINOR, auth: true }));
 
-  test('from a learner', () => expectAll({ minor: MINOR, learner: true }, {}, -1));
+  test('from a learner', () => expectAllWrites({ minor: MINOR, learner: true }, {}, -1));
 
   test('with a separate WAL directory, which must be specified', async () => {
-    const walDir = join(folder, 'own-wal');
+    const walDir = join(directory, 'own-wal');
     await using cluster = await startCluster({ minor: MINOR, flags: [`--wal-dir=${walDir}`] });
-    const noted = await written(cluster);
+    const noted = await writeAndKill(cluster);
     const [member] = cluster.members;
     const refused = await restore(member!.dataDir);
     expect(refused.answer).toMatchObject({ code: 14, stdout: expect.stringContaining('--from-wal-dir') as string });
@@ -215,7 +223,7 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
 
   test('but not from a directory with an unfinished restore, or whose log has lost its start', async () => {
     await using cluster = await startCluster({ minor: MINOR });
-    await written(cluster);
+    await writeAndKill(cluster);
     const { dataDir } = cluster.members[0]!;
     const wal = join(dataDir, 'member/wal');
     rmSync(wal, { recursive: true });

@@ -7,12 +7,12 @@ import { expect, test } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { follow, planFor, shellWith } from '../../support/followed-plan.ts';
-import { missingWrites, startNotedWriter } from '../../support/noted-writer.ts';
+import { missingWrites, startRecordingWriter } from '../../support/noted-writer.ts';
 import { until } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 /** Returns the names, sizes and modification times of all files. */
-function stateOf(directory: string): unknown {
+function readFileStats(directory: string): unknown {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted();
   return names.map((name) => {
     const { size, mtimeMs } = statSync(join(directory, name));
@@ -21,30 +21,30 @@ function stateOf(directory: string): unknown {
 }
 
 test.each(minorsUnderTest())('the printed plan recovers every acknowledged write of etcd %s from the newest disk', async (minor) => {
-  const folder = temporaryFolder('survivor');
-  const shell = shellWith(minor, folder);
+  const directory = temporaryDirectory('survivor');
+  const shell = shellWith(minor, directory);
   await using cluster = await startCluster({ minor, members: 3 });
   await shell.paste(`etcd-warden backup --endpoints ${cluster.endpoints.join(',')} --to ${shell.store}`);
-  const writer = await startNotedWriter(cluster);
-  await until(() => writer.noted.length > 20, 'no writes are acknowledged');
+  const writer = await startRecordingWriter(cluster);
+  await until(() => writer.writes.length > 20, 'no writes are acknowledged');
   await delay(Math.random() * 1_000);
   await Promise.all(cluster.members.map((member) => member.kill('SIGKILL')));
   await writer.stop();
   // Any two of three members have every acknowledged write.
   const lost = cluster.members[Math.floor(Math.random() * 3)]!;
   rmSync(lost.dataDir, { recursive: true });
-  const left = cluster.members.filter((member) => member !== lost);
-  const before = left.map(({ dataDir }) => stateOf(dataDir));
+  const survivors = cluster.members.filter((member) => member !== lost);
+  const before = survivors.map(({ dataDir }) => readFileStats(dataDir));
 
   const plan = await planFor(cluster, shell);
   expect(plan.newest.why).toMatch(/^the disk of m\d .* the backup /);
   expect(plan.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
   await shell.paste(plan.steps.find(({ name }) => name === 'save')!.commands.join('\n'));
-  expect(left.map(({ dataDir }) => stateOf(dataDir))).toEqual(before);
+  expect(survivors.map(({ dataDir }) => readFileStats(dataDir))).toEqual(before);
 
   await using restored = await follow(plan, shell);
-  expect(await missingWrites(restored.rpc, writer.noted)).toEqual([]);
+  expect(await missingWrites(restored.rpc, writer.writes)).toEqual([]);
   const accept = plan.steps.find(({ name }) => name === 'accept')!.commands.join('\n');
   expect(await shell.paste(accept)).toContain('is accepted');
-  removeFolder(folder);
+  removeDirectory(directory);
 });

@@ -10,17 +10,17 @@ import type { Builder } from '../../../src/restore/types.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { hashAt, rebuild } from '../../support/rebuild.ts';
 import { newSites, startRestored, type RestoredCluster } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();
 
-let folder: string;
+let directory: string;
 beforeAll(() => {
-  folder = temporaryFolder('restore-upgrade');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('restore-upgrade');
+  return () => removeDirectory(directory);
 });
 
-async function listed(cluster: RestoredCluster, index: number): Promise<unknown[]> {
+async function listMembers(cluster: RestoredCluster, index: number): Promise<unknown[]> {
   const endpoints = [cluster.members[index]!.direct];
   const { members } = JSON.parse(await cluster.etcdctl(['member', 'list', '--write-out=json'], { endpoints })) as {
     members: { name: string; peerURLs: string[]; isLearner?: boolean }[];
@@ -35,7 +35,7 @@ describe.each<[string, Builder, number]>([
   ["etcd's own tool", 'etcdutl', 1],
 ])('a cluster built by %s', (_who, builder, count) => {
   test('3.4 -> 3.5 -> 3.6 -> 3.7: every member lists exactly the restored members', async () => {
-    const file = join(folder, `${builder}.db`);
+    const file = join(directory, `${builder}.db`);
     {
       // The source has three members with different names and addresses. None of them may remain.
       await using source = await startCluster({ minor: '3.4', members: 3 });
@@ -43,7 +43,7 @@ describe.each<[string, Builder, number]>([
       await source.etcdctl(['put', 'kept', 'value']);
       await source.etcdctl(['snapshot', 'save', file], { endpoints: [source.members[0]!.direct] });
     }
-    const sites = await newSites(count, join(folder, builder));
+    const sites = await newSites(count, join(directory, builder));
     const named = sites.map((site, index) => ({ ...site, name: `new-${index}` }));
     const { record } = await rebuild({ file, minor: '3.4', sites: named, builder });
     await using cluster = await startRestored({ minor: '3.4', sites: named, token: record.token, flags: ['--snapshot-count=10'] });
@@ -54,7 +54,7 @@ describe.each<[string, Builder, number]>([
       // etcd 3.6 refuses to replay the entries that 3.4 logs for each /health probe. Every cluster, restored or not,
       // needs a Raft snapshot in between.
       for (let index = 0; index < 15; index++) await cluster.etcdctl(['put', 'turn', `${minor}-${index}`]);
-      for (const index of named.keys()) expect(await listed(cluster, index), `${minor}, member ${index}`).toEqual(expected);
+      for (const index of named.keys()) expect(await listMembers(cluster, index), `${minor}, member ${index}`).toEqual(expected);
       // The data at the restored revision is unchanged.
       for (const { client } of named) expect((await hashAt(client, BigInt(record.revision))).hash, minor).toBe(record.hash);
     }

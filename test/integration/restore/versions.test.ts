@@ -8,14 +8,14 @@ import { ETCD_MINORS, minorsUnderTest, type EtcdMinor } from '../../../tools/pro
 import { startCluster } from '../../support/cluster.ts';
 import { rebuild } from '../../support/rebuild.ts';
 import { newSites, startRestored } from '../../support/restored.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();
 
-let folder: string;
+let directory: string;
 beforeAll(() => {
-  folder = temporaryFolder('restore-versions');
-  return () => removeFolder(folder);
+  directory = temporaryDirectory('restore-versions');
+  return () => removeDirectory(directory);
 });
 
 function accepts(from: EtcdMinor, to: EtcdMinor): boolean {
@@ -31,7 +31,7 @@ describe.each(minorsUnderTest())('a snapshot of etcd %s', (from) => {
 
   test('can be restored for the same or any later release, but not for an earlier one', async () => {
     expect(ETCD_MINORS.filter((to) => accepts(from, to))).toEqual(later);
-    const file = join(folder, `${from}.db`);
+    const file = join(directory, `${from}.db`);
     {
       await using source = await startCluster({ minor: from });
       await source.fill({ keys: 50, valueBytes: 100 });
@@ -40,7 +40,7 @@ describe.each(minorsUnderTest())('a snapshot of etcd %s', (from) => {
     }
     for (const to of later.filter((minor) => minorsUnderTest().includes(minor))) {
       for (const builder of ['native', 'etcdutl'] as const) {
-        const sites = await newSites(1, join(folder, `${from}-${to}-${builder}`));
+        const sites = await newSites(1, join(directory, `${from}-${to}-${builder}`));
         const { record } = await rebuild({ file, minor: to, sites, builder });
         await using restored = await startRestored({ minor: to, sites, token: record.token });
         const check = await checkRestored({ record, access: restored.access(), signal, progress: () => {} });

@@ -9,7 +9,7 @@ import { newCluster, parseInitialCluster } from '../../../src/restore/identity.t
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const CLUSTERS: Readonly<Record<number, string>> = {
   1: 'm1=https://10.0.0.1:2380',
@@ -20,16 +20,16 @@ const CLUSTERS: Readonly<Record<number, string>> = {
 const TOKEN = 'a token of its own';
 const ZEROS = Buffer.alloc(WAL_FILE_BYTES);
 
-let folder: string;
+let directory: string;
 let snapshot: string;
 beforeAll(async () => {
-  folder = temporaryFolder('wal');
-  snapshot = join(folder, 'snapshot.db');
+  directory = temporaryDirectory('wal');
+  snapshot = join(directory, 'snapshot.db');
   // Every later release can restore a 3.4 snapshot.
   await using cluster = await startCluster({ minor: '3.4', members: 1 });
   await cluster.etcdctl(['put', 'a', 'b']);
   await cluster.etcdctl(['snapshot', 'save', snapshot]);
-  return () => removeFolder(folder);
+  return () => removeDirectory(directory);
 });
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
@@ -38,7 +38,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(cluster.members).toHaveLength(count);
     // The WALs differ only in the member ID, so checking the first and the last member is enough.
     for (const member of new Set([cluster.members[0]!, cluster.members.at(-1)!])) {
-      const dataDir = join(folder, `${minor}-${count}-${member.id}`);
+      const dataDir = join(directory, `${minor}-${count}-${member.id}`);
       await restoreWithTool(minor, count, member.name, member.peerUrls, dataDir);
       const theirs = readFileSync(join(dataDir, 'member/wal', WAL_FILE_NAME));
       const ours = encodeWal(member, cluster, minor);
@@ -50,7 +50,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
       expect(statSync(snapPath).isFile()).toBe(true);
       const [theirSnap, ourSnap] = [readFileSync(snapPath), encodeSnap(cluster, minor)].map(partsOfSnap);
       expect(ourSnap).toEqual(theirSnap);
-      removeFolder(dataDir);
+      removeDirectory(dataDir);
     }
   });
 });

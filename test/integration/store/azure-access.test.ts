@@ -11,21 +11,21 @@ import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite, type Azurite } from '../../support/azurite.ts';
-import { createAuthority, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
+import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
 import { startEntra, type Entra } from '../../support/entra.ts';
 import '../../support/only-loopback.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
 const CONTAINER = 'logins';
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 let certificates: TestCertificates;
 let azurite: Azurite;
 let entra: Entra;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'azure-login-'));
-  certificates = writeCertificates(folder);
+  directory = mkdtempSync(join(tmpdir(), 'azure-login-'));
+  certificates = writeCertificates(directory);
   const { certificate, key } = certificates.authority.issue({ commonName: 'entra', names: ['127.0.0.1'] });
   [azurite, entra] = await Promise.all([startAzurite({ tls: certificates.tls }), startEntra({ cert: certificate, key })]);
   await azurite.createContainer(CONTAINER);
@@ -33,7 +33,7 @@ beforeAll(async () => {
 afterEach(() => vi.unstubAllEnvs());
 afterAll(async () => {
   await Promise.all([azurite?.stop(), entra?.[Symbol.asyncDispose]()]);
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function open(changes: Partial<AzureStoreConfig>): Store {
@@ -45,7 +45,7 @@ function open(changes: Partial<AzureStoreConfig>): Store {
 
 const secret = (text: string): Secret => ({ origin: 'file /etc/secret', read: () => text });
 
-async function works(store: Store): Promise<void> {
+async function expectUsable(store: Store): Promise<void> {
   await store.check(0, { signal });
   await store.put('tried', Buffer.from('x'), { signal });
   expect((await store.get('tried', { signal })).toString()).toBe('x');
@@ -65,9 +65,9 @@ function sas(from: number, to: number, permissions = 'rcwdl'): string {
 describe('a key', () => {
   test('works in a connection string in any letter case, even without a separate endpoint', async () => {
     const spelled = `"DEFAULTENDPOINTSPROTOCOL=https; accountname=${azurite.account};AccountKey=${azurite.key};blobendpoint=${azurite.endpoint}/;"\n`;
-    await works(open({ endpoint: undefined, connectionString: secret(spelled) }));
+    await expectUsable(open({ endpoint: undefined, connectionString: secret(spelled) }));
     vi.stubEnv('AZURE_STORAGE_CONNECTION_STRING', spelled);
-    await works(open({ endpoint: undefined }));
+    await expectUsable(open({ endpoint: undefined }));
   });
 
   test('is re-read after it changed, and a wrong key is not retried', async () => {
@@ -82,8 +82,8 @@ describe('a key', () => {
 
 describe('a SAS token', () => {
   test('works with the leading question mark from the portal, and as a complete URL', async () => {
-    await works(open({ sasToken: secret(`?${sas(-5, 60)}`) }));
-    await works(open({ sasToken: secret(`${azurite.endpoint}/${CONTAINER}?${sas(-5, 60)}`) }));
+    await expectUsable(open({ sasToken: secret(`?${sas(-5, 60)}`) }));
+    await expectUsable(open({ sasToken: secret(`${azurite.endpoint}/${CONTAINER}?${sas(-5, 60)}`) }));
   });
 
   test('that has expired or is not valid yet is reported with its time, and not revealed', async () => {
@@ -115,17 +115,17 @@ describe('an identity', () => {
   const TENANT = '11111111-2222-3333-4444-555555555555';
 
   test('of a Kubernetes workload authenticates with its service account token', async () => {
-    const file = join(folder, 'token');
+    const file = join(directory, 'token');
     writeFileSync(file, 'a-token-of-kubernetes');
     vi.stubEnv('AZURE_FEDERATED_TOKEN_FILE', file);
     vi.stubEnv('AZURE_TENANT_ID', TENANT);
     vi.stubEnv('AZURE_CLIENT_ID', 'of-the-environment');
     vi.stubEnv('AZURE_AUTHORITY_HOST', entra.authority);
-    await works(open({}));
+    await expectUsable(open({}));
     const { path, fields } = entra.requests.at(-1)!;
     expect(path).toBe(`/${TENANT}/oauth2/v2.0/token`);
     expect(fields).toMatchObject({ client_id: 'of-the-environment', client_assertion: 'a-token-of-kubernetes' });
-    await works(open({ clientId: 'of-the-store' }));
+    await expectUsable(open({ clientId: 'of-the-store' }));
     expect(entra.requests.at(-1)!.fields['client_id']).toBe('of-the-store');
   });
 
@@ -134,7 +134,7 @@ describe('an identity', () => {
     vi.stubEnv('AZURE_TENANT_ID', TENANT);
     vi.stubEnv('AZURE_CLIENT_ID', 'application');
     vi.stubEnv('AZURE_AUTHORITY_HOST', entra.authority);
-    await works(open({}));
+    await expectUsable(open({}));
     entra.refuse({ error: 'invalid_client', error_description: 'AADSTS7000222: The provided client secret keys are expired.' });
     onTestFinished(() => entra.refuse(undefined));
     await expect(open({}).check(0, { signal })).rejects.toMatchObject({
@@ -145,9 +145,9 @@ describe('an identity', () => {
 
   test('of App Service comes from the local identity endpoint, bypassing any proxy', async () => {
     vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:9');
-    vi.stubEnv('IDENTITY_ENDPOINT', `${entra.machine}/msi/token`);
+    vi.stubEnv('IDENTITY_ENDPOINT', `${entra.identityEndpoint}/msi/token`);
     vi.stubEnv('IDENTITY_HEADER', 'header');
-    await works(open({}));
+    await expectUsable(open({}));
     expect(entra.requests.at(-1)).toMatchObject({ path: '/msi/token', fields: { resource: expect.stringMatching(/storage\.azure\.com/) } });
     entra.refuse({ error: 'invalid_request', error_description: 'Identity not found' });
     onTestFinished(() => entra.refuse(undefined));
@@ -160,7 +160,7 @@ describe('an identity', () => {
 
   test('of a virtual machine works on the command line, without any other setting', async () => {
     const env = {
-      AZURE_POD_IDENTITY_AUTHORITY_HOST: entra.machine,
+      AZURE_POD_IDENTITY_AUTHORITY_HOST: entra.identityEndpoint,
       SSL_CERT_FILE: certificates.tls.caFile,
       NODE_OPTIONS: `--import=${join(import.meta.dirname, '../../support/only-loopback.ts')}`,
     };
@@ -202,7 +202,7 @@ describe('TLS to Azure', () => {
     ['an unknown CA', { commonName: 'blob', names: NAMES }, false, /unable to|self.signed/i],
   ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
     let requests = 0;
-    const { certificate: cert, key } = (ours ? certificates.authority : createAuthority('a foreign CA')).issue(issue);
+    const { certificate: cert, key } = (ours ? certificates.authority : createCa('a foreign CA')).issue(issue);
     const server = createServer({ cert, key }, (_request, response) => {
       requests++;
       response.end();
@@ -222,26 +222,26 @@ describe('TLS to Azure', () => {
   });
 
   test('a proxy tunnels the connection without seeing its content', async () => {
-    const asked: string[] = [];
+    const tunneled: string[] = [];
     const proxy = createHttpServer().on('connect', (request, socket, head) => {
-      asked.push(request.url ?? '');
+      tunneled.push(request.url ?? '');
       const [host, port] = (request.url ?? '').split(':');
-      const onward = connect(Number(port), host, () => {
+      const upstream = connect(Number(port), host, () => {
         socket.write('HTTP/1.1 200 Connection established\r\n\r\n');
-        onward.write(head);
-        socket.pipe(onward).pipe(socket);
+        upstream.write(head);
+        socket.pipe(upstream).pipe(socket);
       });
-      for (const end of [socket, onward]) end.on('error', () => socket.destroy());
+      for (const end of [socket, upstream]) end.on('error', () => socket.destroy());
     });
     await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void proxy.close());
-    await works(open({ accountKey: secret(azurite.key), proxy: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` }));
-    expect(new Set(asked)).toEqual(new Set([new URL(azurite.endpoint).host]));
+    await expectUsable(open({ accountKey: secret(azurite.key), proxy: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` }));
+    expect(new Set(tunneled)).toEqual(new Set([new URL(azurite.endpoint).host]));
   });
 
   test('a CA file that is replaced on disk is re-read', async () => {
-    const caFile = join(folder, 'rotated.crt');
-    copyFileSync(certificates.strangeCaFile, caFile);
+    const caFile = join(directory, 'rotated.crt');
+    copyFileSync(certificates.untrustedCaFile, caFile);
     const store = open({ accountKey: secret(azurite.key), caFile });
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-unavailable' });
     copyFileSync(certificates.tls.caFile, caFile);

@@ -4,15 +4,15 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startAzurite, type Azurite } from '../../support/azurite.ts';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let azurite: Azurite;
 beforeAll(async () => {
-  folder = temporaryFolder('azure-backups');
+  directory = temporaryDirectory('azure-backups');
   [cluster, azurite] = await Promise.all([startCluster({ minor: '3.6' }), startAzurite()]);
   await azurite.createContainer('etcd');
   // The database exceeds 8 MiB, so that it is uploaded in blocks.
@@ -21,18 +21,18 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all([cluster?.stop(), azurite?.stop()]);
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 test('a backup in Azure is listed, verified, read, pruned and restored', async () => {
-  const config = join(folder, 'config.json');
+  const config = join(directory, 'config.json');
   const store = { type: 'azure', container: 'etcd', prefix: 'production', endpoint: azurite.endpoint, accountKey: azurite.key };
   const retention = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0, keepYearly: 0 };
   const clusters = { main: { endpoints: cluster.endpoints, retention } };
-  writeFileSync(config, JSON.stringify({ clusters, stores: { offsite: store }, stateDir: join(folder, 'state') }), { mode: 0o600 });
-  const run = async (...words: readonly string[]): Promise<string> => {
-    const { code, stdout, stderr } = await called([...words, '--config', config]);
-    expect(code, `${words.join(' ')}: ${stdout}\n${stderr}`).toBe(0);
+  writeFileSync(config, JSON.stringify({ clusters, stores: { offsite: store }, stateDir: join(directory, 'state') }), { mode: 0o600 });
+  const run = async (...args: readonly string[]): Promise<string> => {
+    const { code, stdout, stderr } = await runInProcess([...args, '--config', config]);
+    expect(code, `${args.join(' ')}: ${stdout}\n${stderr}`).toBe(0);
     expect(stdout + stderr).not.toContain(azurite.key);
     return stdout;
   };
@@ -43,6 +43,6 @@ test('a backup in Azure is listed, verified, read, pruned and restored', async (
   await run('verify', '--all');
   expect(await run('get', 'latest', '/app/settings')).toContain('as it was');
   expect(await run('prune')).toContain('1 of 2 removed');
-  await run('restore', 'latest', '--data-dir', join(folder, 'restored'));
-  expect(existsSync(join(folder, 'restored/member/snap/db'))).toBe(true);
+  await run('restore', 'latest', '--data-dir', join(directory, 'restored'));
+  expect(existsSync(join(directory, 'restored/member/snap/db'))).toBe(true);
 });

@@ -10,7 +10,7 @@ import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite, type Azurite } from '../../support/azurite.ts';
-import { carryOutHere, contentOf, type Order } from './child.ts';
+import { runInProcess, contentOf, type StoreOperation } from './child.ts';
 import { crashAt } from './run-child.ts';
 
 const CONTAINER = 'crashes';
@@ -19,18 +19,18 @@ const IN_BLOCKS = 9 * 1024 * 1024;
 const { signal } = new AbortController();
 let azurite: Azurite;
 let store: Store;
-let spoolFolder: string;
+let spoolDirectory: string;
 
 beforeAll(async () => {
   azurite = await startAzurite();
   await azurite.createContainer(CONTAINER);
   store = openAzureStore(azurite.storeConfig(CONTAINER), { logger: silentLogger });
-  spoolFolder = mkdtempSync(join(tmpdir(), 'spool-'));
+  spoolDirectory = mkdtempSync(join(tmpdir(), 'spool-'));
 });
 afterAll(async () => {
   await store?.close();
   await azurite?.stop();
-  rmSync(spoolFolder, { recursive: true, force: true });
+  rmSync(spoolDirectory, { recursive: true, force: true });
 });
 
 test.each<[CrashPoint, number, boolean]>([
@@ -41,11 +41,18 @@ test.each<[CrashPoint, number, boolean]>([
   ['after-complete', 1000, true],
 ])('an upload to Azure whose process is killed at %s of %i bytes leaves the complete blob or none', async (point, bytes, visible) => {
   const key = dataKey('prod', newId(new Date(), randomBytes), 'none');
-  const order: Order = { store: azurite.storeConfig(CONTAINER), secretKey: azurite.key, how: 'upload', key, bytes, spoolFolder };
-  expect(crashAt(point, order)).toBe(true);
+  const operation: StoreOperation = {
+    store: azurite.storeConfig(CONTAINER),
+    secretKey: azurite.key,
+    how: 'upload',
+    key,
+    bytes,
+    spoolDirectory,
+  };
+  expect(crashAt(point, operation)).toBe(true);
   expect((await store.head(key, { signal })) !== undefined).toBe(visible);
   expect((await Array.fromAsync(store.list('', { signal }))).map((object) => object.key)).toEqual(visible ? [key] : []);
-  expect(await carryOutHere(order)).toMatchObject(visible ? { ok: false, code: 'object-exists' } : { ok: true });
+  expect(await runInProcess(operation)).toMatchObject(visible ? { ok: false, code: 'object-exists' } : { ok: true });
   expect((await store.get(key, { signal })).equals(contentOf(bytes))).toBe(true);
   await store.delete(key, { signal });
 });

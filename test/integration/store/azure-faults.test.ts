@@ -12,7 +12,7 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite, type Azurite } from '../../support/azurite.ts';
 import { seeded } from '../../support/random.ts';
 import { startS3FaultProxy, type FaultAction, type FaultRule, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { createSpool, wholeSpool } from './growing.ts';
+import { createSpool, completeSpool } from './growing.ts';
 
 const CONTAINER = 'faults';
 const BLOCK = 256 * 1024;
@@ -23,7 +23,7 @@ const content = seeded(7).fill(Buffer.alloc(LARGE));
 const small = seeded(8).fill(Buffer.alloc(10_000));
 
 /** For calls that get no response. No other test waits for a timeout, and a busy host may stall for a second. */
-const HASTY = { requestTimeoutMs: 1_000, retries: 9 };
+const SHORT_TIMEOUT = { requestTimeoutMs: 1_000, retries: 9 };
 
 let azurite: Azurite;
 let container: ContainerClient;
@@ -36,11 +36,11 @@ function open(changes: Partial<AzureStoreConfig> = {}, tuning: Partial<Tuning> =
   const endpoint = `${proxy.url}/${azurite.account}`;
   return openAzureStore(azurite.storeConfig(CONTAINER, 'backups', { endpoint, retries: 3, ...changes }), {
     logger: silentLogger,
-    tuning: { partBytes: BLOCK, firstPauseMs: 1, longestPauseMs: 5, minRate: 1 << 20, ...tuning },
+    tuning: { partBytes: BLOCK, initialBackoffMs: 1, maxBackoffMs: 5, minRate: 1 << 20, ...tuning },
   });
 }
 
-const spool = (bytes: Buffer = content): ReturnType<typeof wholeSpool> => wholeSpool(join(scratch, `spool-${count++}`), bytes);
+const spool = (bytes: Buffer = content): ReturnType<typeof completeSpool> => completeSpool(join(scratch, `spool-${count++}`), bytes);
 const upload = (key: string): Promise<unknown> => store.upload(key, spool(), { signal });
 const newKey = (kind = 'prod'): string => `${kind}/${count++}`;
 
@@ -69,13 +69,13 @@ afterAll(async () => {
 });
 beforeEach(() => proxy.clear());
 
-interface Use {
+interface Operation {
   readonly only: Pick<FaultRule, 'verb' | 'path'>;
   /** Makes the request, and checks its result. */
   run(): Promise<void>;
 }
 
-const USES: Readonly<Record<string, Use>> = {
+const OPERATIONS: Readonly<Record<string, Operation>> = {
   'Put Blob': {
     only: { verb: 'PutObject', path: '/single/' },
     async run() {
@@ -121,7 +121,7 @@ async function large(): Promise<void> {
   expect((await read(key)).equals(content)).toBe(true);
 }
 
-const ANSWERS: readonly [number, string][] = [
+const TRANSIENT_ERRORS: readonly [number, string][] = [
   [500, 'InternalError'],
   [500, 'OperationTimedOut'],
   [502, 'BadGateway'],
@@ -132,10 +132,10 @@ const ANSWERS: readonly [number, string][] = [
   [499, 'ClientClosedRequest'],
 ];
 
-describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
+describe.each(Object.entries(OPERATIONS))('%s', (name, { only, run }) => {
   const inFlight = name === 'Put Block' ? 2 : 1;
 
-  test.each(ANSWERS)('%i %s is retried, and the result is correct', async (status, code) => {
+  test.each(TRANSIENT_ERRORS)('%i %s is retried, and the result is correct', async (status, code) => {
     const action = azureError(status, code);
     const [before, after] = [proxy.fail({ ...only, action }), proxy.fail({ ...only, action: { ...action, after: true } })];
     await run();
@@ -145,7 +145,7 @@ describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
   test.each(['reset-before', 'reset-after', 'stall', 'stall-after'] as const)(
     '%s is retried, and the result is correct',
     async (action) => {
-      store = open(action.startsWith('stall') ? HASTY : {});
+      store = open(action.startsWith('stall') ? SHORT_TIMEOUT : {});
       const rule = proxy.fail({ ...only, action });
       await run();
       expect(rule.hits).toBe(1);
@@ -172,7 +172,7 @@ describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
 
 describe('a blob becomes visible', () => {
   test('only on commit, so a commit that never succeeds leaves nothing', async () => {
-    proxy.fail({ ...USES['Put Block List']!.only, times: 99, action: azureError(500, 'InternalError') });
+    proxy.fail({ ...OPERATIONS['Put Block List']!.only, times: 99, action: azureError(500, 'InternalError') });
     const key = newKey();
     await expect(upload(key)).rejects.toMatchObject({ code: 'store-unavailable' });
     expect(await store.head(key, { signal })).toBeUndefined();
@@ -180,8 +180,8 @@ describe('a blob becomes visible', () => {
   });
 
   test.each(['Put Blob', 'Put Block List'])('and counts as stored when every response to %s was lost', async (name) => {
-    proxy.fail({ ...USES[name]!.only, times: 4, action: 'reset-after' });
-    await USES[name]!.run();
+    proxy.fail({ ...OPERATIONS[name]!.only, times: 4, action: 'reset-after' });
+    await OPERATIONS[name]!.run();
   });
 
   test('but never replaces a blob that was written first', async () => {
@@ -196,7 +196,7 @@ describe('a blob becomes visible', () => {
   });
 
   test('not at all when its blocks have disappeared', async () => {
-    proxy.fail({ ...USES['Put Block List']!.only, action: azureError(400, 'InvalidBlockList') });
+    proxy.fail({ ...OPERATIONS['Put Block List']!.only, action: azureError(400, 'InvalidBlockList') });
     await expect(upload(newKey())).rejects.toMatchObject({ code: 'store-misbehaves', message: expect.stringContaining('disappeared') });
   });
 });
@@ -205,18 +205,18 @@ describe('data in transit', () => {
   test.each(['Put Block', 'Put Blob'])(
     'a byte flipped during an upload (%s) is detected by the server, and the data is resent',
     async (name) => {
-      const rule = proxy.fail({ ...USES[name]!.only, action: 'flip-byte' });
-      await USES[name]!.run();
+      const rule = proxy.fail({ ...OPERATIONS[name]!.only, action: 'flip-byte' });
+      await OPERATIONS[name]!.run();
       expect(rule.hits).toBe(1);
     },
   );
 
   test.each([0.01, 0.5, 0.99])('a download that is cut off or stalls at %d is retried', async (share) => {
-    store = open(HASTY);
+    store = open(SHORT_TIMEOUT);
     for (const action of [{ shortRead: Math.floor(LARGE * share) }, { stallAt: Math.floor(LARGE * share) }] as FaultAction[]) {
-      const rule = proxy.fail({ ...USES['Get Blob']!.only, action });
+      const rule = proxy.fail({ ...OPERATIONS['Get Blob']!.only, action });
       // oxlint-disable-next-line no-await-in-loop -- one after the other
-      await USES['Get Blob']!.run();
+      await OPERATIONS['Get Blob']!.run();
       expect(rule.hits).toBe(1);
       proxy.clear();
     }
@@ -224,19 +224,19 @@ describe('data in transit', () => {
   });
 
   test('a download that is always cut off fails with an error', async () => {
-    proxy.fail({ ...USES['Get Blob']!.only, times: 99, action: { shortRead: 0 } });
+    proxy.fail({ ...OPERATIONS['Get Blob']!.only, times: 99, action: { shortRead: 0 } });
     await expect(read('fixed/large')).rejects.toMatchObject({ code: 'store-unavailable' });
   });
 
   test.each(['Get Blob', 'Put Block'])('%s at a few bytes per second times out instead of waiting indefinitely', async (name) => {
     store = open({ retries: 1, requestTimeoutMs: 500 }, { minRate: 8 << 20 });
-    proxy.fail({ ...USES[name]!.only, times: 99, action: { drip: 1 } });
-    await expect(USES[name]!.run()).rejects.toMatchObject({ code: 'timeout' });
+    proxy.fail({ ...OPERATIONS[name]!.only, times: 99, action: { drip: 1 } });
+    await expect(OPERATIONS[name]!.run()).rejects.toMatchObject({ code: 'timeout' });
     store = open();
   });
 
   test('a slow reader is not mistaken for a slow store', async () => {
-    store = open(HASTY);
+    store = open(SHORT_TIMEOUT);
     const blocks: Buffer[] = [];
     for await (const block of store.stream('fixed/large', { signal })) {
       await new Promise((resolve) => setTimeout(resolve, 1_200));
@@ -254,8 +254,8 @@ describe('data in transit', () => {
     await expect(store.get(key, { signal, range: { offset: length - 5, length: 10 } })).rejects.toMatchObject({
       code: 'verification-failed',
     });
-    const patient = open({ retries: 1_000 }, { firstPauseMs: 20, longestPauseMs: 20 });
-    const reader = patient.stream(key, { signal })[Symbol.asyncIterator]();
+    const retrying = open({ retries: 1_000 }, { initialBackoffMs: 20, maxBackoffMs: 20 });
+    const reader = retrying.stream(key, { signal })[Symbol.asyncIterator]();
     // The second range is requested immediately, but reaches the server only after the blob was replaced.
     const replaced = proxy.fail({ verb: 'Get', path: key, nth: 2, times: 1_000, action: 'reset-before' });
     await reader.next();

@@ -1,6 +1,6 @@
 import { ContainerSASPermissions, generateBlobSASQueryParameters, StorageSharedKeyCredential } from '@azure/storage-blob';
 import { expect, test } from 'vitest';
-import { deletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
+import { checkDeletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite } from '../../support/azurite.ts';
 
@@ -9,14 +9,14 @@ test('small change log segments can be joined in a container without versioning,
   const container = await azurite.createContainer('plain');
   await container.uploadBlockBlob('backups/any', 'x', 1);
   const tools = { logger: silentLogger, signal: AbortSignal.timeout(20_000) };
-  expect(await deletedObjects(azurite.storeConfig('plain'), tools)).toEqual({ stay: false });
-  expect(await deletedObjects(azurite.storeConfig('missing', 'backups', { retries: 0 }), tools)).toEqual({ stay: true });
+  expect(await checkDeletedObjects(azurite.storeConfig('plain'), tools)).toEqual({ stay: false });
+  expect(await checkDeletedObjects(azurite.storeConfig('missing', 'backups', { retries: 0 }), tools)).toEqual({ stay: true });
   // A SAS token for one container can never read that container's settings.
   const values = { containerName: 'plain', permissions: ContainerSASPermissions.parse('rcwdl'), expiresOn: new Date(Date.now() + 600_000) };
   const sas = generateBlobSASQueryParameters(values, new StorageSharedKeyCredential(azurite.account, azurite.key)).toString();
   const sasToken = { origin: 'test', read: () => sas };
-  expect(await deletedObjects(azurite.storeConfig('plain', 'backups', { accountKey: undefined, sasToken }), tools)).toEqual({
+  expect(await checkDeletedObjects(azurite.storeConfig('plain', 'backups', { accountKey: undefined, sasToken }), tools)).toEqual({
     stay: false,
-    remark: { code: 'policy-unknown', message: expect.stringContaining('containers/read') },
+    note: { code: 'policy-unknown', message: expect.stringContaining('containers/read') },
   });
 });

@@ -11,12 +11,12 @@ import { openStore } from '../../../src/store/stores.ts';
 import { temporaryName } from '../../../src/store/temporary.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { seeded } from '../../support/random.ts';
-import { wholeSpool } from './growing.ts';
+import { completeSpool } from './growing.ts';
 
 /** No state is kept between operations. */
 const NO_STATE = '/dev/null/state';
 
-export interface Order {
+export interface StoreOperation {
   /** The configuration has no secrets, because they cannot be serialized as JSON. */
   readonly store: StoreConfig;
   readonly accessKey?: string;
@@ -25,7 +25,7 @@ export interface Order {
   readonly key: string;
   readonly bytes: number;
   /** The spool directory defaults to that of the store. */
-  readonly spoolFolder?: string;
+  readonly spoolDirectory?: string;
   /** Fills the disk first, until only this many bytes are free. */
   readonly leaveFree?: number;
   readonly umask?: number;
@@ -39,43 +39,43 @@ export function contentOf(bytes: number): Buffer {
 }
 
 if (import.meta.main) {
-  process.stdout.write(JSON.stringify(await carryOutHere(JSON.parse(process.argv[2] ?? '') as Order)));
+  process.stdout.write(JSON.stringify(await runInProcess(JSON.parse(process.argv[2] ?? '') as StoreOperation)));
 }
 
 /** Runs the operation in the calling process. */
-export function carryOutHere(order: Order): Promise<Report> {
-  return perform(order).then(
+export function runInProcess(operation: StoreOperation): Promise<Report> {
+  return perform(operation).then(
     (): Report => ({ ok: true }),
     (error: unknown): Report => ({ ok: false, code: error instanceof WardenError ? error.code : 'none', message: String(error) }),
   );
 }
 
-async function perform(order: Order): Promise<void> {
-  if (order.umask !== undefined) process.umask(order.umask);
+async function perform(operation: StoreOperation): Promise<void> {
+  if (operation.umask !== undefined) process.umask(operation.umask);
   const { signal } = new AbortController();
-  const store = await openStore(configOf(order), { logger: silentLogger, stateDir: NO_STATE });
+  const store = await openStore(configOf(operation), { logger: silentLogger, stateDir: NO_STATE });
   // Node saves its compile cache on exit, which a killed process never reaches.
   flushCompileCache();
-  if (order.how === 'check') {
-    await store.check(order.bytes, { signal });
+  if (operation.how === 'check') {
+    await store.check(operation.bytes, { signal });
     return;
   }
   await store.check(0, { signal });
-  const content = contentOf(order.bytes);
-  const spoolPath = join(order.spoolFolder ?? store.spoolFolder ?? '/nowhere', temporaryName());
-  const source = order.how === 'upload' ? wholeSpool(spoolPath, content) : undefined;
-  if (order.leaveFree !== undefined && order.store.type === 'local') fillDisk(order.store.path, order.leaveFree);
-  if (source === undefined) await store.put(order.key, content, { signal });
-  else await store.upload(order.key, source, { signal });
+  const content = contentOf(operation.bytes);
+  const spoolPath = join(operation.spoolDirectory ?? store.spoolDirectory ?? '/nowhere', temporaryName());
+  const source = operation.how === 'upload' ? completeSpool(spoolPath, content) : undefined;
+  if (operation.leaveFree !== undefined && operation.store.type === 'local') fillDisk(operation.store.path, operation.leaveFree);
+  if (source === undefined) await store.put(operation.key, content, { signal });
+  else await store.upload(operation.key, source, { signal });
   await store.close();
 }
 
-function configOf(order: Order): StoreConfig {
-  if (order.store.type === 'local') return order.store;
-  const { accessKey = '', secretKey = '' } = order;
-  if (order.store.type === 'azure') return { ...order.store, accountKey: { origin: 'test', read: () => secretKey } };
+function configOf(operation: StoreOperation): StoreConfig {
+  if (operation.store.type === 'local') return operation.store;
+  const { accessKey = '', secretKey = '' } = operation;
+  if (operation.store.type === 'azure') return { ...operation.store, accountKey: { origin: 'test', read: () => secretKey } };
   return {
-    ...order.store,
+    ...operation.store,
     accessKeyId: { origin: 'test', read: () => accessKey },
     secretAccessKey: { origin: 'test', read: () => secretKey },
   };

@@ -9,7 +9,7 @@ import { compareKeys } from '../../../src/store/keys.ts';
 import { temporaryName } from '../../../src/store/temporary.ts';
 import type { ObjectInfo, Store } from '../../../src/store/types.ts';
 import { seeded } from '../../support/random.ts';
-import { createSpool, wholeSpool } from './growing.ts';
+import { createSpool, completeSpool } from './growing.ts';
 
 export interface StoreUnderTest {
   readonly store: Store;
@@ -43,7 +43,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     const spoolPath = (): string => {
       const name = temporaryName();
       spools.add(name);
-      return join(store.spoolFolder ?? scratch, name);
+      return join(store.spoolDirectory ?? scratch, name);
     };
 
     test('an object is read back completely and in ranges', async () => {
@@ -82,7 +82,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     test('an object is never overwritten', async () => {
       await store.put('basic/once', Buffer.from('first'), { signal });
       await expect(store.put('basic/once', Buffer.from('second'), { signal })).rejects.toMatchObject({ code: 'object-exists' });
-      const again = wholeSpool(spoolPath(), Buffer.from('third'));
+      const again = completeSpool(spoolPath(), Buffer.from('third'));
       await expect(store.upload('basic/once', again, { signal })).rejects.toMatchObject({ code: 'object-exists' });
       expect((await store.get('basic/once', { signal })).toString()).toBe('first');
     });
@@ -138,7 +138,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     test.each(['', '/abs', '../up', 'a/../../up', 'a//b', 'a\0b', '.tmp/x'])('the key %j is refused in every call', async (key) => {
       const refused = { code: 'refused' };
       await expect(store.put(key, Buffer.alloc(1), { signal })).rejects.toMatchObject(refused);
-      await expect(store.upload(key, wholeSpool(spoolPath(), Buffer.alloc(1)), { signal })).rejects.toMatchObject(refused);
+      await expect(store.upload(key, completeSpool(spoolPath(), Buffer.alloc(1)), { signal })).rejects.toMatchObject(refused);
       await expect(store.get(key, { signal })).rejects.toMatchObject(refused);
       await expect(store.head(key, { signal })).rejects.toMatchObject(refused);
       await expect(store.delete(key, { signal })).rejects.toMatchObject(refused);
@@ -202,7 +202,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     test.each([1, 8 * 1024 * 1024, 16 * 1024 * 1024])('a file of %i bytes arrives intact', async (length) => {
       const content = seeded(length).fill(Buffer.alloc(length));
       const key = `up/exact-${length}`;
-      await store.upload(key, wholeSpool(spoolPath(), content), { signal });
+      await store.upload(key, completeSpool(spoolPath(), content), { signal });
       expect(sha256(await store.get(key, { signal }))).toBe(sha256(content));
     });
 
@@ -226,7 +226,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     });
 
     test.each([100, LARGE])('an upload of %i bytes that is not accepted leaves nothing', async (length) => {
-      const source = wholeSpool(spoolPath(), Buffer.alloc(length));
+      const source = completeSpool(spoolPath(), Buffer.alloc(length));
       const accepted = Promise.reject(new Error('wrong trailer'));
       await expect(store.upload('up/refused', source, { signal, accepted })).rejects.toThrow('wrong trailer');
       await expectNothing('up/refused');
@@ -234,14 +234,14 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
 
     test('an upload stops waiting for acceptance when its signal is aborted', async () => {
       const stop = new AbortController();
-      const source = wholeSpool(spoolPath(), Buffer.alloc(10));
+      const source = completeSpool(spoolPath(), Buffer.alloc(10));
       const done = store.upload('up/waits', source, { signal: stop.signal, accepted: new Promise(() => {}) });
       setImmediate(() => stop.abort(new Error('enough')));
       await expect(done).rejects.toThrow('enough');
     });
 
     test('a spool that does not match its checksum is detected', async () => {
-      const source = wholeSpool(spoolPath(), Buffer.alloc(LARGE));
+      const source = completeSpool(spoolPath(), Buffer.alloc(LARGE));
       const lying = { ...source, available: LARGE, finished: Promise.resolve({ length: LARGE, sha256: '', crc32: 'deadbeef' }) };
       await expect(store.upload('up/rotten', lying, { signal })).rejects.toMatchObject({ code: 'verification-failed' });
       await expectNothing('up/rotten');
@@ -249,7 +249,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
 
     test('an upload respects its rate limit', async () => {
       const start = performance.now();
-      await store.upload('up/slow', wholeSpool(spoolPath(), Buffer.alloc(500_000)), { signal, maxRate: 1_000_000 });
+      await store.upload('up/slow', completeSpool(spoolPath(), Buffer.alloc(500_000)), { signal, maxRate: 1_000_000 });
       expect(performance.now() - start).toBeGreaterThan(450);
     });
 

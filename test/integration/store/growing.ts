@@ -70,7 +70,7 @@ export function createSpool(path: string, maxLength: number): TestSpool {
 }
 
 /** Creates a spool that is already complete. */
-export function wholeSpool(path: string, content: Buffer): GrowingFile {
+export function completeSpool(path: string, content: Buffer): GrowingFile {
   const spool = createSpool(path, content.length);
   spool.write(content);
   spool.finish();

@@ -5,14 +5,14 @@ import { afterAll } from 'vitest';
 import { describeStore } from './conformance.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 
-const folders: string[] = [];
+const directories: string[] = [];
 afterAll(() => {
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories) rmSync(directory, { recursive: true, force: true });
 });
 
 describeStore('local', () => {
   const path = join(mkdtempSync(join(tmpdir(), 'store-')), 'backups');
-  folders.push(path);
+  directories.push(path);
   return Promise.resolve({
     store: openLocalStore({ type: 'local', name: 'local', path }),
     leftovers: () => Promise.resolve(readdirSync(join(path, '.tmp'))),

@@ -4,26 +4,26 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openLocalStore } from '../../../src/store/local/store.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
-import type { Order } from './child.ts';
-import { canMount, carryOut, carryOutAs, carryOutLimited, carryOutMounted } from './run-child.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import type { StoreOperation } from './child.ts';
+import { canMount, runChild, runChildAs, runChildWithFileLimit, runChildMounted } from './run-child.ts';
 
 const BYTES = 400_000;
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 let disk: string;
 let spool: string;
 
 beforeAll(() => {
-  folder = temporaryFolder('disk');
-  disk = join(folder, 'disk');
-  spool = join(folder, 'spool');
+  directory = temporaryDirectory('disk');
+  disk = join(directory, 'disk');
+  spool = join(directory, 'spool');
   mkdirSync(disk);
   mkdirSync(spool);
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
-const order = (how: Order['how'], changes: Partial<Order> = {}): Order => ({
+const operation = (how: StoreOperation['how'], changes: Partial<StoreOperation> = {}): StoreOperation => ({
   store: { type: 'local', name: 'local', path: disk },
   how,
   key: 'prod/object',
@@ -38,7 +38,7 @@ describe.runIf(canMount)('a store on its own disk', () => {
     ['the last byte', BYTES - 1],
   ])('a write that runs out of space at %s fails with the path and the free and needed bytes, and leaves nothing', (_, leaveFree) => {
     for (const how of ['put', 'upload'] as const) {
-      const { report, names } = carryOutMounted(order(how, { leaveFree, spoolFolder: spool }), disk, 'size=1m');
+      const { report, names } = runChildMounted(operation(how, { leaveFree, spoolDirectory: spool }), disk, 'size=1m');
       expect(report).toMatchObject({ ok: false, code: 'disk-full' });
       expect((report as { message: string }).message).toMatch(new RegExp(`${disk} is out of space: \\d+ bytes free, ${BYTES} needed`));
       expect(names).toEqual([join(disk, 'ballast')]);
@@ -46,16 +46,16 @@ describe.runIf(canMount)('a store on its own disk', () => {
   });
 
   test('insufficient space is detected before anything is written', () => {
-    const { report } = carryOutMounted(order('check', { bytes: 2_000_000 }), disk, 'size=1m');
+    const { report } = runChildMounted(operation('check', { bytes: 2_000_000 }), disk, 'size=1m');
     expect(report).toMatchObject({ ok: false, code: 'disk-full' });
     expect((report as { message: string }).message).toMatch(/bytes free, 2000000 needed/);
-    expect(carryOutMounted(order('check'), disk, 'size=1m').report).toEqual({ ok: true });
+    expect(runChildMounted(operation('check'), disk, 'size=1m').report).toEqual({ ok: true });
   });
 
   test('a read-only file system is refused before anything is written', () => {
     const readOnly = `mkdir -p ${disk}/.tmp && mount -o remount,ro ${disk}`;
     for (const how of ['check', 'put'] as const) {
-      const { report } = carryOutMounted(order(how), disk, 'size=1m', readOnly);
+      const { report } = runChildMounted(operation(how), disk, 'size=1m', readOnly);
       expect(report).toMatchObject({ ok: false, code: 'store-unavailable' });
       expect((report as { message: string }).message).toContain(`${disk} is on a read-only file system`);
     }
@@ -63,16 +63,16 @@ describe.runIf(canMount)('a store on its own disk', () => {
 });
 
 describe.runIf(canMount)('a disk mounted at the directory of one cluster', () => {
-  const storeIn = (path: string): { readonly cluster: string; readonly store: Order['store'] } => {
-    mkdirSync(join(folder, path, 'prod'), { recursive: true });
-    return { cluster: join(folder, path, 'prod'), store: { type: 'local', name: 'local', path: join(folder, path) } };
+  const storeIn = (path: string): { readonly cluster: string; readonly store: StoreOperation['store'] } => {
+    mkdirSync(join(directory, path, 'prod'), { recursive: true });
+    return { cluster: join(directory, path, 'prod'), store: { type: 'local', name: 'local', path: join(directory, path) } };
   };
 
   test.each(['put', 'upload'] as const)('accepts objects, and no temporary file remains: %s', (how) => {
     const { cluster, store } = storeIn(`apart-${how}`);
     for (const where of [spool, join(cluster, '../.tmp')]) {
       mkdirSync(where, { recursive: true });
-      const { report, names } = carryOutMounted(order(how, { store, spoolFolder: where }), cluster, 'size=1m');
+      const { report, names } = runChildMounted(operation(how, { store, spoolDirectory: where }), cluster, 'size=1m');
       expect(report).toEqual({ ok: true });
       expect(names).toEqual([join(cluster, 'object')]);
     }
@@ -80,30 +80,30 @@ describe.runIf(canMount)('a disk mounted at the directory of one cluster', () =>
 
   test('accepts objects even if it is a bind mount of the same disk', () => {
     const { cluster, store } = storeIn('bound');
-    mkdirSync(join(folder, 'elsewhere'), { recursive: true });
-    const bind = `umount ${cluster} && mount --bind ${join(folder, 'elsewhere')} ${cluster}`;
-    expect(carryOutMounted(order('upload', { store, spoolFolder: spool }), cluster, 'size=1m', bind).report).toEqual({ ok: true });
+    mkdirSync(join(directory, 'elsewhere'), { recursive: true });
+    const bind = `umount ${cluster} && mount --bind ${join(directory, 'elsewhere')} ${cluster}`;
+    expect(runChildMounted(operation('upload', { store, spoolDirectory: spool }), cluster, 'size=1m', bind).report).toEqual({ ok: true });
   });
 });
 
 test('an exceeded quota counts as a full disk', () => {
-  const report = carryOutLimited(order('put', { key: 'prod/limited' }), 100);
+  const report = runChildWithFileLimit(operation('put', { key: 'prod/limited' }), 100);
   expect(report).toMatchObject({ ok: false, code: 'disk-full' });
   expect(readdirSync(join(disk, '.tmp'))).toEqual([]);
 });
 
 test.each(['000', '077'])('with umask %s, files are 0600 and directories 0700', (digits) => {
   const umask = Number.parseInt(digits, 8);
-  const path = join(folder, `umask-${digits}`);
+  const path = join(directory, `umask-${digits}`);
   const store = { type: 'local', name: 'local', path } as const;
-  expect(carryOut(order('put', { store, key: 'a/b/put', umask }))).toEqual({ ok: true });
-  expect(carryOut(order('upload', { store, key: 'a/b/copied', umask, spoolFolder: spool }))).toEqual({ ok: true });
+  expect(runChild(operation('put', { store, key: 'a/b/put', umask }))).toEqual({ ok: true });
+  expect(runChild(operation('upload', { store, key: 'a/b/copied', umask, spoolDirectory: spool }))).toEqual({ ok: true });
   for (const name of ['', '.tmp', 'a', 'a/b']) expect(mode(join(path, name))).toBe(0o700);
   for (const name of ['a/b/put', 'a/b/copied']) expect(mode(join(path, name))).toBe(0o600);
 });
 
 /** This requires root and a file system with attribute flags, which not every container has. */
-function immutable(path: string, on: boolean): boolean {
+function setImmutable(path: string, on: boolean): boolean {
   return spawnSync('chattr', [on ? '+i' : '-i', path]).status === 0;
 }
 
@@ -111,7 +111,7 @@ test('an immutable file is reported as kept, not as an error', async ({ skip }) 
   const path = mkdtempSync(join(tmpdir(), 'immutable-'));
   const store = openLocalStore({ type: 'local', name: 'local', path });
   await store.put('a/b', Buffer.from('x'), { signal });
-  skip(!immutable(join(path, 'a/b'), true), 'no permission to set the immutable flag here');
+  skip(!setImmutable(join(path, 'a/b'), true), 'no permission to set the immutable flag here');
   try {
     expect(await store.delete('a/b', { signal })).toEqual({
       outcome: 'kept',
@@ -120,8 +120,8 @@ test('an immutable file is reported as kept, not as an error', async ({ skip }) 
     });
     expect(await store.head('a/b', { signal })).toMatchObject({ size: 1 });
   } finally {
-    immutable(join(path, 'a/b'), false);
-    removeFolder(path);
+    setImmutable(join(path, 'a/b'), false);
+    removeDirectory(path);
   }
 });
 
@@ -131,11 +131,11 @@ test('a directory that this user cannot write to is refused before anything is w
   // Root can write anywhere, so it runs this as a different user.
   const report =
     process.getuid?.() === 0
-      ? carryOutAs(65_534, order('check', { store: { type: 'local', name: 'local', path } }))
-      : carryOut(order('check', { store: { type: 'local', name: 'local', path } }));
+      ? runChildAs(65_534, operation('check', { store: { type: 'local', name: 'local', path } }))
+      : runChild(operation('check', { store: { type: 'local', name: 'local', path } }));
   skip(report === undefined, 'the checkout cannot be read by another user');
   expect(report).toMatchObject({ ok: false, code: 'store-denied' });
-  removeFolder(path);
+  removeDirectory(path);
 });
 
 function mode(path: string): number {

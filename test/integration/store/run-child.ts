@@ -2,20 +2,20 @@
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { join } from 'node:path';
 import type { CrashPoint } from '../../../src/crash-points.ts';
-import { COMPILED } from '../../support/run-warden.ts';
-import type { Order, Report } from './child.ts';
+import { COMPILE_CACHE } from '../../support/run-warden.ts';
+import type { StoreOperation, Report } from './child.ts';
 
 const CHILD = join(import.meta.dirname, 'child.ts');
 
 /** Runs the operation to completion. */
-export function carryOut(order: Order): Report {
-  return reportOf(start([process.execPath, CHILD, JSON.stringify(order)], { NODE_COMPILE_CACHE: COMPILED }));
+export function runChild(operation: StoreOperation): Report {
+  return reportOf(start([process.execPath, CHILD, JSON.stringify(operation)], { NODE_COMPILE_CACHE: COMPILE_CACHE }));
 }
 
 /** Runs the operation up to the crash point. Returns false if the process exited without reaching it. */
-export function crashAt(point: CrashPoint, order: Order): boolean {
-  const { signal, stderr, status } = start([process.execPath, CHILD, JSON.stringify(order)], {
-    NODE_COMPILE_CACHE: COMPILED,
+export function crashAt(point: CrashPoint, operation: StoreOperation): boolean {
+  const { signal, stderr, status } = start([process.execPath, CHILD, JSON.stringify(operation)], {
+    NODE_COMPILE_CACHE: COMPILE_CACHE,
     ETCD_WARDEN_TEST: '1',
     ETCD_WARDEN_CRASH_AT: point,
   });
@@ -27,10 +27,15 @@ export function crashAt(point: CrashPoint, order: Order): boolean {
 export const canMount = spawnSync('unshare', ['-rm', 'true']).status === 0;
 
 /** Runs the operation with a private file system at `mountPoint`. Its files are gone afterwards, so the result includes their names. */
-export function carryOutMounted(order: Order, mountPoint: string, options: string, prepare = ''): { report: Report; names: string[] } {
+export function runChildMounted(
+  operation: StoreOperation,
+  mountPoint: string,
+  options: string,
+  prepare = '',
+): { report: Report; names: string[] } {
   const script = `mount -t tmpfs -o "$1" tmpfs "$2" && ${prepare === '' ? '' : `${prepare} && `}"$3" "$4" "$5"; echo; find "$2" -type f`;
   const result = start(
-    ['unshare', '-rm', 'sh', '-c', script, 'sh', options, mountPoint, process.execPath, CHILD, JSON.stringify(order)],
+    ['unshare', '-rm', 'sh', '-c', script, 'sh', options, mountPoint, process.execPath, CHILD, JSON.stringify(operation)],
     {},
   );
   const [report = '', ...names] = result.stdout.split('\n').filter((line) => line !== '');
@@ -38,21 +43,21 @@ export function carryOutMounted(order: Order, mountPoint: string, options: strin
 }
 
 /** Runs the operation with a file size limit, which simulates a quota (EFBIG instead of EDQUOT). */
-export function carryOutLimited(order: Order, kibibytes: number): Report {
+export function runChildWithFileLimit(operation: StoreOperation, kibibytes: number): Report {
   // ulimit -f counts in units of 512 bytes in POSIX shells.
   const script = `ulimit -f ${kibibytes * 2} && exec "$@"`;
-  return reportOf(start(['sh', '-c', script, 'sh', process.execPath, CHILD, JSON.stringify(order)], {}));
+  return reportOf(start(['sh', '-c', script, 'sh', process.execPath, CHILD, JSON.stringify(operation)], {}));
 }
 
 /** Runs the operation as a different user. Returns undefined if that user cannot read the script. */
-export function carryOutAs(uid: number, order: Order): Report | undefined {
-  const result = spawnSync(process.execPath, [CHILD, JSON.stringify(order)], { encoding: 'utf8', uid, env: {}, timeout: 60_000 });
+export function runChildAs(uid: number, operation: StoreOperation): Report | undefined {
+  const result = spawnSync(process.execPath, [CHILD, JSON.stringify(operation)], { encoding: 'utf8', uid, env: {}, timeout: 60_000 });
   return result.stdout === '' || result.stdout === null ? undefined : reportOf(result);
 }
 
 function start(command: readonly [string, ...string[]], environment: Record<string, string>): SpawnSyncReturns<string> {
-  const [program, ...args] = command;
-  return spawnSync(program, args, { encoding: 'utf8', env: { PATH: process.env['PATH'] ?? '', ...environment }, timeout: 60_000 });
+  const [executable, ...args] = command;
+  return spawnSync(executable, args, { encoding: 'utf8', env: { PATH: process.env['PATH'] ?? '', ...environment }, timeout: 60_000 });
 }
 
 function reportOf(result: SpawnSyncReturns<string>): Report {

@@ -12,25 +12,25 @@ import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
-import { carryOutHere, contentOf, type Order } from './child.ts';
+import { runInProcess, contentOf, type StoreOperation } from './child.ts';
 import { crashAt } from './run-child.ts';
 
 const BUCKET = 'crashes';
 const { signal } = new AbortController();
 let gateway: Gateway;
 let store: Store;
-let spoolFolder: string;
+let spoolDirectory: string;
 
 beforeAll(async () => {
   gateway = await startGateway();
   await gateway.createBucket(BUCKET);
   store = openS3Store(gateway.storeConfig(BUCKET), { logger: silentLogger });
-  spoolFolder = mkdtempSync(join(tmpdir(), 'spool-'));
+  spoolDirectory = mkdtempSync(join(tmpdir(), 'spool-'));
 });
 afterAll(async () => {
   await store?.close();
   await gateway?.stop();
-  rmSync(spoolFolder, { recursive: true, force: true });
+  rmSync(spoolDirectory, { recursive: true, force: true });
 });
 
 async function unfinished(): Promise<number> {
@@ -54,23 +54,23 @@ describe('an upload to S3 whose process is killed', () => {
     'at %s of %i bytes leaves the complete object or none, and the sweep removes the leftovers',
     async (point, bytes, { visible, left }) => {
       const key = dataKey('prod', newId(new Date(), randomBytes), 'none');
-      const order: Order = {
+      const operation: StoreOperation = {
         store: gateway.storeConfig(BUCKET),
         accessKey: gateway.accessKey,
         secretKey: gateway.secretKey,
         how: 'upload',
         key,
         bytes,
-        spoolFolder,
+        spoolDirectory,
       };
-      expect(crashAt(point, order)).toBe(true);
+      expect(crashAt(point, operation)).toBe(true);
       expect((await store.head(key, { signal })) !== undefined).toBe(visible);
       expect(await unfinished()).toBe(left);
       expect((await store.sweep({ signal, olderThanMs: 60_000, now: new Date() })).removed).toEqual([]);
       const { removed } = await store.sweep({ signal, olderThanMs: 60_000, now: new Date(Date.now() + 120_000) });
       expect(removed).toHaveLength(left);
       expect(await unfinished()).toBe(0);
-      expect(await carryOutHere(order)).toMatchObject(visible ? { ok: false, code: 'object-exists' } : { ok: true });
+      expect(await runInProcess(operation)).toMatchObject(visible ? { ok: false, code: 'object-exists' } : { ok: true });
       expect((await store.get(key, { signal })).equals(contentOf(bytes))).toBe(true);
       await store.delete(key, { signal });
     },

@@ -18,8 +18,8 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { variants } from '../../../tools/programs.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { seeded } from '../../support/random.ts';
-import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Verb } from '../../support/s3-fault-proxy.ts';
-import { createSpool, wholeSpool } from './growing.ts';
+import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/s3-fault-proxy.ts';
+import { createSpool, completeSpool } from './growing.ts';
 
 const BUCKET = 'faults';
 const PART = 5 * 1024 * 1024;
@@ -30,7 +30,7 @@ const content = seeded(7).fill(Buffer.alloc(LARGE));
 const small = seeded(8).fill(Buffer.alloc(100_000));
 
 /** For calls that get no response. No other test waits for a timeout. A busy host may stall for a second, so there are more retries. */
-const HASTY = { requestTimeoutMs: 1_000, retries: 9 };
+const SHORT_TIMEOUT = { requestTimeoutMs: 1_000, retries: 9 };
 
 let gateway: Gateway;
 let proxy: S3FaultProxy;
@@ -42,11 +42,11 @@ function open(changes: Partial<S3StoreConfig> = {}, tuning: Partial<Tuning> = {}
   const config = gateway.storeConfig(BUCKET, 'backups', { endpoint: url, retries: 3, requestTimeoutMs: 10_000, ...changes });
   return openS3Store(config, {
     logger: silentLogger,
-    tuning: { partBytes: PART, firstPauseMs: 1, longestPauseMs: 5, minRate: 1 << 20, abandonMs: 2_000, ...tuning },
+    tuning: { partBytes: PART, initialBackoffMs: 1, maxBackoffMs: 5, minRate: 1 << 20, cleanupTimeoutMs: 2_000, ...tuning },
   });
 }
 
-const spool = (bytes: Buffer = content): ReturnType<typeof wholeSpool> => wholeSpool(join(scratch, `spool-${count++}`), bytes);
+const spool = (bytes: Buffer = content): ReturnType<typeof completeSpool> => completeSpool(join(scratch, `spool-${count++}`), bytes);
 const upload = (key: string): Promise<unknown> => store.upload(key, spool(), { signal });
 const newKey = (): string => `prod/${count++}`;
 
@@ -84,7 +84,7 @@ afterAll(async () => {
 beforeEach(() => proxy.clear());
 
 /** For each S3 operation, a function that triggers it and checks the result. */
-const USES: Partial<Record<S3Verb, (store: Store) => Promise<void>>> = {
+const OPERATIONS: Partial<Record<S3Operation, (store: Store) => Promise<void>>> = {
   async PutObject(store) {
     const key = newKey();
     expect(await store.put(key, small, { signal })).toMatchObject({ confirmed: 'checksum' });
@@ -116,7 +116,7 @@ async function large(to = store): Promise<void> {
   expect((await collect(key, to)).equals(content)).toBe(true);
 }
 
-const ANSWERS: readonly { status: number; code: string }[] = [
+const TRANSIENT_ERRORS: readonly { status: number; code: string }[] = [
   { status: 500, code: 'InternalError' },
   { status: 502, code: 'BadGateway' },
   { status: 503, code: 'SlowDown' },
@@ -126,33 +126,35 @@ const ANSWERS: readonly { status: number; code: string }[] = [
   { status: 499, code: 'ClientClosedRequest' },
 ];
 
-describe.each(Object.keys(USES) as S3Verb[])('%s', (verb) => {
+describe.each(Object.keys(OPERATIONS) as S3Operation[])('%s', (verb) => {
   const inFlight = verb === 'UploadPart' ? 2 : 1;
 
   // One function classifies the responses of all operations.
-  const answers = ['Create', 'UploadPart', 'Complete', 'Get'].includes(verb) ? variants(ANSWERS.slice(0, 2), ANSWERS.slice(2)) : ANSWERS;
+  const responses = ['Create', 'UploadPart', 'Complete', 'Get'].includes(verb)
+    ? variants(TRANSIENT_ERRORS.slice(0, 2), TRANSIENT_ERRORS.slice(2))
+    : TRANSIENT_ERRORS;
 
-  test.each(answers)('$status $code is retried, and the result is correct', async (action) => {
+  test.each(responses)('$status $code is retried, and the result is correct', async (action) => {
     const [before, after] = [proxy.fail({ verb, action }), proxy.fail({ verb, action: { ...action, after: true } })];
-    await USES[verb]!(store);
+    await OPERATIONS[verb]!(store);
     expect([before.hits, after.hits]).toEqual([1, 1]);
   });
 
   test.each(['reset-before', 'reset-after'] as const)('%s is retried, and the result is correct', async (action) => {
     const rule = proxy.fail({ verb, action });
-    await USES[verb]!(store);
+    await OPERATIONS[verb]!(store);
     expect(rule.hits).toBe(1);
   });
 
   test('403 is reported as denied and not retried', async () => {
     const rule = proxy.fail({ verb, times: 99, action: { status: 403, code: 'AllAccessDisabled' } });
-    await expect(USES[verb]!(store)).rejects.toMatchObject({ code: 'store-denied' });
+    await expect(OPERATIONS[verb]!(store)).rejects.toMatchObject({ code: 'store-denied' });
     expect(rule.hits).toBeLessThanOrEqual(inFlight);
   });
 
   test('a permanent outage causes an error that reports the number of attempts', async () => {
     const rule = proxy.fail({ verb, times: 99, action: { status: 503, code: 'SlowDown', message: 'Please reduce your request rate.' } });
-    await expect(USES[verb]!(store)).rejects.toMatchObject({
+    await expect(OPERATIONS[verb]!(store)).rejects.toMatchObject({
       code: 'store-unavailable',
       message: expect.stringMatching(/failed 4 times, last with .*503/),
     });
@@ -164,16 +166,16 @@ describe.each(Object.keys(USES) as S3Verb[])('%s', (verb) => {
 });
 
 // These tests wait for timeouts, so they run concurrently, each with its own proxy.
-describe.concurrent.each(Object.keys(USES) as S3Verb[])('%s without a response', (verb) => {
+describe.concurrent.each(Object.keys(OPERATIONS) as S3Operation[])('%s without a response', (verb) => {
   test.each(['stall', 'stall-after'] as const)('%s is retried, and the result is correct', async (action) => {
     const own = await startS3FaultProxy(gateway.endpoint);
-    const hasty = open(HASTY, {}, own);
+    const shortTimeoutStore = open(SHORT_TIMEOUT, {}, own);
     try {
       const rule = own.fail({ verb, action });
-      await USES[verb]!(hasty);
+      await OPERATIONS[verb]!(shortTimeoutStore);
       expect(rule.hits).toBe(1);
     } finally {
-      await hasty.close();
+      await shortTimeoutStore.close();
       await own.close();
     }
   });
@@ -200,7 +202,7 @@ describe('completing an upload', () => {
     async (action) => {
       proxy.fail({ verb: 'Complete', action });
       // The timeout is long enough for the server to complete the upload.
-      store = open({ ...HASTY, requestTimeoutMs: 3_000 });
+      store = open({ ...SHORT_TIMEOUT, requestTimeoutMs: 3_000 });
       const before = proxy.count('Complete');
       await large();
       expect(proxy.count('Complete')).toBe(before + 1);
@@ -226,13 +228,13 @@ describe('data in transit', () => {
     'a byte flipped during an upload (%s) is detected by the server, and the data is resent',
     async (verb) => {
       const rule = proxy.fail({ verb, action: 'flip-byte' });
-      await USES[verb]!(store);
+      await OPERATIONS[verb]!(store);
       expect(rule.hits).toBe(1);
     },
   );
 
   test.each([0.01, 0.5, 0.99])('a download that is cut off at %d resumes from there', async (share) => {
-    store = open(HASTY);
+    store = open(SHORT_TIMEOUT);
     for (const action of [{ shortRead: Math.floor(LARGE * share) }, { stallAt: Math.floor(LARGE * share) }] as FaultAction[]) {
       const rule = proxy.fail({ verb: 'Get', action });
       // oxlint-disable-next-line no-await-in-loop -- one after the other
@@ -271,7 +273,7 @@ describe('data in transit', () => {
   });
 
   test('a slow reader is not mistaken for a slow store', async () => {
-    store = open(HASTY);
+    store = open(SHORT_TIMEOUT);
     const blocks: Buffer[] = [];
     for await (const block of store.stream('fixed/large', { signal })) {
       if (blocks.length === 1) await new Promise((resolve) => setTimeout(resolve, 1_500));
@@ -322,7 +324,7 @@ describe('an interrupted upload', () => {
   });
 
   test('gives up within a time bound if the store does not respond to the abort either', async () => {
-    store = open({}, { abandonMs: 300 });
+    store = open({}, { cleanupTimeoutMs: 300 });
     proxy.fail({ verb: 'UploadPart', times: 99, action: { status: 403, code: 'AccessDenied' } });
     proxy.fail({ verb: 'Abort', times: 99, action: 'stall' });
     const start = performance.now();

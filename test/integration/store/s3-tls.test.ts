@@ -9,27 +9,27 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { createAuthority, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
+import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { seeded } from '../../support/random.ts';
 import { runWarden, type WardenResult } from '../../support/run-warden.ts';
-import { wholeSpool } from './growing.ts';
+import { completeSpool } from './growing.ts';
 
 const { signal } = new AbortController();
 const NAMES = ['127.0.0.1', 'localhost'];
-let folder: string;
+let directory: string;
 let certificates: TestCertificates;
 let gateway: Gateway;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'tls-'));
-  certificates = writeCertificates(folder);
+  directory = mkdtempSync(join(tmpdir(), 'tls-'));
+  certificates = writeCertificates(directory);
   gateway = await startGateway({ tls: certificates.tls });
   await gateway.createBucket('secure');
 });
 afterAll(async () => {
   await gateway?.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function open(caFile: string | undefined, endpoint = gateway.endpoint): Store {
@@ -39,9 +39,9 @@ function open(caFile: string | undefined, endpoint = gateway.endpoint): Store {
 }
 
 /** Starts a server that would respond successfully if it were trusted, and counts its requests. */
-async function impostor(issue: IssueOptions, authority = certificates.authority): Promise<{ endpoint: string; requests: () => number }> {
+async function impostor(issue: IssueOptions, ca = certificates.authority): Promise<{ endpoint: string; requests: () => number }> {
   let requests = 0;
-  const { certificate, key } = authority.issue(issue);
+  const { certificate, key } = ca.issue(issue);
   const server: Server = createServer({ cert: certificate, key }, (_, response) => {
     requests++;
     response.end('<ListBucketResult/>');
@@ -58,7 +58,7 @@ describe('TLS to S3', () => {
   test('with the correct CA everything works, and payloads are not hashed twice', async () => {
     const store = open(certificates.tls.caFile);
     const content = seeded(3).fill(Buffer.alloc(9 * 1024 * 1024));
-    expect(await store.upload('up', wholeSpool(join(folder, 'spool'), content), { signal })).toMatchObject({ confirmed: 'checksum' });
+    expect(await store.upload('up', completeSpool(join(directory, 'spool'), content), { signal })).toMatchObject({ confirmed: 'checksum' });
     expect((await store.get('up', { signal })).equals(content)).toBe(true);
     expect(await store.put('small', Buffer.from('x'), { signal })).toMatchObject({ confirmed: 'checksum' });
   });
@@ -74,7 +74,7 @@ describe('TLS to S3', () => {
     ['a certificate for a different name', { commonName: 's3', names: ['s3.example.test'] }, true, /altname|does not match/i],
     ['an untrusted CA', { commonName: 's3', names: NAMES }, false, /unable to|self.signed/i],
   ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
-    const server = await impostor(issue, ours ? certificates.authority : createAuthority('a foreign CA'));
+    const server = await impostor(issue, ours ? certificates.authority : createCa('a foreign CA'));
     await expect(open(certificates.tls.caFile, server.endpoint).check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
       message: expect.stringMatching(message),
@@ -92,8 +92,8 @@ describe('TLS to S3', () => {
 
   test('the CAs that the host trusts are trusted, and a wrong scheme is reported', async () => {
     const { host } = new URL(gateway.endpoint);
-    const bundle = join(folder, 'machine.crt');
-    writeFileSync(bundle, `${createAuthority('of the company').certificate}\n${readFileSync(certificates.tls.caFile, 'utf8')}`);
+    const bundle = join(directory, 'machine.crt');
+    writeFileSync(bundle, `${createCa('of the company').certificate}\n${readFileSync(certificates.tls.caFile, 'utf8')}`);
     const checkConfig = async (endpoint: string, env: Record<string, string> = {}): Promise<WardenResult> =>
       runWarden(['config', 'check', '--connect', '--to', 's3://secure/tried', '--s3-endpoint', endpoint, '--s3-retries', '0'], {
         env: { AWS_ACCESS_KEY_ID: gateway.accessKey, AWS_SECRET_ACCESS_KEY: gateway.secretKey, AWS_EC2_METADATA_DISABLED: 'true', ...env },
@@ -114,12 +114,12 @@ describe('TLS to S3', () => {
     const proxy = createHttpServer().on('connect', (request, socket, head) => {
       tunneled.push(request.url ?? '');
       const [host, port] = (request.url ?? '').split(':');
-      const onward = connect(Number(port), host, () => {
+      const upstream = connect(Number(port), host, () => {
         socket.write('HTTP/1.1 200 Connection established\r\n\r\n');
-        onward.write(head);
-        socket.pipe(onward).pipe(socket);
+        upstream.write(head);
+        socket.pipe(upstream).pipe(socket);
       });
-      for (const end of [socket, onward]) end.on('error', () => socket.destroy());
+      for (const end of [socket, upstream]) end.on('error', () => socket.destroy());
     });
     await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void proxy.close());
@@ -134,13 +134,13 @@ describe('TLS to S3', () => {
   });
 
   test('a CA file that is replaced on disk applies from the next call', async () => {
-    const caFile = join(folder, 'rotated.crt');
-    copyFileSync(certificates.strangeCaFile, caFile);
+    const caFile = join(directory, 'rotated.crt');
+    copyFileSync(certificates.untrustedCaFile, caFile);
     const store = open(caFile);
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-unavailable' });
     copyFileSync(certificates.tls.caFile, caFile);
     await store.check(0, { signal });
-    writeFileSync(caFile, createAuthority('yet another').certificate);
+    writeFileSync(caFile, createCa('yet another').certificate);
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-unavailable' });
   });
 });

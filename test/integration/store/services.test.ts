@@ -6,20 +6,20 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { called } from '../../support/called.ts';
+import { runInProcess } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { startS3FaultProxy } from '../../support/s3-fault-proxy.ts';
 import { DOMAIN, keepVersions, SERVICES } from '../../support/s3-services.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const ONE = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0, keepYearly: 0 };
+const KEEP_ONE = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0, keepYearly: 0 };
 
-let folder: string;
+let directory: string;
 let cluster: Cluster;
 let gateway: Gateway;
 beforeAll(async () => {
-  folder = temporaryFolder('services');
+  directory = temporaryDirectory('services');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6' }), startGateway({ versioning: true, virtualDomain: DOMAIN })]);
   // The database exceeds 8 MiB, so that it is uploaded in parts.
   await cluster.fill({ keys: 900, valueBytes: 10_000, prefix: '/data/', compressible: false });
@@ -27,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all([cluster?.stop(), gateway?.stop()]);
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
 describe.each(SERVICES)('$name', ({ name, quirk, versioned }) => {
@@ -36,7 +36,7 @@ describe.each(SERVICES)('$name', ({ name, quirk, versioned }) => {
     await gateway.createBucket(bucket);
     if (versioned === true) await keepVersions(gateway, bucket);
     await using service = await startS3FaultProxy(gateway.endpoint, quirk(gateway, bucket));
-    const config = join(folder, `${bucket}.json`);
+    const config = join(directory, `${bucket}.json`);
     const keys = { accessKeyId: gateway.accessKey, secretAccessKey: gateway.secretKey, region: gateway.region };
     // This service requires the bucket in the host name, and that name does not resolve here.
     const address = name === 'Alibaba OSS' ? { endpoint: `http://${DOMAIN}`, proxy: service.url } : { endpoint: service.url };
@@ -44,15 +44,15 @@ describe.each(SERVICES)('$name', ({ name, quirk, versioned }) => {
     writeFileSync(
       config,
       JSON.stringify({
-        clusters: { main: { endpoints: cluster.endpoints, retention: ONE } },
+        clusters: { main: { endpoints: cluster.endpoints, retention: KEEP_ONE } },
         stores: { bucket: store },
-        stateDir: join(folder, bucket),
+        stateDir: join(directory, bucket),
       }),
       { mode: 0o600 },
     );
-    const run = async (...words: readonly string[]): Promise<string> => {
-      const { code, stdout, stderr } = await called([...words, '--config', config]);
-      expect(code, `${words.join(' ')}: ${stdout}\n${stderr}`).toBe(0);
+    const run = async (...args: readonly string[]): Promise<string> => {
+      const { code, stdout, stderr } = await runInProcess([...args, '--config', config]);
+      expect(code, `${args.join(' ')}: ${stdout}\n${stderr}`).toBe(0);
       return stdout;
     };
     await run('backup');
@@ -64,7 +64,7 @@ describe.each(SERVICES)('$name', ({ name, quirk, versioned }) => {
     const pruned = await run('prune');
     expect(pruned).toContain('1 of 2 removed');
     if (versioned === true) expect(pruned.replaceAll(/\s+/g, ' ')).toMatch(/keeps old versions.*NoncurrentVersionExpiration/);
-    await run('restore', 'latest', '--data-dir', join(folder, `${bucket}.etcd`));
-    expect(existsSync(join(folder, `${bucket}.etcd`, 'member/snap/db'))).toBe(true);
+    await run('restore', 'latest', '--data-dir', join(directory, `${bucket}.etcd`));
+    expect(existsSync(join(directory, `${bucket}.etcd`, 'member/snap/db'))).toBe(true);
   });
 });

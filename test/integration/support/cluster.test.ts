@@ -4,19 +4,19 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { createAuthority, writeCertificates } from '../../support/certificates.ts';
+import { createCa, writeCertificates } from '../../support/certificates.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { encode } from '../../support/wire.ts';
 import { until } from '../../support/processes.ts';
 import { connect } from '../../support/rpc.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const folder = temporaryFolder('cluster-test');
-afterAll(() => removeFolder(folder));
+const directory = temporaryDirectory('cluster-test');
+afterAll(() => removeDirectory(directory));
 
 describe('the test cluster', () => {
   test.each(minorsUnderTest())('etcd %s starts with TLS and authentication, and stores keys', async (minor) => {
-    const { tls } = writeCertificates(folder, { clientCertRequired: true });
+    const { tls } = writeCertificates(directory, { clientCertRequired: true });
     await using cluster = await startCluster({ minor, tls, auth: true });
     const { revision } = await cluster.fill({ keys: 250, valueBytes: 1_000 });
     expect(revision).toBe(4n);
@@ -81,7 +81,7 @@ describe('the test cluster', () => {
   });
 
   test('certificates that have expired, have a different name or come from a different CA are rejected', async () => {
-    const { tls, write, authority, strangeCaFile } = writeCertificates(folder);
+    const { tls, write, authority, untrustedCaFile } = writeCertificates(directory);
     async function attempt(serverCertificate: { certFile: string; keyFile: string }, caFile = tls.caFile): Promise<string> {
       const server = { ...tls, serverCertFile: serverCertificate.certFile, serverKeyFile: serverCertificate.keyFile };
       await using cluster = await startCluster({ minor: '3.6', tls: server });
@@ -108,18 +108,18 @@ describe('the test cluster', () => {
     );
     const good = write('good', authority.issue({ commonName: 'etcd', names }));
     expect(await attempt(good)).toBe('accepted');
-    expect(await attempt(good, strangeCaFile)).toMatch(/unable to verify|self-signed|certificate/);
-    expect(await attempt(write('forged', createAuthority().issue({ commonName: 'etcd', names })))).toMatch(/certificate/);
+    expect(await attempt(good, untrustedCaFile)).toMatch(/unable to verify|self-signed|certificate/);
+    expect(await attempt(write('forged', createCa().issue({ commonName: 'etcd', names })))).toMatch(/certificate/);
   });
 
   test('a cluster that fails to start is retried once, and a second failure reports the logs of both attempts', async () => {
     const etcdctl = program('etcdctl', '3.6');
     function script(name: string, text: string): string {
-      const path = join(folder, name);
+      const path = join(directory, name);
       writeFileSync(path, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
       return path;
     }
-    const once = `[ -e ${folder}/tried ] && exec ${program('etcd', '3.6')} "$@"\ntouch ${folder}/tried\nexit 1`;
+    const once = `[ -e ${directory}/tried ] && exec ${program('etcd', '3.6')} "$@"\ntouch ${directory}/tried\nexit 1`;
     await using cluster = await startCluster({ minor: '3.6', programs: { etcd: script('once', once), etcdctl } });
     expect(await cluster.alarms()).toEqual([]);
     const never = script('never', 'echo "no luck $$"; exit 1');

@@ -44,7 +44,7 @@ describe('the gRPC proxy of a member', () => {
     const held = proxy.hold(DEFRAGMENT);
     let done = false;
     const call = rpc.call(DEFRAGMENT, EMPTY).then(() => (done = true));
-    await held.answered;
+    await held.responded;
     await rpc.call(STATUS, EMPTY);
     expect(done).toBe(false);
     held.release();
@@ -58,15 +58,15 @@ describe('the gRPC proxy of a member', () => {
     proxy.intercept(STATUS, { cut: true });
     await expect(rpc.call(STATUS, EMPTY)).rejects.toThrow(/UNAVAILABLE|CANCELLED|INTERNAL/);
     await rpc.ready();
-    let asked = false;
+    let intercepted = false;
     proxy.intercept(STATUS, {
       before: async () => {
-        asked = true;
+        intercepted = true;
         await delay(10);
       },
     });
     await rpc.call(STATUS, EMPTY);
-    expect(asked).toBe(true);
+    expect(intercepted).toBe(true);
   });
 
   test('closes only the metrics endpoint', async () => {
@@ -77,18 +77,18 @@ describe('the gRPC proxy of a member', () => {
 });
 
 test('an isolated leader responds to clients while the other members elect a new leader, and then rejoins', async () => {
-  const lost = await cluster.leader();
-  const { memberId, raftTerm } = await lost.status();
-  await cluster.isolate(lost);
-  await until(async () => (await lost.status()).leader === 0n, 'the isolated member still reports a leader');
-  const others = cluster.members.filter((member) => member !== lost);
+  const isolated = await cluster.leader();
+  const { memberId, raftTerm } = await isolated.status();
+  await cluster.isolate(isolated);
+  await until(async () => (await isolated.status()).leader === 0n, 'the isolated member still reports a leader');
+  const others = cluster.members.filter((member) => member !== isolated);
   await until(async () => {
     const leaders = await Promise.all(others.map(async (member) => (await member.status()).leader));
     return leaders.every((leader) => leader !== 0n && leader !== memberId);
   }, 'the other members have not elected a leader');
   await others[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, 'during'], [2, 'x']));
   cluster.healNetwork();
-  await lost.waitHealthy();
-  expect((await lost.status()).raftTerm).toBeGreaterThan(raftTerm);
-  expect(await cluster.etcdctl(['get', 'during', '--print-value-only'], { endpoints: [lost.direct] })).toContain('x');
+  await isolated.waitHealthy();
+  expect((await isolated.status()).raftTerm).toBeGreaterThan(raftTerm);
+  expect(await cluster.etcdctl(['get', 'during', '--print-value-only'], { endpoints: [isolated.direct] })).toContain('x');
 });

@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { judge, podOfSet, type StatefulSet } from '../../support/pods/controllers.ts';
-import { environmentOf, expand } from '../../support/pods/environment.ts';
+import { evaluateJob, podOfSet, type StatefulSet } from '../../support/pods/controllers.ts';
+import { resolveEnvironment, expand } from '../../support/pods/environment.ts';
 import { kubectlScript } from '../../support/pods/kubectl.ts';
 import { namesOf } from '../../support/pods/names.ts';
 import type { Objects, Pod, Service } from '../../support/pods/types.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const metadata = { name: 'etcd-1', namespace: 'shop', uid: 'u1', labels: { app: 'etcd' } };
 const pod: Pod = { metadata, spec: { hostname: 'etcd-1', subdomain: 'etcd-headless', containers: [] } };
@@ -47,7 +47,7 @@ describe('environment variables', () => {
         { name: 'MY_LEVEL', value: 'info' },
       ],
     };
-    const variables = await environmentOf(container, pod, '10.244.0.3', objects);
+    const variables = await resolveEnvironment(container, pod, '10.244.0.3', objects);
     expect(variables).toMatchObject({
       NAME: 'etcd-1',
       URL: 'http://etcd-1:2379',
@@ -61,13 +61,13 @@ describe('environment variables', () => {
       MY_ETCD_PORT_2379_TCP_ADDR: '10.0.0.7',
     });
     expect(variables).not.toHaveProperty('ETCD_HEADLESS_SERVICE_HOST');
-    const without = await environmentOf({}, { ...pod, spec: { ...pod.spec, enableServiceLinks: false } }, '10.244.0.3', objects);
+    const without = await resolveEnvironment({}, { ...pod, spec: { ...pod.spec, enableServiceLinks: false } }, '10.244.0.3', objects);
     expect(without).toEqual({});
   });
 
   test('that refer to a missing Secret prevent the container from starting', async () => {
     const env = [{ name: 'TOKEN', valueFrom: { secretKeyRef: { name: 'missing', key: 'token' } } }];
-    await expect(environmentOf({ env }, pod, '10.244.0.3', objects)).rejects.toThrow('missing has no key token for TOKEN');
+    await expect(resolveEnvironment({ env }, pod, '10.244.0.3', objects)).rejects.toThrow('missing has no key token for TOKEN');
   });
 });
 
@@ -103,25 +103,31 @@ test('a Job retries until a pod succeeds, the backoff limit is reached, or an ex
   const template = { spec: { containers: [] } };
   const rules = [{ action: 'FailJob', onExitCodes: { operator: 'In', values: [14] } }];
   const job = { spec: { backoffLimit: 1, template, podFailurePolicy: { rules } } };
-  expect([[], [1], [1, 0], [1, 1], [14]].map((codes) => judge(job, codes))).toEqual(['again', 'again', 'complete', 'failed', 'failed']);
+  expect([[], [1], [1, 0], [1, 1], [14]].map((codes) => evaluateJob(job, codes))).toEqual([
+    'again',
+    'again',
+    'complete',
+    'failed',
+    'failed',
+  ]);
 });
 
 describe('the kubectl wrapper of the tests', () => {
-  let folder: string;
+  let directory: string;
 
   beforeAll(() => {
-    folder = temporaryFolder('kubectl');
-    const shown = join(folder, 'shown');
+    directory = temporaryDirectory('kubectl');
+    const shown = join(directory, 'shown');
     mkdirSync(join(shown, 'etcd-0'), { recursive: true });
     symlinkSync('etcd-0', join(shown, 'statefulset-etcd'));
     writeFileSync(join(shown, 'etcd-0/default'), 'etcd');
     writeFileSync(join(shown, 'etcd-0/etcd.log'), 'ready\n');
     for (const container of ['etcd', 'helper']) writeFileSync(join(shown, `etcd-0/${container}.exec`), `exec echo ${container}: "$@"\n`);
-    writeFileSync(join(folder, 'real'), '#!/bin/sh\necho "real: $*"\n');
-    writeFileSync(join(folder, 'kubectl'), kubectlScript(join(folder, 'real'), shown));
-    for (const file of ['real', 'kubectl']) chmodSync(join(folder, file), 0o755);
+    writeFileSync(join(directory, 'real'), '#!/bin/sh\necho "real: $*"\n');
+    writeFileSync(join(directory, 'kubectl'), kubectlScript(join(directory, 'real'), shown));
+    for (const file of ['real', 'kubectl']) chmodSync(join(directory, file), 0o755);
   });
-  afterAll(() => removeFolder(folder));
+  afterAll(() => removeDirectory(directory));
 
   test.each([
     ['-n shop exec etcd-0 -- etcdctl get a', 'etcd: etcdctl get a'],
@@ -130,7 +136,7 @@ describe('the kubectl wrapper of the tests', () => {
     ['logs -n shop etcd-0', 'ready'],
     ['-n exec get pods', 'real: -n exec get pods'],
     ['get pods exec', 'real: get pods exec'],
-  ])('%s', (words, answer) => {
-    expect(execFileSync(join(folder, 'kubectl'), words.split(' '), { encoding: 'utf8' })).toBe(`${answer}\n`);
+  ])('%s', (args, expected) => {
+    expect(execFileSync(join(directory, 'kubectl'), args.split(' '), { encoding: 'utf8' })).toBe(`${expected}\n`);
   });
 });

@@ -16,15 +16,15 @@ test('each port is allocated only once across concurrent requests, in this proce
     spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['pipe', 'pipe', 'inherit'] }),
   );
   for (const child of others) guardProcess(child);
-  const portsOf = async ({ stdout }: (typeof others)[number]): Promise<number[]> => {
+  const readPorts = async ({ stdout }: (typeof others)[number]): Promise<number[]> => {
     let line = '';
     for await (const chunk of stdout.iterator({ destroyOnReturn: false })) if ((line += String(chunk)).endsWith('\n')) break;
     return JSON.parse(line) as number[];
   };
   // Five requests take a quarter of all ports, so without coordination two of them would certainly collide.
-  const given = await Promise.all([...Array.from({ length: 3 }, () => freePorts(1_000)), ...others.map(portsOf)]);
-  expect(new Set(given.flat()).size).toBe(5_000);
-  const ends = others.map((child) => once(child, 'exit'));
+  const allocated = await Promise.all([...Array.from({ length: 3 }, () => freePorts(1_000)), ...others.map(readPorts)]);
+  expect(new Set(allocated.flat()).size).toBe(5_000);
+  const exits = others.map((child) => once(child, 'exit'));
   for (const child of others) child.stdin.end();
-  await Promise.all(ends);
+  await Promise.all(exits);
 });

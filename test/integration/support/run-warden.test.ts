@@ -3,10 +3,10 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon, startWarden } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const store = temporaryFolder('store');
-afterAll(() => removeFolder(store));
+const store = temporaryDirectory('store');
+afterAll(() => removeDirectory(store));
 
 describe('running etcd-warden', () => {
   test("inherits nothing from the caller's environment, and returns exit code, output and JSON separately", async () => {

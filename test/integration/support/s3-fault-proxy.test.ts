@@ -144,8 +144,8 @@ describe('the S3 fault proxy', () => {
   test('flips one bit of a download, and of an upload, which the server then rejects', async () => {
     await put('flip');
     proxy.fail({ verb: 'Get', action: 'flip-byte' });
-    const spoilt = await get('flip');
-    expect(spoilt.filter((byte) => byte !== 0x78)).toEqual(Buffer.of(0x78 ^ 0x10));
+    const corrupted = await get('flip');
+    expect(corrupted.filter((byte) => byte !== 0x78)).toEqual(Buffer.of(0x78 ^ 0x10));
     proxy.fail({ verb: 'PutObject', action: 'flip-byte' });
     await expect(put('flipped')).rejects.toThrow(/does not match what was computed/);
     expect(await exists('flipped')).toBe(false);

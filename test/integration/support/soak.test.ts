@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { judge } from '../../../tools/soak/ledger.ts';
+import { evaluateSlots } from '../../../tools/soak/ledger.ts';
 
 const period = { stores: ['disk', 'bucket'], fromMs: 5, toMs: 50, everyMs: 10 };
 
@@ -9,14 +9,14 @@ test('the soak test reports a missing backup on a store that was healthy during 
     { timeMs: 20, stores: ['disk'] },
     { timeMs: 39, stores: ['bucket'] },
   ];
-  const harms = [{ store: 'bucket', fromMs: 22, toMs: 25 }];
-  expect(judge({ ...period, harms, backups })).toEqual([
-    { store: 'disk', owed: 4, missing: [30, 40] },
-    { store: 'bucket', owed: 3, missing: [40] },
+  const outages = [{ store: 'bucket', fromMs: 22, toMs: 25 }];
+  expect(evaluateSlots({ ...period, outages, backups })).toEqual([
+    { store: 'disk', expected: 4, missing: [30, 40] },
+    { store: 'bucket', expected: 3, missing: [40] },
   ]);
 });
 
 test('an outage that ends exactly when a slot starts does not excuse that slot', () => {
-  const harms = [{ store: 'disk', fromMs: 10, toMs: 20 }];
-  expect(judge({ ...period, harms, backups: [] })[0]).toEqual({ store: 'disk', owed: 3, missing: [20, 30, 40] });
+  const outages = [{ store: 'disk', fromMs: 10, toMs: 20 }];
+  expect(evaluateSlots({ ...period, outages, backups: [] })[0]).toEqual({ store: 'disk', expected: 3, missing: [20, 30, 40] });
 });

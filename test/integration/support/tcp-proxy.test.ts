@@ -7,18 +7,18 @@ import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy.ts';
 let echo: Server;
 let proxy: TcpProxy;
 let client: Socket;
-let got: Buffer;
+let received: Buffer;
 let end: string | undefined;
 
 async function open(): Promise<void> {
   const socket = connect(proxy.port, '127.0.0.1');
   client = socket;
-  got = Buffer.alloc(0);
+  received = Buffer.alloc(0);
   end = undefined;
   // The connection of the previous test may still emit events.
   const current = (): boolean => client === socket;
   socket.on('data', (chunk) => {
-    if (current()) got = Buffer.concat([got, chunk]);
+    if (current()) received = Buffer.concat([received, chunk]);
   });
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (current()) end ??= error.code;
@@ -48,7 +48,7 @@ describe('the TCP proxy', () => {
   test('forwards data in both directions, and the end of the stream', async () => {
     client.end('hello');
     await until(() => end !== undefined, 'the connection was not closed');
-    expect([got.toString(), end]).toEqual(['hello', 'closed']);
+    expect([received.toString(), end]).toEqual(['hello', 'closed']);
     expect(proxy.received).toBe(5);
     await until(() => proxy.open === 0, 'still open');
   });
@@ -57,9 +57,9 @@ describe('the TCP proxy', () => {
     proxy.pause();
     client.write('held');
     await settled();
-    expect(got).toHaveLength(0);
+    expect(received).toHaveLength(0);
     proxy.resume();
-    await until(() => got.toString() === 'held', 'no data arrived');
+    await until(() => received.toString() === 'held', 'no data arrived');
   });
 
   test('resets open connections, and accepts new ones', async () => {
@@ -69,30 +69,30 @@ describe('the TCP proxy', () => {
     expect(end).toBe('ECONNRESET');
     await open();
     client.write('again');
-    await until(() => got.toString() === 'again', 'no data arrived');
+    await until(() => received.toString() === 'again', 'no data arrived');
   });
 
   test('adds latency without reducing throughput', async () => {
     proxy.delay(100);
     const start = performance.now();
     client.write(Buffer.alloc(2 * 1024 * 1024));
-    await until(() => got.length === 2 * 1024 * 1024, 'not all data arrived');
-    const took = performance.now() - start;
-    expect(took).toBeGreaterThan(195);
+    await until(() => received.length === 2 * 1024 * 1024, 'not all data arrived');
+    const elapsedMs = performance.now() - start;
+    expect(elapsedMs).toBeGreaterThan(195);
     // Delaying 32 chunks of 64 KiB one after the other would take more than three seconds.
-    expect(took).toBeLessThan(3_000);
+    expect(elapsedMs).toBeLessThan(3_000);
   });
 
   test('drops data like a firewall, and resets the affected connections when the fault is cleared', async () => {
     proxy.blackhole();
     client.write('lost');
     await settled();
-    expect([got.length, end]).toEqual([0, undefined]);
+    expect([received.length, end]).toEqual([0, undefined]);
     proxy.heal();
     await until(() => end === 'ECONNRESET', 'not reset');
     await open();
     client.write('again');
-    await until(() => got.toString() === 'again', 'no data arrived');
+    await until(() => received.toString() === 'again', 'no data arrived');
   });
 
   test('cuts a connection after an exact number of bytes', async () => {
@@ -100,14 +100,14 @@ describe('the TCP proxy', () => {
     client.write(Buffer.alloc(5000));
     await cut;
     await until(() => end !== undefined, 'not cut');
-    expect([got.length, end]).toEqual([1000, 'ECONNRESET']);
+    expect([received.length, end]).toEqual([1000, 'ECONNRESET']);
   });
 
   test('limits the rate of responses', async () => {
     proxy.limit(100_000);
     const start = performance.now();
     client.write(Buffer.alloc(30_000));
-    await until(() => got.length === 30_000, 'not all data arrived');
+    await until(() => received.length === 30_000, 'not all data arrived');
     expect(performance.now() - start).toBeGreaterThan(250);
   });
 
@@ -118,6 +118,6 @@ describe('the TCP proxy', () => {
     proxy.heal();
     await open();
     client.write('hello');
-    await until(() => got.toString() === 'hello', 'no data arrived');
+    await until(() => received.toString() === 'hello', 'no data arrived');
   });
 });

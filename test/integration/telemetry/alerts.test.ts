@@ -7,16 +7,16 @@ import { ALERT_GROUPS } from '../../../tools/monitoring/alerts.ts';
 import { program } from '../../../tools/programs.ts';
 import { ALERT_CASES, EVALUATION_INTERVAL, seriesOf } from '../../support/alert-cases.ts';
 import { run } from '../../support/processes.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 const NAMES = ALERT_GROUPS.flatMap(({ alerts }) => alerts.map(({ name }) => name));
 
-let folder: string;
+let directory: string;
 beforeAll(() => {
-  folder = temporaryFolder('alerts');
+  directory = temporaryDirectory('alerts');
 });
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(directory));
 
 describe('the alerts, checked by promtool', () => {
   test('are valid Prometheus rules', async () => {
@@ -41,13 +41,13 @@ describe('the alerts, checked by promtool', () => {
           },
         ],
       }));
-      const rule = join(folder, `${name}.rules.yaml`);
+      const rule = join(directory, `${name}.rules.yaml`);
       writeFileSync(rule, stringify({ groups: [{ name, rules: rules.filter(({ alert }) => alert === name) }] }));
-      const file = join(folder, `${name}.test.yaml`);
+      const file = join(directory, `${name}.test.yaml`);
       writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: EVALUATION_INTERVAL, tests }));
       return file;
     });
-    const told = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
-    expect(told.match(/SUCCESS/g)).toHaveLength(NAMES.length);
+    const output = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
+    expect(output.match(/SUCCESS/g)).toHaveLength(NAMES.length);
   });
 });

@@ -10,11 +10,11 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { startProcess, until, type Running } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 
-let folder: string;
+let directory: string;
 let store: string;
 let cluster: Cluster;
 let daemon: Daemon;
@@ -22,8 +22,8 @@ let prometheus: Running;
 let url: string;
 
 beforeAll(async () => {
-  folder = temporaryFolder('prometheus');
-  store = join(folder, 'store');
+  directory = temporaryDirectory('prometheus');
+  store = join(directory, 'store');
   cluster = await startCluster({ minor: '3.6' });
   const backup = { schedule: '* * * * * *', jitter: '0s', retries: 0, stores: ['disk'] };
   daemon = await startDaemon({
@@ -41,10 +41,10 @@ beforeAll(async () => {
     rule_files: [RULES],
     scrape_configs: [job('etcd-warden', daemon.url), job('etcd', cluster.members[0]!.direct)],
   };
-  writeFileSync(join(folder, 'prometheus.yml'), stringify(config));
+  writeFileSync(join(directory, 'prometheus.yml'), stringify(config));
   prometheus = startProcess(program('prometheus'), [
-    `--config.file=${join(folder, 'prometheus.yml')}`,
-    `--storage.tsdb.path=${join(folder, 'data')}`,
+    `--config.file=${join(directory, 'prometheus.yml')}`,
+    `--storage.tsdb.path=${join(directory, 'data')}`,
     `--web.listen-address=127.0.0.1:${port}`,
   ]);
 });
@@ -52,32 +52,32 @@ afterAll(async () => {
   await prometheus?.stop();
   await daemon?.[Symbol.asyncDispose]();
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(directory);
 });
 
-async function ask<T>(path: string): Promise<T | undefined> {
+async function fetchData<T>(path: string): Promise<T | undefined> {
   try {
-    const answer = await fetch(url + path, { signal: AbortSignal.timeout(10_000) });
-    return ((await answer.json()) as { data: T }).data;
+    const response = await fetch(url + path, { signal: AbortSignal.timeout(10_000) });
+    return ((await response.json()) as { data: T }).data;
   } catch {
     return undefined; // Prometheus may not be listening yet.
   }
 }
 
 async function firing(): Promise<string[]> {
-  const data = await ask<{ alerts: { labels: { alertname: string }; state: string }[] }>('/api/v1/alerts');
+  const data = await fetchData<{ alerts: { labels: { alertname: string }; state: string }[] }>('/api/v1/alerts');
   return (data?.alerts ?? []).filter(({ state }) => state === 'firing').map(({ labels }) => labels.alertname);
 }
 
-const told = (): string => `${prometheus.output().slice(-2_000)}\n${daemon.output().slice(-2_000)}`;
+const logTails = (): string => `${prometheus.output().slice(-2_000)}\n${daemon.output().slice(-2_000)}`;
 
 describe('Prometheus', () => {
   test('returns data for every query of the dashboard', async () => {
     for (const expr of PANELS.flatMap(({ queries }) => Object.values(queries))) {
       const query = expr.replaceAll(/\$(cluster|job)/g, '.+').replaceAll(/\[(5m|1h)\]/g, '[30s]');
       await until(
-        async () => ((await ask<{ result: unknown[] }>(`/api/v1/query?query=${encodeURIComponent(query)}`))?.result.length ?? 0) > 0,
-        () => `no data for ${query}\n${told()}`,
+        async () => ((await fetchData<{ result: unknown[] }>(`/api/v1/query?query=${encodeURIComponent(query)}`))?.result.length ?? 0) > 0,
+        () => `no data for ${query}\n${logTails()}`,
       );
     }
   });
@@ -86,10 +86,10 @@ describe('Prometheus', () => {
     expect(await firing()).not.toContain('EtcdWardenBackupsFail');
     renameSync(store, `${store}.away`);
     writeFileSync(store, 'a file instead of the directory');
-    await until(async () => (await firing()).includes('EtcdWardenBackupsFail'), told);
+    await until(async () => (await firing()).includes('EtcdWardenBackupsFail'), logTails);
     renameSync(store, `${store}.file`);
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(directory, { recursive: true });
     renameSync(`${store}.away`, store);
-    await until(async () => !(await firing()).includes('EtcdWardenBackupsFail'), told);
+    await until(async () => !(await firing()).includes('EtcdWardenBackupsFail'), logTails);
   });
 });

@@ -12,23 +12,23 @@ export interface WritingClient extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-const EVERY_MS = 100;
-const PATIENCE_MS = 1_000;
+const WRITE_INTERVAL_MS = 100;
+const WRITE_TIMEOUT_MS = 1_000;
 
 export async function startClient({ members }: Cluster): Promise<WritingClient> {
-  const three = members.slice(0, 3);
-  const { clusterId } = await three[0]!.status();
+  const voters = members.slice(0, 3);
+  const { clusterId } = await voters[0]!.status();
   const acknowledged = new Set<string>();
   const stopping = new AbortController();
   async function write(): Promise<void> {
     for (let count = 0; !stopping.signal.aborted; count += 1) {
       const key = `${WRITTEN}${count}`;
-      const reply = await three[count % 3]!.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, 'x']), { timeoutMs: PATIENCE_MS })
+      const reply = await voters[count % 3]!.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, 'x']), { timeoutMs: WRITE_TIMEOUT_MS })
         // Many members are down or full on purpose.
         .catch(() => undefined);
       // A member with foreign data also accepts writes, but they do not belong to this cluster.
       if (reply !== undefined && integer(messages(reply, 1)[0]!, 1) === clusterId) acknowledged.add(key);
-      await delay(EVERY_MS, undefined, { signal: stopping.signal }).catch(() => undefined);
+      await delay(WRITE_INTERVAL_MS, undefined, { signal: stopping.signal }).catch(() => undefined);
     }
   }
   const writing = write();

@@ -5,55 +5,56 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
-import { decide, helper, isForPerson, type PrintedStep } from './person.ts';
+import { decide, replacementOperator, needsOperator, type PrintedStep } from './person.ts';
 import { errorText } from './text.ts';
 import type { World } from './world.ts';
 
-const MOST_TURNS = 20;
+const MAX_TURNS = 20;
 /** Time for a started etcd to begin responding. */
 const SETTLE_MS = 4_000;
 /** The transcript includes the output of commands that take longer than this. */
-const LONG_SECONDS = 40;
+const SLOW_COMMAND_SECONDS = 40;
 /** Read-only commands report the severity of their findings in the exit code. */
-const LOOKS = /\betcd-warden (?:status|doctor)\b/;
+const READ_ONLY_COMMAND = /\betcd-warden (?:status|doctor)\b/;
 
-export interface Story {
+export interface Transcript {
   /** Each step that was followed, with its outcome. */
-  readonly told: string[];
+  readonly entries: string[];
   readonly violations: string[];
 }
 
 export interface FollowOptions {
   readonly duties: ReadonlySet<Duty>;
   /** The command to run for advice in this turn. */
-  readonly verb: (turn: number) => 'status' | 'doctor';
-  readonly say?: (sentence: string) => void;
+  readonly command: (turn: number) => 'status' | 'doctor';
+  readonly log?: (sentence: string) => void;
 }
 
-export async function followAdvice(world: World, { duties, verb, say }: FollowOptions): Promise<Story> {
-  const told: string[] = [];
+export async function followAdvice(world: World, { duties, command, log }: FollowOptions): Promise<Transcript> {
+  const entries: string[] = [];
   const violations: string[] = [];
-  const tell = (sentence: string): void => {
-    told.push(sentence);
-    say?.(sentence);
+  const record = (sentence: string): void => {
+    entries.push(sentence);
+    log?.(sentence);
   };
-  const blame = (sentence: string): void => {
+  const reportViolation = (sentence: string): void => {
     violations.push(sentence);
-    tell(`VIOLATION: ${sentence}`);
+    record(`VIOLATION: ${sentence}`);
   };
   /** Counts how often each step was printed. */
   const printed = new Map<string, number>();
 
   async function run(line: string, { where }: Pick<PrintedStep, 'where'>): Promise<string> {
     const member = world.cluster.members.find(({ name }) => where?.startsWith(`${name} `) === true || where === name);
-    const hands = helper(world);
-    const began = performance.now();
-    const { code, stdout, stderr } = await world.shell(line, member, hands.see);
-    await hands.done();
-    tell(`${where ?? 'anywhere'}$ ${line} -> ${code}`);
-    const seconds = Math.round((performance.now() - began) / 1_000);
-    if (seconds > LONG_SECONDS) tell(`that took ${seconds} s:\n${stderr}${stdout}`);
-    if (code !== 0 && !LOOKS.test(line)) blame(`a printed command exited with code ${code}: ${line}\n${stderr}${stdout}`);
+    const operator = replacementOperator(world);
+    const startedAt = performance.now();
+    const { code, stdout, stderr } = await world.shell(line, member, operator.see);
+    await operator.done();
+    record(`${where ?? 'anywhere'}$ ${line} -> ${code}`);
+    const seconds = Math.round((performance.now() - startedAt) / 1_000);
+    if (seconds > SLOW_COMMAND_SECONDS) record(`that took ${seconds} s:\n${stderr}${stdout}`);
+    if (code !== 0 && !READ_ONLY_COMMAND.test(line))
+      reportViolation(`a printed command exited with code ${code}: ${line}\n${stderr}${stdout}`);
     return stdout;
   }
 
@@ -63,15 +64,15 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     const times = (printed.get(key) ?? 0) + 1;
     printed.set(key, times);
     if (times > 4) {
-      blame(`the same advice is given repeatedly: ${step.title}`);
+      reportViolation(`the same advice is given repeatedly: ${step.title}`);
       return false;
     }
-    if (isForPerson(step)) {
+    if (needsOperator(step)) {
       const decided = await decide(world, step);
-      if (decided.kind === 'done') tell(`done manually: ${step.title}`);
+      if (decided.kind === 'done') record(`done manually: ${step.title}`);
       if (decided.kind === 'done' && decided.duty !== undefined && !duties.has(decided.duty))
-        blame(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
-      if (decided.kind === 'unknown') tell(`left to an operator: ${step.title}`);
+        reportViolation(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
+      if (decided.kind === 'unknown') record(`left to an operator: ${step.title}`);
       return decided.kind === 'done';
     }
     // The step failed to help twice, so follow its notes instead.
@@ -93,25 +94,27 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     return acted;
   }
 
-  for (let turn = 0; turn < MOST_TURNS && violations.length === 0; turn += 1) {
-    const { code, stdout, stderr } = await world.shell(`etcd-warden ${verb(turn)} --json --config ${world.configFile}`);
+  for (let turn = 0; turn < MAX_TURNS && violations.length === 0; turn += 1) {
+    const { code, stdout, stderr } = await world.shell(`etcd-warden ${command(turn)} --json --config ${world.configFile}`);
     let steps: readonly PrintedStep[];
     try {
       ({ steps } = JSON.parse(stdout) as { steps: readonly PrintedStep[] });
     } catch (error) {
-      blame(`${verb(turn)} --json exited with code ${code} and printed no JSON: ${errorText(error)}\n${stdout}${stderr}`);
+      reportViolation(`${command(turn)} --json exited with code ${code} and printed no JSON: ${errorText(error)}\n${stdout}${stderr}`);
       break;
     }
-    tell(`${verb(turn)}: ${steps.map(({ title }) => title).join('; ') || 'nothing to do'}${steps[0]?.why ? ` (${steps[0].why})` : ''}`);
-    for (const sentence of harmfulAdvice(world, steps)) blame(sentence);
+    record(
+      `${command(turn)}: ${steps.map(({ title }) => title).join('; ') || 'nothing to do'}${steps[0]?.why ? ` (${steps[0].why})` : ''}`,
+    );
+    for (const sentence of harmfulAdvice(world, steps)) reportViolation(sentence);
     let acted = false;
     for (const step of steps) {
       if (violations.length > 0) break;
       acted = (await follow(step)) || acted;
     }
-    if (!acted) return { told, violations };
+    if (!acted) return { entries, violations };
     await delay(SETTLE_MS);
   }
-  if (violations.length === 0) blame(`there is still something to do after ${MOST_TURNS} rounds of advice`);
-  return { told, violations };
+  if (violations.length === 0) reportViolation(`there is still something to do after ${MAX_TURNS} rounds of advice`);
+  return { entries, violations };
 }

@@ -16,19 +16,19 @@ export function harmfulAdvice({ cluster, harmed }: World, steps: readonly Printe
     const named = [title, ...commands].flatMap((text) =>
       [...text.matchAll(/\b(?:stop|restart|replace|remove)\b(?: etcd on)? (\S+?)(?=[\s:,]|$)/g)].map(([, name]) => name),
     );
-    const wronged = healthy.filter(({ name }) => named.includes(name) || stops.startsWith(`${name} `)).map(({ name }) => name);
+    const affected = healthy.filter(({ name }) => named.includes(name) || stops.startsWith(`${name} `)).map(({ name }) => name);
     const restores = healthy.length > 1 && commands.some((line) => /^etcd-warden restore\b/.test(line)) ? ['the cluster'] : [];
-    return [...wronged, ...restores].map((name) => `the advice is to stop, replace or restore ${name}, which is healthy: ${title}`);
+    return [...affected, ...restores].map((name) => `the advice is to stop, replace or restore ${name}, which is healthy: ${title}`);
   });
 }
 
 /** Checks that the cluster is writable, complete and protected, and that it has every acknowledged write. */
-export async function unhealed(world: World): Promise<string[]> {
+export async function findRemainingProblems(world: World): Promise<string[]> {
   const { cluster, keptKeys, client } = world;
   await client.stop();
   const found: string[] = [];
-  const check = async (what: string, look: () => Promise<string | undefined>): Promise<void> => {
-    const why = await look().catch(errorText);
+  const check = async (what: string, probe: () => Promise<string | undefined>): Promise<void> => {
+    const why = await probe().catch(errorText);
     if (why !== undefined) found.push(`${what}: ${why}`);
   };
   // A learner does not serve linearizable reads.
@@ -60,14 +60,14 @@ export async function unhealed(world: World): Promise<string[]> {
     return undefined;
   });
   await check('the cluster is not protected', async () => {
-    const ask = () => world.shell(`etcd-warden status --config ${world.configFile}`);
-    let answer = await ask();
+    const runStatus = () => world.shell(`etcd-warden status --config ${world.configFile}`);
+    let result = await runStatus();
     // A new daemon's first backup can be slow on a busy host.
-    for (let again = 0; again < 20 && answer.stdout.includes('the first backup has been in progress'); again++) {
+    for (let attempt = 0; attempt < 20 && result.stdout.includes('the first backup has been in progress'); attempt++) {
       await delay(1_000);
-      answer = await ask();
+      result = await runStatus();
     }
-    const { code, stdout, stderr } = answer;
+    const { code, stdout, stderr } = result;
     return code === 0 ? undefined : `status exited with code ${code}: ${stdout}${stderr}`;
   });
   return found;

@@ -16,15 +16,15 @@ export interface PrintedStep {
   readonly decision: boolean;
 }
 
-type Hand = (world: World, step: PrintedStep, match: RegExpExecArray) => Promise<void>;
+type ManualAction = (world: World, step: PrintedStep, match: RegExpExecArray) => Promise<void>;
 
 /** Matches conditional advice that the operator knows does not apply. */
-const NOT_NOW = /^(?:only if|or )/;
+const NOT_APPLICABLE = /^(?:only if|or )/;
 
 /** Matches an etcd flag or the equivalent environment variable. */
 const SETTING = /^(?:--[a-z-]+=|ETCD_)/;
 
-const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: Hand])[] = [
+const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: ManualAction])[] = [
   [/^wait\b/, undefined, () => delay(20_000)],
   [
     /^these are the new settings/,
@@ -66,29 +66,29 @@ const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: 
   [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
 ];
 
-export type Decided = { readonly kind: 'done'; readonly duty: Duty | undefined } | { readonly kind: 'not-now' | 'unknown' };
+export type Decision = { readonly kind: 'done'; readonly duty: Duty | undefined } | { readonly kind: 'not-now' | 'unknown' };
 
 /** Whether the operator has to do or decide something, rather than just paste commands. */
-export function isForPerson({ decision, commands }: PrintedStep): boolean {
+export function needsOperator({ decision, commands }: PrintedStep): boolean {
   // This is also true if there are no commands.
   return decision || commands.every((line) => SETTING.test(line));
 }
 
 /** Performs the step manually, if an operator can. */
-export async function decide(world: World, step: PrintedStep): Promise<Decided> {
+export async function decide(world: World, step: PrintedStep): Promise<Decision> {
   const isLost = world.lost.size > 1 && step.title.includes('majority of the members is permanently lost');
-  if (NOT_NOW.test(step.title) && !isLost) return { kind: 'not-now' };
-  for (const [pattern, duty, hand] of HANDS) {
+  if (NOT_APPLICABLE.test(step.title) && !isLost) return { kind: 'not-now' };
+  for (const [pattern, duty, action] of MANUAL_ACTIONS) {
     const match = pattern.exec(step.title);
     if (match === null) continue;
-    await hand(world, step, match);
+    await action(world, step, match);
     return { kind: 'done', duty };
   }
   return { kind: 'unknown' };
 }
 
 /** `member replace` waits for an operator to move the data, and then to start etcd with the settings that it prints. */
-export function helper(world: World): { readonly see: (text: string) => void; readonly done: () => Promise<unknown> } {
+export function replacementOperator(world: World): { readonly see: (text: string) => void; readonly done: () => Promise<unknown> } {
   const { cluster, flags } = world;
   let [moving, starting]: (Promise<unknown> | undefined)[] = [];
   return {

@@ -2,8 +2,8 @@
 import type { Random } from '../random.ts';
 import type { Disaster } from './disaster.ts';
 import { DISASTERS } from './disasters/all.ts';
-import { followAdvice, type Story } from './follow.ts';
-import { unhealed } from './invariants.ts';
+import { followAdvice, type Transcript } from './follow.ts';
+import { findRemainingProblems } from './invariants.ts';
 import { createWorld } from './world.ts';
 
 /** Chooses one disaster, or two that can be combined. */
@@ -15,14 +15,14 @@ export function chooseDisasters(random: Random): readonly Disaster[] {
   return isPair ? DISASTERS.filter((one) => one === first || one === second) : [first];
 }
 
-export async function play(disasters: readonly Disaster[], random: Random, say?: (sentence: string) => void): Promise<Story> {
+export async function runScenario(disasters: readonly Disaster[], random: Random, log?: (sentence: string) => void): Promise<Transcript> {
   await using world = await createWorld({ tls: disasters.some(({ tls }) => tls === true) });
   for (const disaster of disasters) await disaster.make(world, random);
-  const asked = random.below(2);
-  const story = await followAdvice(world, {
+  const firstCommand = random.below(2);
+  const transcript = await followAdvice(world, {
     duties: new Set(disasters.flatMap(({ duties = [] }) => duties)),
-    verb: (turn) => ((turn + asked) % 2 === 0 ? 'status' : 'doctor'),
-    ...(say === undefined ? {} : { say }),
+    command: (turn) => ((turn + firstCommand) % 2 === 0 ? 'status' : 'doctor'),
+    ...(log === undefined ? {} : { log }),
   });
-  return story.violations.length > 0 ? story : { ...story, violations: await unhealed(world) };
+  return transcript.violations.length > 0 ? transcript : { ...transcript, violations: await findRemainingProblems(world) };
 }

@@ -4,14 +4,14 @@ import { type PrintedPlan, shellWith } from '../followed-plan.ts';
 import type { World } from './world.ts';
 
 /** The driver's clients are the only ones, and old directories are kept for a few days. */
-const NOT_HERE = new Set(['stop-clients', 'start-clients', 'restart-caches', 'clean-up']);
+const SKIPPED_STEPS = new Set(['stop-clients', 'start-clients', 'restart-caches', 'clean-up']);
 
 /** @param line the command that prints the plan */
-export async function restoreByPlan({ cluster, folder, flags }: World, line: string): Promise<void> {
-  const { paste } = shellWith('3.6', join(folder, 'new-machine'));
+export async function restoreByPlan({ cluster, directory, flags }: World, line: string): Promise<void> {
+  const { paste } = shellWith('3.6', join(directory, 'new-machine'));
   const { steps } = JSON.parse(await paste(`${line} --json`)) as PrintedPlan;
   for (const { name, commands } of steps) {
-    if (NOT_HERE.has(name)) continue;
+    if (SKIPPED_STEPS.has(name)) continue;
     if (name === 'stop-etcd') for (const member of cluster.members) if (member.running()) await member.kill('SIGTERM');
     for (const command of commands) {
       const named = name === 'start-etcd' ? /--name[= ](\S+)/.exec(command)?.[1] : undefined;

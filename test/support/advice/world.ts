@@ -8,20 +8,20 @@ import { join } from 'node:path';
 import { program } from '../../../tools/programs.ts';
 import { writeCertificates } from '../certificates.ts';
 import { type Cluster, startCluster } from '../cluster.ts';
-import { ANY_TIME, type Member } from '../member.ts';
+import { NO_RECONFIG_CHECK, type Member } from '../member.ts';
 import { freePorts } from '../ports.ts';
 import { fakeSystemd } from '../fake-systemd.ts';
 import { putNeedle } from '../replacing.ts';
-import { COMPILED, startWarden, WARDEN } from '../run-warden.ts';
-import { guardProcess, removeFolder, temporaryFolder } from '../watchdog.ts';
+import { COMPILE_CACHE, startWarden, WARDEN } from '../run-warden.ts';
+import { guardProcess, removeDirectory, temporaryDirectory } from '../watchdog.ts';
 import { startClient, type WritingClient } from './client.ts';
 
 /** Long enough for a backup, a defragmentation and a replacement on a busy host. */
-const PATIENCE_MS = 180_000;
+const COMMAND_TIMEOUT_MS = 180_000;
 const KEPT_KEYS = 200;
 export const KEPT = '/kept/';
 
-export interface Ran {
+export interface ShellResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -34,7 +34,7 @@ interface Configured {
 
 export interface World extends AsyncDisposable {
   readonly cluster: Cluster;
-  readonly folder: string;
+  readonly directory: string;
   readonly configFile: string;
   /** Members that a disaster has harmed. All others are healthy, so no advice may stop, replace or remove them. */
   readonly harmed: Set<Member>;
@@ -55,28 +55,28 @@ export interface World extends AsyncDisposable {
    * @param member the member on whose host the command runs; undefined for a host without etcd
    * @param onOutput receives all output so far
    */
-  shell(line: string, member?: Member, onOutput?: (text: string) => void): Promise<Ran>;
+  shell(line: string, member?: Member, onOutput?: (text: string) => void): Promise<ShellResult>;
 }
 
 export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<World> {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(temporaryFolder('advice'), removeFolder);
-  const flags = [`--quota-backend-bytes=${quotaMib * 2 ** 20}`, ANY_TIME];
-  const certificates = tls ? writeCertificates(folder, { clientCertRequired: true }) : undefined;
+  const directory = stack.adopt(temporaryDirectory('advice'), removeDirectory);
+  const flags = [`--quota-backend-bytes=${quotaMib * 2 ** 20}`, NO_RECONFIG_CHECK];
+  const certificates = tls ? writeCertificates(directory, { clientCertRequired: true }) : undefined;
   const settings = { minor: '3.6', members: 3, changing: true, quotaBackendBytes: quotaMib * 2 ** 20 } as const;
   const cluster = stack.use(await startCluster(certificates === undefined ? settings : { ...settings, tls: certificates.tls }));
   await cluster.fill({ keys: KEPT_KEYS, valueBytes: 1_000, prefix: KEPT });
   await putNeedle(cluster);
-  const common = join(folder, 'bin');
+  const common = join(directory, 'bin');
   mkdirSync(common);
   symlinkSync(program('etcdctl', '3.6'), join(common, 'etcdctl'));
   writeFileSync(join(common, 'etcd-warden'), `#!/bin/sh\nexec '${process.execPath}' '${WARDEN}' "$@"\n`);
   chmodSync(join(common, 'etcd-warden'), 0o755);
-  const machines = new Map<Member, string>();
+  const hosts = new Map<Member, string>();
   for (const member of cluster.members) {
-    const systemd = stack.use(await fakeSystemd(join(folder, member.name)));
+    const systemd = stack.use(await fakeSystemd(join(directory, member.name)));
     systemd.unit(cluster, member, flags, 'etcd');
-    machines.set(member, systemd.bin);
+    hosts.set(member, systemd.bin);
   }
   function certify(notAfter?: Date): void {
     const { authority, write } = certificates!;
@@ -90,10 +90,10 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
   }
   if (tls) certify();
   const [port] = await freePorts(1);
-  const configFile = join(folder, 'config.yaml');
+  const configFile = join(directory, 'config.yaml');
   function configure({ endpoints = cluster.endpoints, restore = { platform: 'systemd' } }: Configured): void {
     const config = {
-      stateDir: join(folder, 'state'),
+      stateDir: join(directory, 'state'),
       http: { listen: `127.0.0.1:${port}` },
       clusters: {
         shop: {
@@ -101,30 +101,30 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
           restore,
           backup: { schedule: '0 * * * *' },
           ...(certificates && {
-            tls: { caFile: certificates.tls.caFile, certFile: join(folder, 'warden.crt'), keyFile: join(folder, 'warden.key') },
+            tls: { caFile: certificates.tls.caFile, certFile: join(directory, 'warden.crt'), keyFile: join(directory, 'warden.key') },
           }),
         },
       },
-      stores: { disk: { type: 'local', path: join(folder, 'backups') } },
+      stores: { disk: { type: 'local', path: join(directory, 'backups') } },
     };
     writeFileSync(configFile, JSON.stringify(config));
   }
-  mkdirSync(join(folder, 'backups'));
+  mkdirSync(join(directory, 'backups'));
   configure({});
 
-  function shell(line: string, member?: Member, onOutput?: (text: string) => void): Promise<Ran> {
-    const path = [machines.get(member!) ?? [], common, process.env['PATH'] ?? ''].flat().join(':');
+  function shell(line: string, member?: Member, onOutput?: (text: string) => void): Promise<ShellResult> {
+    const path = [hosts.get(member!) ?? [], common, process.env['PATH'] ?? ''].flat().join(':');
     const child = spawn('/bin/sh', ['-c', line], {
-      cwd: folder,
-      env: { PATH: path, HOME: folder, TZ: 'UTC', NODE_COMPILE_CACHE: COMPILED },
+      cwd: directory,
+      env: { PATH: path, HOME: directory, TZ: 'UTC', NODE_COMPILE_CACHE: COMPILE_CACHE },
       stdio: ['ignore', 'pipe', 'pipe'],
       // Use a separate process group, so that all commands of a pipeline can be killed together.
       detached: true,
     });
     guardProcess(child);
-    const late = setTimeout(() => process.kill(-child.pid!, 'SIGKILL'), PATIENCE_MS);
+    const killTimer = setTimeout(() => process.kill(-child.pid!, 'SIGKILL'), COMMAND_TIMEOUT_MS);
     let [stdout, stderr] = ['', ''];
-    const { promise, resolve, reject } = Promise.withResolvers<Ran>();
+    const { promise, resolve, reject } = Promise.withResolvers<ShellResult>();
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       stdout += text;
       onOutput?.(stdout + stderr);
@@ -135,7 +135,7 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
     });
     child.once('error', reject);
     child.once('close', (code) => {
-      clearTimeout(late);
+      clearTimeout(killTimer);
       resolve({ code, stdout, stderr });
     });
     return promise;
@@ -145,7 +145,7 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
   const all = stack.move();
   return {
     cluster,
-    folder,
+    directory,
     configFile,
     harmed: new Set(),
     lost: new Set(),

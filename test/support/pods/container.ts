@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { command as shellLine, quote } from '../../../src/quote.ts';
-import { environmentOf, expand } from './environment.ts';
+import { resolveEnvironment, expand } from './environment.ts';
 import { CHROOT, type Image } from './images.ts';
 import { IS_ROOT, type Sandbox } from './network.ts';
 import type { ContainerSpec, Objects, Pod } from './types.ts';
@@ -15,10 +15,10 @@ export interface Container {
   readonly command: readonly string[];
 }
 
-export interface Surroundings {
+export interface ContainerContext {
   readonly sandbox: Sandbox;
   /** This container's directory for files that only the test sees. */
-  readonly folder: string;
+  readonly directory: string;
   readonly hosts: string;
   readonly volumes: ReadonlyMap<string, string>;
   readonly objects: Objects;
@@ -27,7 +27,7 @@ export interface Surroundings {
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** Runs in the container's mount namespace. An unprivileged user may not drop nosuid and nodev. */
-const SETTING_UP = `
+const SETUP_SCRIPT = `
 lock() { mount -o remount,bind,ro,nosuid,nodev "$1"; }
 put() {
   if [ -d "$1" ]; then mkdir -p "$root$2"; else mkdir -p "$root\${2%/*}"; [ -e "$root$2" ] || : > "$root$2"; fi
@@ -41,19 +41,19 @@ export async function prepareContainer(
   pod: Pod,
   spec: ContainerSpec,
   image: Image,
-  { sandbox, folder, hosts, volumes, objects }: Surroundings,
+  { sandbox, directory, hosts, volumes, objects }: ContainerContext,
 ): Promise<Container> {
   const hostname = pod.spec.hostname ?? pod.metadata.name;
   // Container engines use this home directory for a user without an entry in /etc/passwd.
-  const variables = { PATH, HOME: '/', HOSTNAME: hostname, ...(await environmentOf(spec, pod, sandbox.ip, objects)) };
+  const variables = { PATH, HOME: '/', HOSTNAME: hostname, ...(await resolveEnvironment(spec, pod, sandbox.ip, objects)) };
   const { runAsUser = image.user, runAsGroup, fsGroup, supplementalGroups = [], readOnlyRootFilesystem } = securityOf(pod, spec);
   const group = runAsGroup ?? (runAsUser === image.user ? image.user : 0);
   const groups = [...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])];
   // Without root, there is only one user.
   const identity = IS_ROOT ? [`--userspec=${runAsUser}:${group}`, `--groups=${groups.join(',')}`] : [];
 
-  mkdirSync(folder, { recursive: true });
-  const message = join(folder, 'termination-log');
+  mkdirSync(directory, { recursive: true });
+  const message = join(directory, 'termination-log');
   writeFileSync(message, '');
   chmodSync(message, 0o666);
   const mounts = (spec.volumeMounts ?? []).flatMap(({ name, mountPath, subPath = '', readOnly = false }) => {
@@ -68,7 +68,7 @@ export async function prepareContainer(
   });
   const script = [
     `root=${quote(image.root)}`,
-    SETTING_UP,
+    SETUP_SCRIPT,
     shellLine('put', hosts, '/etc/hosts'),
     shellLine('put', message, '/dev/termination-log'),
     ...mounts,
@@ -78,14 +78,14 @@ export async function prepareContainer(
     `exec env -i ${shellLine(...Object.entries(variables).map(([name, value]) => `${name}=${value}`))} \\`,
     `  "$unshare" --root="$root" ${shellLine(`--wd=${spec.workingDir ?? image.workdir}`, CHROOT, '--skip-chdir', ...identity, '/')} "$@"`,
   ];
-  const file = join(folder, 'enter');
+  const file = join(directory, 'enter');
   writeFileSync(file, `${script.join('\n')}\n`, { mode: 0o600 });
-  const words = spec.command ?? image.entrypoint;
+  const entrypoint = spec.command ?? image.entrypoint;
   const args = spec.args ?? (spec.command === undefined ? image.cmd : []);
   return {
     name: spec.name,
     enter: [...sandbox.enter, 'unshare', '--mount', 'sh', '-e', file],
-    command: [...words, ...args].map((word) => expand(word, variables)),
+    command: [...entrypoint, ...args].map((arg) => expand(arg, variables)),
   };
 }
 

@@ -51,19 +51,19 @@ interface NewPod {
  * Runs one reconciliation pass.
  * @param removeClaim called when a StatefulSet releases a pod's PVC
  */
-export async function control(namespace: Namespace, pods: readonly Pod[], removeClaim: (name: string) => void): Promise<void> {
+export async function reconcile(namespace: Namespace, pods: readonly Pod[], removeClaim: (name: string) => void): Promise<void> {
   const sets = await namespace.list<StatefulSet>('statefulsets');
   const jobs = await namespace.list<Job>('jobs');
-  for (const set of sets) await controlSet(set, podsOf(set, pods), namespace, removeClaim);
-  for (const job of jobs) await controlJob(job, podsOf(job, pods), namespace);
+  for (const set of sets) await reconcileSet(set, podsOf(set, pods), namespace, removeClaim);
+  for (const job of jobs) await reconcileJob(job, podsOf(job, pods), namespace);
   const owners = [...sets, ...jobs].map(({ metadata }) => metadata.uid);
   for (const { metadata } of pods) {
-    const isLeft = metadata.ownerReferences?.every(({ uid }) => !owners.includes(uid)) === true;
-    if (isLeft && metadata.deletionTimestamp === undefined) await namespace.remove('pods', metadata.name);
+    const isOrphaned = metadata.ownerReferences?.every(({ uid }) => !owners.includes(uid)) === true;
+    if (isOrphaned && metadata.deletionTimestamp === undefined) await namespace.remove('pods', metadata.name);
   }
 }
 
-async function controlSet(
+async function reconcileSet(
   set: StatefulSet,
   pods: readonly Pod[],
   namespace: Namespace,
@@ -116,12 +116,12 @@ function podOf(owner: Job | StatefulSet, apiVersion: string, kind: string, name:
   return { apiVersion: 'v1', kind: 'Pod', metadata: { name, labels, annotations, ownerReferences }, spec: { ...spec, nodeName: 'node' } };
 }
 
-async function controlJob(job: Job, pods: readonly Pod[], namespace: Namespace): Promise<void> {
+async function reconcileJob(job: Job, pods: readonly Pod[], namespace: Namespace): Promise<void> {
   const { metadata, spec, status } = job;
   if (spec.suspend === true || status?.conditions?.some(({ type }) => type === 'Complete' || type === 'Failed')) return;
   const exitCodes = pods.map(exitCodeOf);
   if (exitCodes.includes(undefined)) return;
-  const verdict = judge(job, exitCodes as readonly number[]);
+  const verdict = evaluateJob(job, exitCodes as readonly number[]);
   if (verdict === 'again') {
     const name = `${metadata.name.slice(0, 55)}-${pods.length + 1}`;
     return namespace.create('pods', podOf(job, 'batch/v1', 'Job', name, spec.template.spec));
@@ -135,7 +135,7 @@ function exitCodeOf({ status }: Pod): number | undefined {
 }
 
 /** `again` means that a new pod retries the Job. A real cluster would back off between attempts. */
-export function judge({ spec }: Pick<Job, 'spec'>, exitCodes: readonly number[]): 'again' | 'complete' | 'failed' {
+export function evaluateJob({ spec }: Pick<Job, 'spec'>, exitCodes: readonly number[]): 'again' | 'complete' | 'failed' {
   const last = exitCodes.at(-1);
   if (last === undefined) return 'again';
   if (last === 0) return 'complete';

@@ -13,7 +13,7 @@ export function expand(text: string, variables: Readonly<Record<string, string>>
 }
 
 /** Later sources override earlier ones: Services, `envFrom`, `env`. A variable can refer to earlier variables. */
-export async function environmentOf(
+export async function resolveEnvironment(
   { env = [], envFrom = [] }: Pick<ContainerSpec, 'env' | 'envFrom'>,
   pod: Pod,
   podIp: string,
@@ -28,13 +28,18 @@ export async function environmentOf(
     for (const [key, value] of Object.entries(keys ?? {})) variables[prefix + key] = value.toString();
   }
   for (const variable of env) {
-    const value = await valueOf(variable, pod, podIp, objects);
+    const value = await resolveValue(variable, pod, podIp, objects);
     if (value !== undefined) variables[variable.name] = variable.valueFrom === undefined ? expand(value, variables) : value;
   }
   return variables;
 }
 
-async function valueOf({ name, value = '', valueFrom }: Variable, pod: Pod, podIp: string, objects: Objects): Promise<string | undefined> {
+async function resolveValue(
+  { name, value = '', valueFrom }: Variable,
+  pod: Pod,
+  podIp: string,
+  objects: Objects,
+): Promise<string | undefined> {
   if (valueFrom === undefined) return value;
   const { fieldRef, configMapKeyRef, secretKeyRef } = valueFrom;
   if (fieldRef !== undefined) return fieldOf(fieldRef.fieldPath, pod, podIp);

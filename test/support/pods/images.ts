@@ -21,9 +21,9 @@ export const CHROOT = '/.chroot';
 const DOCKERFILE = join(import.meta.dirname, '../../../Dockerfile');
 
 /** The etcd-warden image contains the code under test. Any other image is assumed to be an etcd image and contains only etcd. */
-export function imageOf(name: string, folder: string, minor: EtcdMinor): Image {
+export function prepareImage(name: string, directory: string, minor: EtcdMinor): Image {
   const isWarden = /(^|\/)etcd-warden(:|@|$)/.test(name);
-  const root = join(folder, isWarden ? 'etcd-warden' : 'etcd');
+  const root = join(directory, isWarden ? 'etcd-warden' : 'etcd');
   if (!existsSync(root)) fill(root, isWarden, minor);
   if (!isWarden) return { root, entrypoint: [], cmd: ['/usr/local/bin/etcd'], workdir: '/', user: 0 };
   return { root, entrypoint: instruction('ENTRYPOINT'), cmd: instruction('CMD'), workdir: '/app', user: 65_532 };

@@ -18,7 +18,7 @@ export interface Kubelet {
   stop(): Promise<void>;
 }
 
-interface Known {
+interface TrackedPod {
   readonly pod: Pod;
   readonly running: RunningPod;
   phase: string;
@@ -26,7 +26,7 @@ interface Known {
 
 /** @param shown the directory that the test `kubectl` uses for logs and exec */
 export function startKubelet(node: Node, namespace: Namespace, shown: string): Kubelet {
-  const known = new Map<string, Known>();
+  const known = new Map<string, TrackedPod>();
   const addresses = new Map<string, { readonly pod: Pod; readonly ip: string }>();
   const past: string[] = [];
 
@@ -35,28 +35,28 @@ export function startKubelet(node: Node, namespace: Namespace, shown: string): K
     // A force-deleted pod disappears from the API server before its containers stop.
     const forced = [...known.values()].map(({ pod }) => pod).filter((pod) => !isThere(pod));
     const deleted = pods.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
-    await Promise.all([...forced, ...deleted].map(end));
+    await Promise.all([...forced, ...deleted].map(stopPod));
     const added = pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined && !known.has(metadata.uid));
     if (added.length > 0) {
       const objects = await namespace.objects();
-      await Promise.all(added.map((pod) => begin(pod, objects)));
+      await Promise.all(added.map((pod) => start(pod, objects)));
     }
     for (const each of known.values()) await report(each);
   }
 
-  async function begin(pod: Pod, objects: Objects): Promise<void> {
+  async function start(pod: Pod, objects: Objects): Promise<void> {
     const { name, uid } = pod.metadata;
     const running = await startPod(pod, objects, node, (ip) => {
       addresses.set(uid, { pod, ip });
       publish(objects.services);
     });
     known.set(uid, { pod, running, phase: 'Pending' });
-    const folder = join(shown, name);
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder);
-    writeFileSync(join(folder, 'default'), pod.spec.containers[0]!.name);
+    const directory = join(shown, name);
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory);
+    writeFileSync(join(directory, 'default'), pod.spec.containers[0]!.name);
     for (const { name: container, enter } of running.containers.values())
-      writeFileSync(join(folder, `${container}.exec`), `exec ${command(...enter)} "$@"\n`);
+      writeFileSync(join(directory, `${container}.exec`), `exec ${command(...enter)} "$@"\n`);
     for (const { kind, name: owner } of pod.metadata.ownerReferences ?? []) {
       const link = join(shown, `${kind.toLowerCase()}-${owner}`);
       rmSync(link, { force: true });
@@ -68,7 +68,7 @@ export function startKubelet(node: Node, namespace: Namespace, shown: string): K
     node.network.publish(new Map([...addresses.values()].map(({ pod, ip }) => [ip, namesOf(pod, services)])));
   }
 
-  async function end(pod: Pod): Promise<void> {
+  async function stopPod(pod: Pod): Promise<void> {
     const { name, uid } = pod.metadata;
     const found = known.get(uid);
     if (found !== undefined) {
@@ -80,7 +80,7 @@ export function startKubelet(node: Node, namespace: Namespace, shown: string): K
     await namespace.remove('pods', name, 0);
   }
 
-  async function report(each: Known): Promise<void> {
+  async function report(each: TrackedPod): Promise<void> {
     const { pod, running } = each;
     const code = running.result();
     const phase = code === undefined ? 'Running' : code === 0 ? 'Succeeded' : 'Failed';
@@ -119,6 +119,6 @@ export function startKubelet(node: Node, namespace: Namespace, shown: string): K
   };
 }
 
-function outputsOf({ pod, running }: Known): readonly string[] {
+function outputsOf({ pod, running }: TrackedPod): readonly string[] {
   return [...running.containers.keys()].map((name) => `-- ${pod.metadata.name} ${name}:\n${running.output(name).slice(-4_000)}`);
 }

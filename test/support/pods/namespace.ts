@@ -1,5 +1,5 @@
 /** One namespace of an API server, as controllers and the kubelet use it. */
-import type { Answer, Apiserver } from '../kube-apiserver.ts';
+import type { ApiResponse, Apiserver } from '../kube-apiserver.ts';
 import type { Objects, Pod, Service } from './types.ts';
 
 const PATHS = {
@@ -30,11 +30,11 @@ export function namespaceOf(server: Apiserver, name: string): Namespace {
     return accepted(await server.get<{ readonly items: readonly T[] }>(pathOf(resource))).items;
   }
 
-  async function keysOf(resource: Resource, key: string): Promise<Readonly<Record<string, Buffer>> | undefined> {
-    const answer = await server.get<{ readonly data?: Readonly<Record<string, string>> }>(pathOf(resource, key));
-    if (answer.status === 404) return undefined;
+  async function readKeys(resource: Resource, key: string): Promise<Readonly<Record<string, Buffer>> | undefined> {
+    const response = await server.get<{ readonly data?: Readonly<Record<string, string>> }>(pathOf(resource, key));
+    if (response.status === 404) return undefined;
     const encoding = resource === 'secrets' ? 'base64' : 'utf8';
-    return Object.fromEntries(Object.entries(accepted(answer).data ?? {}).map(([each, value]) => [each, Buffer.from(value, encoding)]));
+    return Object.fromEntries(Object.entries(accepted(response).data ?? {}).map(([each, value]) => [each, Buffer.from(value, encoding)]));
   }
 
   return {
@@ -43,23 +43,23 @@ export function namespaceOf(server: Apiserver, name: string): Namespace {
       accepted(await server.post(pathOf(resource), JSON.stringify(object)));
     },
     async remove(resource, object, graceSeconds) {
-      const answer = await server.delete(pathOf(resource, object), JSON.stringify({ gracePeriodSeconds: graceSeconds }));
+      const response = await server.delete(pathOf(resource, object), JSON.stringify({ gracePeriodSeconds: graceSeconds }));
       // An operator may have deleted it already.
-      if (answer.status !== 404) accepted(answer);
+      if (response.status !== 404) accepted(response);
     },
     async setStatus(resource, object, status) {
-      const answer = await server.patch(pathOf(resource, object, 'status'), JSON.stringify({ status }));
-      if (answer.status !== 404) accepted(answer);
+      const response = await server.patch(pathOf(resource, object, 'status'), JSON.stringify({ status }));
+      if (response.status !== 404) accepted(response);
     },
     objects: async () => ({
       services: await list<Service>('services'),
-      configMap: (object) => keysOf('configmaps', object),
-      secret: (object) => keysOf('secrets', object),
+      configMap: (object) => readKeys('configmaps', object),
+      secret: (object) => readKeys('secrets', object),
     }),
   };
 }
 
-function accepted<T>({ status, body }: Answer<T>): T {
+function accepted<T>({ status, body }: ApiResponse<T>): T {
   if (status >= 400) throw new Error(`the API server responded with ${status}: ${JSON.stringify(body)}`);
   return body;
 }

@@ -37,9 +37,9 @@ export interface PodNetwork {
 /** The first process reports that its namespaces exist, and then only keeps them alive. */
 const PAUSE = 'hostname "$0"; echo ready; exec sleep infinity';
 
-export async function startNetwork(folder: string): Promise<PodNetwork> {
+export async function startNetwork(directory: string): Promise<PodNetwork> {
   const ip = program('ip');
-  const hosts = join(folder, 'hosts');
+  const hosts = join(directory, 'hosts');
   const node = await pause(['unshare', ...(IS_ROOT ? [] : ['--user', '--map-root-user']), '--net', '--uts'], 'node');
   const user = IS_ROOT ? [] : [`--user=/proc/${node.pid}/ns/user`, '--preserve-credentials'];
   const enter = ['nsenter', ...user, `--net=/proc/${node.pid}/ns/net`];
@@ -92,8 +92,8 @@ export async function startNetwork(folder: string): Promise<PodNetwork> {
   };
 }
 
-async function pause([command, ...words]: readonly string[], hostname: string): Promise<Running> {
-  const running = startProcess(command!, [...words, 'sh', '-ec', PAUSE, hostname]);
+async function pause([command, ...args]: readonly string[], hostname: string): Promise<Running> {
+  const running = startProcess(command!, [...args, 'sh', '-ec', PAUSE, hostname]);
   await until(() => {
     if (running.result() !== undefined) throw new Error(`no namespaces for ${hostname}: ${running.output()}`);
     return running.output().includes('ready');

@@ -10,8 +10,8 @@ import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import type { Apiserver } from '../kube-apiserver.ts';
 import { run, startProcess, type Running } from '../processes.ts';
 import { WARDEN } from '../run-warden.ts';
-import { removeFolder, temporaryFolder } from '../watchdog.ts';
-import { control } from './controllers.ts';
+import { removeDirectory, temporaryDirectory } from '../watchdog.ts';
+import { reconcile } from './controllers.ts';
 import { kubectlScript } from './kubectl.ts';
 import { startKubelet } from './kubelet.ts';
 import { namespaceOf } from './namespace.ts';
@@ -37,17 +37,17 @@ export interface PodNode extends AsyncDisposable {
   output(): string;
 }
 
-const EVERY_MS = 200;
+const SYNC_INTERVAL_MS = 200;
 /** Far longer than any step takes, because the host may be busy. */
-const PATIENCE = '240s';
+const COMMAND_TIMEOUT = '240s';
 
 export async function startNode({ server, namespace: name, minor, idle = [] }: PodNodeOptions): Promise<PodNode> {
-  const folder = temporaryFolder('node');
-  const [bin, shown, claims] = ['bin', 'kubectl', 'claims'].map((each) => join(folder, each)) as [string, string, string];
+  const directory = temporaryDirectory('node');
+  const [bin, shown, claims] = ['bin', 'kubectl', 'claims'].map((each) => join(directory, each)) as [string, string, string];
   for (const path of [bin, shown, claims]) mkdirSync(path);
-  const network = await startNetwork(folder);
+  const network = await startNetwork(directory);
   const namespace = namespaceOf(server, name);
-  const kubelet = startKubelet({ folder, network, minor, idle }, namespace, shown);
+  const kubelet = startKubelet({ directory, network, minor, idle }, namespace, shown);
   const lost = new Set<string>();
   const stopped = new AbortController();
 
@@ -61,10 +61,10 @@ export async function startNode({ server, namespace: name, minor, idle = [] }: P
   async function work(): Promise<void> {
     while (!stopped.signal.aborted) {
       const pods = await namespace.list<Pod>('pods');
-      await control(namespace, pods, (claim) => lost.add(claim));
+      await reconcile(namespace, pods, (claim) => lost.add(claim));
       await kubelet.sync(pods);
-      if (pods.length === 0) for (const claim of lost) removeFolder(join(claims, claim));
-      await delay(EVERY_MS, undefined, { signal: stopped.signal }).catch(() => undefined);
+      if (pods.length === 0) for (const claim of lost) removeDirectory(join(claims, claim));
+      await delay(SYNC_INTERVAL_MS, undefined, { signal: stopped.signal }).catch(() => undefined);
     }
   }
   const working = work();
@@ -73,10 +73,10 @@ export async function startNode({ server, namespace: name, minor, idle = [] }: P
 
   return {
     async paste(...lines) {
-      const env = { ...server.env, PATH: `${bin}:${process.env['PATH']}`, HOME: folder, STATE_DIRECTORY: join(folder, 'state') };
+      const env = { ...server.env, PATH: `${bin}:${process.env['PATH']}`, HOME: directory, STATE_DIRECTORY: join(directory, 'state') };
       try {
         // `timeout` also kills `kubectl`, which may wait for an hour.
-        const pasted = run('timeout', [PATIENCE, 'bash', '-e', '-o', 'pipefail', '-c', lines.join('\n')], { env, cwd: folder });
+        const pasted = run('timeout', [COMMAND_TIMEOUT, 'bash', '-e', '-o', 'pipefail', '-c', lines.join('\n')], { env, cwd: directory });
         return await Promise.race([pasted, working.then(() => pasted)]);
       } catch (error) {
         throw new Error(`${(error as Error).message}\n${kubelet.output()}`, { cause: error });
@@ -90,7 +90,7 @@ export async function startNode({ server, namespace: name, minor, idle = [] }: P
       await working.catch(() => undefined);
       await kubelet.stop();
       await network.stop();
-      removeFolder(folder);
+      removeDirectory(directory);
     },
   };
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { EtcdMinor } from '../../../tools/programs.ts';
 import { startProcess, type Running } from '../processes.ts';
 import { prepareContainer, type Container } from './container.ts';
-import { imageOf } from './images.ts';
+import { prepareImage } from './images.ts';
 import type { PodNetwork, Sandbox } from './network.ts';
 import type { Objects, Pod } from './types.ts';
 import { provideVolumes } from './volumes.ts';
@@ -22,7 +22,7 @@ export interface RunningPod {
 }
 
 export interface Node {
-  readonly folder: string;
+  readonly directory: string;
   readonly network: PodNetwork;
   readonly minor: EtcdMinor;
   /** The names of containers that only `kubectl exec` uses. They are started only in Job pods. */
@@ -33,20 +33,20 @@ export interface Node {
 export async function startPod(
   pod: Pod,
   objects: Objects,
-  { folder, network, minor, idle }: Node,
+  { directory, network, minor, idle }: Node,
   publish: (ip: string) => void,
 ): Promise<RunningPod> {
-  const own = join(folder, 'pods', pod.metadata.uid ?? pod.metadata.name);
+  const own = join(directory, 'pods', pod.metadata.uid ?? pod.metadata.name);
   const sandbox = await network.addPod(pod.spec.hostname ?? pod.metadata.name);
   try {
     publish(sandbox.ip);
-    const volumes = await provideVolumes(pod, { claims: join(folder, 'claims'), own: join(own, 'volumes') }, objects);
-    const images = join(folder, 'images');
+    const volumes = await provideVolumes(pod, { claims: join(directory, 'claims'), own: join(own, 'volumes') }, objects);
+    const images = join(directory, 'images');
     mkdirSync(images, { recursive: true });
     const prepare = (spec: (typeof pod.spec.containers)[number]): Promise<Container> =>
-      prepareContainer(pod, spec, imageOf(spec.image, images, minor), {
+      prepareContainer(pod, spec, prepareImage(spec.image, images, minor), {
         sandbox,
-        folder: join(own, spec.name),
+        directory: join(own, spec.name),
         hosts: network.hosts,
         volumes,
         objects,
@@ -85,9 +85,9 @@ function running(sandbox: Sandbox, containers: ReadonlyMap<string, Container>, s
     },
     async stop(graceMs = 10_000) {
       for (const each of all) if (each.result() === undefined) terminate(each.pid);
-      const late = setTimeout(() => void sandbox.stop(), graceMs);
+      const killTimer = setTimeout(() => void sandbox.stop(), graceMs);
       await Promise.all(all.map((each) => each.exited));
-      clearTimeout(late);
+      clearTimeout(killTimer);
       await sandbox.stop();
     },
   };

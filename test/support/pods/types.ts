@@ -28,7 +28,7 @@ export interface Variable {
 }
 
 /** An object whose keys become environment variables or files. */
-export interface Bag {
+export interface KeySource {
   readonly optional?: boolean;
 }
 
@@ -47,8 +47,8 @@ export interface ContainerSpec {
   readonly env?: readonly Variable[];
   readonly envFrom?: readonly {
     readonly prefix?: string;
-    readonly configMapRef?: Bag & { readonly name: string };
-    readonly secretRef?: Bag & { readonly name: string };
+    readonly configMapRef?: KeySource & { readonly name: string };
+    readonly secretRef?: KeySource & { readonly name: string };
   }[];
   readonly volumeMounts?: readonly {
     readonly name: string;
@@ -59,7 +59,7 @@ export interface ContainerSpec {
   readonly securityContext?: ContainerSecurity;
 }
 
-export interface Files extends Bag {
+export interface Files extends KeySource {
   readonly items?: readonly { readonly key: string; readonly path: string }[];
   readonly defaultMode?: number;
 }

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { IS_ROOT } from './network.ts';
 import type { Files, Objects, Pod, Volume } from './types.ts';
 
-export interface VolumeFolders {
+export interface VolumeDirectories {
   /** The parent of the PVC directories, which outlive their pods. */
   readonly claims: string;
   /** The parent of this pod's own volumes. */
@@ -14,27 +14,27 @@ export interface VolumeFolders {
 /** @returns the directory of each volume */
 export async function provideVolumes(
   { spec: { volumes = [], securityContext = {} } }: Pod,
-  { claims, own }: VolumeFolders,
+  { claims, own }: VolumeDirectories,
   objects: Objects,
 ): Promise<ReadonlyMap<string, string>> {
-  const folders = new Map<string, string>();
+  const directories = new Map<string, string>();
   for (const volume of volumes) {
     const claim = volume.persistentVolumeClaim;
-    const folder = claim === undefined ? join(own, volume.name) : join(claims, claim.claimName);
-    if (!existsSync(folder)) mkdirSync(folder, { recursive: true });
-    if (volume.emptyDir !== undefined) chmodSync(folder, 0o777);
-    else if (claim === undefined) await writeKeys(volume, folder, objects);
-    folders.set(volume.name, folder);
+    const directory = claim === undefined ? join(own, volume.name) : join(claims, claim.claimName);
+    if (!existsSync(directory)) mkdirSync(directory, { recursive: true });
+    if (volume.emptyDir !== undefined) chmodSync(directory, 0o777);
+    else if (claim === undefined) await writeKeys(volume, directory, objects);
+    directories.set(volume.name, directory);
     const { fsGroup, fsGroupChangePolicy } = securityContext;
     // Without root, there is only one user, who owns everything.
     if (fsGroup === undefined || !IS_ROOT) continue;
-    if (fsGroupChangePolicy === 'OnRootMismatch' && isOfGroup(folder, fsGroup)) continue;
-    giveToGroup(folder, fsGroup, claim !== undefined || volume.emptyDir !== undefined ? 0o660 : 0o440);
+    if (fsGroupChangePolicy === 'OnRootMismatch' && isOfGroup(directory, fsGroup)) continue;
+    giveToGroup(directory, fsGroup, claim !== undefined || volume.emptyDir !== undefined ? 0o660 : 0o440);
   }
-  return folders;
+  return directories;
 }
 
-async function writeKeys({ name, configMap, secret, projected }: Volume, folder: string, objects: Objects): Promise<void> {
+async function writeKeys({ name, configMap, secret, projected }: Volume, directory: string, objects: Objects): Promise<void> {
   const sources = projected?.sources ?? [
     ...(configMap === undefined ? [] : [{ configMap }]),
     ...(secret === undefined ? [] : [{ secret: { ...secret, name: secret.secretName } }]),
@@ -49,24 +49,24 @@ async function writeKeys({ name, configMap, secret, projected }: Volume, folder:
     for (const { key, path } of shown) {
       const value = keys?.[key];
       if (value === undefined) throw new Error(`${files.name} has no key ${key}`);
-      mkdirSync(dirname(join(folder, path)), { recursive: true });
-      writeFileSync(join(folder, path), value);
-      chmodSync(join(folder, path), files.defaultMode ?? projected?.defaultMode ?? 0o644);
+      mkdirSync(dirname(join(directory, path)), { recursive: true });
+      writeFileSync(join(directory, path), value);
+      chmodSync(join(directory, path), files.defaultMode ?? projected?.defaultMode ?? 0o644);
     }
   }
 }
 
 /** The check that `fsGroupChangePolicy: OnRootMismatch` performs. */
-function isOfGroup(folder: string, group: number): boolean {
-  const { gid, mode } = lstatSync(folder);
+function isOfGroup(directory: string, group: number): boolean {
+  const { gid, mode } = lstatSync(directory);
   return gid === group && (mode & 0o2770) === 0o2770;
 }
 
 /** Keeps the owners, gives the group access to all files, and makes new files inherit the group. */
-function giveToGroup(path: string, group: number, rights: number): void {
+function giveToGroup(path: string, group: number, permissions: number): void {
   const stat = lstatSync(path);
   lchownSync(path, stat.uid, group);
   if (stat.isSymbolicLink()) return;
-  chmodSync(path, (stat.mode & 0o7777) | rights | (stat.isDirectory() ? 0o2110 : 0));
-  if (stat.isDirectory()) for (const name of readdirSync(path)) giveToGroup(join(path, name), group, rights);
+  chmodSync(path, (stat.mode & 0o7777) | permissions | (stat.isDirectory() ? 0o2110 : 0));
+  if (stat.isDirectory()) for (const name of readdirSync(path)) giveToGroup(join(path, name), group, permissions);
 }

@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { faultsOf } from '../manifest/start-config.ts';
+import { settingsProblems } from '../manifest/start-config.ts';
 import { staticPodManager } from './static-pod.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../../test/fixtures');
@@ -30,10 +30,10 @@ function difference(before: string, after: string): string[] {
 test('the log comes from the newest pod, even if an older pod was restarted more often', async () => {
   const podLogs = join(root, 'pods');
   const write = (pod: string, number: number, text: string, seconds: number): void => {
-    const folder = join(podLogs, `kube-system_etcd-cp1_${pod}`, 'etcd');
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, `${number}.log`), text);
-    utimesSync(join(folder, `${number}.log`), seconds, seconds);
+    const directory = join(podLogs, `kube-system_etcd-cp1_${pod}`, 'etcd');
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, `${number}.log`), text);
+    utimesSync(join(directory, `${number}.log`), seconds, seconds);
   };
   write('old', 3, 'of the old member', 1000);
   write('new', 0, 'first start', 2000);
@@ -72,14 +72,14 @@ describe.each<Case>([
     expect(await manager.config(signal)).toMatchObject({ name, initialCluster });
     const edit = await manager.setExisting('NOW', signal);
     expect(edit === undefined).toBe(added.length === 0);
-    expect(faultsOf(await manager.config(signal), { name, initialCluster })).toEqual([]);
+    expect(settingsProblems(await manager.config(signal), { name, initialCluster })).toEqual([]);
     await manager.start(signal);
     const changed = readFileSync(manifest, 'utf8');
     expect(difference(written, changed)).toEqual(added);
     expect(changed.split('\n')).toHaveLength(written.split('\n').length + added.length);
     // Another control plane node has joined or left since this node joined.
-    expect(faultsOf(await manager.config(signal), { name, initialCluster: `${initialCluster},cp9=https://10.0.0.9:2380` })).toEqual([
-      expect.stringContaining(`initial-cluster=${initialCluster},cp9=https://10.0.0.9:2380`),
-    ]);
+    expect(settingsProblems(await manager.config(signal), { name, initialCluster: `${initialCluster},cp9=https://10.0.0.9:2380` })).toEqual(
+      [expect.stringContaining(`initial-cluster=${initialCluster},cp9=https://10.0.0.9:2380`)],
+    );
   });
 });

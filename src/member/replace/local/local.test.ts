@@ -9,14 +9,14 @@ import { staticPodManager } from './static-pod.ts';
 import { unitManager } from './unit.ts';
 
 const { signal } = new AbortController();
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'warden-local-'));
+  directory = mkdtempSync(join(tmpdir(), 'warden-local-'));
 });
 afterEach(() => {
   vi.unstubAllEnvs();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 test('a peer port is reported as open, silent or unknown', async () => {
@@ -31,21 +31,21 @@ test('a peer port is reported as open, silent or unknown', async () => {
 });
 
 describe('a static pod', () => {
-  const manifest = (): string => join(folder, 'kubernetes/manifests/etcd.yaml');
-  const held = (): string => join(folder, 'kubernetes/etcd.yaml.held-by-etcd-warden');
+  const manifest = (): string => join(directory, 'kubernetes/manifests/etcd.yaml');
+  const held = (): string => join(directory, 'kubernetes/etcd.yaml.held-by-etcd-warden');
   const pod = 'kind: Pod\nspec:\n  containers:\n  - name: etcd\n    command:\n    - etcd\n    - --initial-cluster=m3=u # all\n';
 
   test('is stopped by moving its manifest out, edited outside, and started by moving the manifest back', async () => {
-    mkdirSync(join(folder, 'kubernetes/manifests'), { recursive: true });
+    mkdirSync(join(directory, 'kubernetes/manifests'), { recursive: true });
     writeFileSync(manifest(), pod, { mode: 0o600 });
-    const manager = staticPodManager(manifest(), join(folder, 'logs'));
+    const manager = staticPodManager(manifest(), join(directory, 'logs'));
     expect(await manager.running(signal)).toBe(true);
     await expect(manager.setExisting('NOW', signal)).rejects.toMatchObject({ code: 'refused' });
     await manager.stop(signal);
     await manager.stop(signal);
     expect(await manager.running(signal)).toBe(false);
-    expect(readdirSync(join(folder, 'kubernetes/manifests'))).toEqual([]);
-    const copy = join(folder, 'kubernetes/etcd.yaml.replaced-NOW');
+    expect(readdirSync(join(directory, 'kubernetes/manifests'))).toEqual([]);
+    const copy = join(directory, 'kubernetes/etcd.yaml.replaced-NOW');
     expect(await manager.setExisting('NOW', signal)).toMatchObject({ path: held(), copy, line: 8 });
     expect(readFileSync(copy, 'utf8')).toBe(pod);
     expect(statSync(held()).mode & 0o777).toBe(0o600);
@@ -57,8 +57,8 @@ describe('a static pod', () => {
   });
 
   test('is left alone if its manifest is missing or was recreated in the meantime', async () => {
-    mkdirSync(join(folder, 'kubernetes/manifests'), { recursive: true });
-    const manager = staticPodManager(manifest(), join(folder, 'logs'));
+    mkdirSync(join(directory, 'kubernetes/manifests'), { recursive: true });
+    const manager = staticPodManager(manifest(), join(directory, 'logs'));
     await expect(manager.running(signal)).rejects.toMatchObject({ code: 'usage' });
     writeFileSync(manifest(), pod);
     writeFileSync(held(), pod);
@@ -66,31 +66,31 @@ describe('a static pod', () => {
   });
 
   test('has its log read from the kubelet log of the latest start', async () => {
-    const logs = join(folder, 'logs/kube-system_etcd-node_uid/etcd');
+    const logs = join(directory, 'logs/kube-system_etcd-node_uid/etcd');
     mkdirSync(logs, { recursive: true });
     writeFileSync(join(logs, '9.log'), 'old');
     writeFileSync(join(logs, '10.log'), 'new\nlines');
-    expect(await staticPodManager(manifest(), join(folder, 'logs')).log(signal)).toEqual(['new', 'lines']);
-    expect(await staticPodManager(manifest(), join(folder, 'none')).log(signal)).toEqual([]);
+    expect(await staticPodManager(manifest(), join(directory, 'logs')).log(signal)).toEqual(['new', 'lines']);
+    expect(await staticPodManager(manifest(), join(directory, 'none')).log(signal)).toEqual([]);
   });
 });
 
 describe('a unit', () => {
   /** Installs a fake `systemctl` that prints the contents of a file. */
   function systemctl(show: string, active = 'active'): void {
-    const bin = join(folder, 'bin');
+    const bin = join(directory, 'bin');
     mkdirSync(bin);
-    writeFileSync(join(folder, 'show'), show);
+    writeFileSync(join(directory, 'show'), show);
     writeFileSync(
       join(bin, 'systemctl'),
-      `#!/bin/sh\necho "$@" >> ${folder}/calls\ncase $1 in show) cat ${folder}/show ;; is-active) echo ${active}; [ ${active} = active ] || exit 3 ;; stop) echo broken >&2; exit 1 ;; esac\n`,
+      `#!/bin/sh\necho "$@" >> ${directory}/calls\ncase $1 in show) cat ${directory}/show ;; is-active) echo ${active}; [ ${active} = active ] || exit 3 ;; stop) echo broken >&2; exit 1 ;; esac\n`,
       { mode: 0o755 },
     );
     vi.stubEnv('PATH', `${bin}:${process.env['PATH']}`);
   }
 
   test('is read with its environment, its environment files and its expanded command line', async () => {
-    const file = join(folder, 'etcd.env');
+    const file = join(directory, 'etcd.env');
     writeFileSync(file, 'ETCD_INITIAL_CLUSTER=file\nOPTIONS="--name m3 --initial-cluster-state=existing"\n');
     systemctl(
       `LoadState=loaded\nExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd $OPTIONS --data-dir=\${DIR} ; ignore_errors=no ; pid=0 }\nEnvironment="ETCD_INITIAL_CLUSTER=unit file" DIR=/d\nEnvironmentFiles=${file} (ignore_errors=no)\nEnvironmentFiles=/none (ignore_errors=yes)\n`,
@@ -106,25 +106,25 @@ describe('a unit', () => {
     expect(await manager.setExisting('NOW', signal)).toBeUndefined();
     await expect(manager.stop(signal)).rejects.toThrow(/systemctl stop etcd.service: broken/);
     await manager.start(signal);
-    expect(readFileSync(join(folder, 'calls'), 'utf8')).toContain('start --no-block etcd.service');
+    expect(readFileSync(join(directory, 'calls'), 'utf8')).toContain('start --no-block etcd.service');
   });
 
   test('is read with all environment files that match a glob pattern, as systemd does', async () => {
-    writeFileSync(join(folder, 'etcd-1.env'), 'ETCD_NAME=m1\nETCD_INITIAL_CLUSTER=one\n');
-    writeFileSync(join(folder, 'etcd-2.env'), 'ETCD_NAME=m2\n');
+    writeFileSync(join(directory, 'etcd-1.env'), 'ETCD_NAME=m1\nETCD_INITIAL_CLUSTER=one\n');
+    writeFileSync(join(directory, 'etcd-2.env'), 'ETCD_NAME=m2\n');
     systemctl(
-      `LoadState=loaded\nExecStart={ argv[]=/usr/bin/etcd ; ignore_errors=no ; }\nEnvironment=ETCD_NAME=unit\nEnvironmentFiles=${folder}/etcd-*.env (ignore_errors=no)\n`,
+      `LoadState=loaded\nExecStart={ argv[]=/usr/bin/etcd ; ignore_errors=no ; }\nEnvironment=ETCD_NAME=unit\nEnvironmentFiles=${directory}/etcd-*.env (ignore_errors=no)\n`,
     );
     const manager = unitManager('etcd.service', undefined);
     expect(await manager.config(signal)).toMatchObject({ name: 'm2', initialCluster: 'one' });
-    rmSync(join(folder, 'etcd-1.env'));
-    rmSync(join(folder, 'etcd-2.env'));
+    rmSync(join(directory, 'etcd-1.env'));
+    rmSync(join(directory, 'etcd-2.env'));
     // systemd would not start it either.
     await expect(manager.config(signal)).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
   test('with a configuration file is read from that file only', async () => {
-    const file = join(folder, 'etcd.yaml');
+    const file = join(directory, 'etcd.yaml');
     writeFileSync(file, 'name: m3\ninitial-cluster: m3=u\ninitial-cluster-state: existing\n');
     systemctl(
       `ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd --config-file ${file} --name=no ; ignore_errors=no ; }\n`,
@@ -140,13 +140,13 @@ describe('a unit', () => {
     systemctl('LoadState=not-found\n', 'inactive');
     const manager = unitManager('etcd.service', undefined);
     await expect(manager.config(signal)).rejects.toMatchObject({ code: 'usage' });
-    writeFileSync(join(folder, 'show'), 'LoadState=loaded\n');
+    writeFileSync(join(directory, 'show'), 'LoadState=loaded\n');
     await expect(manager.config(signal)).rejects.toMatchObject({ code: 'refused' });
     expect(await manager.running(signal)).toBe(false);
   });
 
   test('has one line of its environment file changed, after a backup copy is made', async () => {
-    const file = join(folder, 'etcd.env');
+    const file = join(directory, 'etcd.env');
     writeFileSync(file, 'ETCD_INITIAL_CLUSTER_STATE=new\n', { mode: 0o640 });
     systemctl(`ExecStart={ argv[]=/usr/bin/etcd ; ignore_errors=no ; }\nEnvironmentFiles=${file} (ignore_errors=no)\n`);
     const manager = unitManager('etcd.service', file);

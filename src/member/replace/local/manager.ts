@@ -1,7 +1,7 @@
 import type { Edit } from '../manifest/edit.ts';
 import type { StartConfig } from '../manifest/start-config.ts';
 
-export interface Manager {
+export interface ServiceManager {
   readonly name: string;
   /**
    * Returns whether etcd is supposed to be running, even if its unit is in a restart loop.

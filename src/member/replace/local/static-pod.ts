@@ -5,10 +5,10 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../../../errors.ts';
-import { exists, keepCopy, moveFile, replaceFile, whyNotWrite } from '../../../local-data/files.ts';
+import { exists, keepCopy, moveFile, replaceFile, findWriteObstacle } from '../../../local-data/files.ts';
 import { command } from '../../../quote.ts';
-import { existingInManifest, readManifest } from '../manifest/static-pod.ts';
-import type { Manager } from './manager.ts';
+import { setExistingInManifest, readManifest } from '../manifest/static-pod.ts';
+import type { ServiceManager } from './manager.ts';
 
 const LOG_BYTES = 256 * 1024;
 const POD_LOGS = '/var/log/pods';
@@ -17,12 +17,12 @@ const POD_LOGS = '/var/log/pods';
  * @param manifest an absolute path
  * @param podLogs the directory where the kubelet writes pod logs; tests override it
  */
-export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): Manager {
+export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): ServiceManager {
   // The manifest stays on the same file system, so that a move is a rename. The fixed name lets a rerun find it after an interruption.
   const outside = dirname(dirname(manifest));
   const held = join(outside, `${basename(manifest)}.held-by-etcd-warden`);
 
-  async function where(): Promise<'inside' | 'outside'> {
+  async function locateManifest(): Promise<'inside' | 'outside'> {
     const [inside, kept] = await Promise.all([exists(manifest), exists(held)]);
     if (inside && kept) {
       throw new WardenError('refused', `both ${manifest} and ${held} exist: the manifest was recreated while etcd was stopped`, {
@@ -33,41 +33,43 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
     return inside ? 'inside' : 'outside';
   }
 
-  async function text(): Promise<{ readonly path: string; readonly content: string }> {
-    const path = (await where()) === 'inside' ? manifest : held;
-    return { path, content: await onDisk(path, () => readFile(path, 'utf8')) };
+  async function readManifestFile(): Promise<{ readonly path: string; readonly content: string }> {
+    const path = (await locateManifest()) === 'inside' ? manifest : held;
+    return { path, content: await withDiskErrors(path, () => readFile(path, 'utf8')) };
   }
 
   return {
     name: manifest,
     commands: { stop: command('mv', manifest, held), start: command('mv', held, manifest) },
-    running: async () => (await where()) === 'inside',
+    running: async () => (await locateManifest()) === 'inside',
     async obstacle() {
-      if ((await where()) === 'outside') return undefined;
-      const reasons = await Promise.all([dirname(manifest), outside].map(async (folder) => [folder, await whyNotWrite(folder)] as const));
+      if ((await locateManifest()) === 'outside') return undefined;
+      const reasons = await Promise.all(
+        [dirname(manifest), outside].map(async (directory) => [directory, await findWriteObstacle(directory)] as const),
+      );
       const locked = reasons.find(([, reason]) => reason !== undefined);
       return locked && `${manifest} cannot be moved out of its directory to stop etcd: ${locked[0]} is not writable (${locked[1]})`;
     },
     async stop() {
-      if ((await where()) === 'inside') await onDisk(manifest, () => moveFile(manifest, held));
+      if ((await locateManifest()) === 'inside') await withDiskErrors(manifest, () => moveFile(manifest, held));
     },
     async config() {
-      const { path, content } = await text();
+      const { path, content } = await readManifestFile();
       return readManifest(path, content);
     },
     async setExisting(stamp, signal) {
-      const { path, content } = await text();
+      const { path, content } = await readManifestFile();
       if (path !== held) throw new WardenError('refused', `cannot change ${manifest} while the kubelet reads it`);
-      const edit = existingInManifest(path, content);
+      const edit = setExistingInManifest(path, content);
       if (edit.line === undefined) return undefined;
-      const copy = await onDisk(held, () => keepCopy(held, join(outside, `${basename(manifest)}.replaced-${stamp}`)));
-      await onDisk(held, () => replaceFile(held, edit.text, signal));
+      const copy = await withDiskErrors(held, () => keepCopy(held, join(outside, `${basename(manifest)}.replaced-${stamp}`)));
+      await withDiskErrors(held, () => replaceFile(held, edit.text, signal));
       return { path: held, copy, line: edit.line, before: edit.before, after: edit.after };
     },
     async start() {
-      if ((await where()) === 'outside') await onDisk(manifest, () => moveFile(held, manifest));
+      if ((await locateManifest()) === 'outside') await withDiskErrors(manifest, () => moveFile(held, manifest));
     },
-    log: () => newestLog(podLogs),
+    log: () => readNewestLog(podLogs),
   };
 }
 
@@ -75,12 +77,12 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
  * Reads the newest log, such as `/var/log/pods/kube-system_etcd-NODE_UID/etcd/3.log`, which is numbered by start. A
  * changed manifest creates a new pod that counts from 0 again, so only modification times identify the newest log.
  */
-async function newestLog(folder: string): Promise<readonly string[]> {
+async function readNewestLog(directory: string): Promise<readonly string[]> {
   try {
-    const pods = (await readdir(folder)).filter((name) => name.startsWith('kube-system_etcd-'));
+    const pods = (await readdir(directory)).filter((name) => name.startsWith('kube-system_etcd-'));
     const files = await Promise.all(
       pods.map(async (pod) => {
-        const inside = join(folder, pod, 'etcd');
+        const inside = join(directory, pod, 'etcd');
         const names = (await readdir(inside).catch(() => [])).filter((name) => /^\d+\.log$/.test(name));
         return Promise.all(names.map(async (name) => ({ path: join(inside, name), writtenMs: (await stat(join(inside, name))).mtimeMs })));
       }),
@@ -93,7 +95,7 @@ async function newestLog(folder: string): Promise<readonly string[]> {
   }
 }
 
-async function onDisk<T>(path: string, work: () => Promise<T>): Promise<T> {
+async function withDiskErrors<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {

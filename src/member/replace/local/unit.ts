@@ -5,35 +5,35 @@ import { asError, WardenError } from '../../../errors.ts';
 import { keepCopy, replaceFile } from '../../../local-data/files.ts';
 import { configFileOf, givenSettings, withConfigFile } from '../../../platform/settings.ts';
 import { command as shellCommand } from '../../../quote.ts';
-import { existingInEnvironment, readEnvironment } from '../manifest/environment-file.ts';
+import { setExistingInEnvironment, readEnvironment } from '../manifest/environment-file.ts';
 import { startConfig, type StartConfig } from '../manifest/start-config.ts';
-import type { Manager } from './manager.ts';
+import type { ServiceManager } from './manager.ts';
 
 const LOG_LINES = '400';
 const COMMAND_TIMEOUT_MS = 120_000;
 
-export function unitManager(unit: string, environmentFile: string | undefined): Manager {
-  const systemctl = (words: readonly string[], signal: AbortSignal, codes?: readonly number[]): Promise<string> =>
-    command('systemctl', words, signal, codes);
+export function unitManager(unit: string, environmentFile: string | undefined): ServiceManager {
+  const systemctl = (args: readonly string[], signal: AbortSignal, codes?: readonly number[]): Promise<string> =>
+    runCommand('systemctl', args, signal, codes);
 
   async function config(signal: AbortSignal): Promise<StartConfig> {
-    const shown = propertiesOf(
+    const properties = propertiesOf(
       await systemctl(['show', unit, '--no-pager', '--property=LoadState,ExecStart,Environment,EnvironmentFiles'], signal),
     );
-    if (shown.get('LoadState') === 'not-found')
+    if (properties.get('LoadState') === 'not-found')
       throw new WardenError('usage', `systemd has no unit ${unit}`, { hint: 'systemctl list-units "*etcd*"' });
-    const environment: Record<string, string> = wordsOf(shown.get('Environment') ?? '').reduce(assign, {});
-    for (const line of (shown.get('EnvironmentFiles') ?? '').split('\n')) {
+    const environment: Record<string, string> = splitArgs(properties.get('Environment') ?? '').reduce(assign, {});
+    for (const line of (properties.get('EnvironmentFiles') ?? '').split('\n')) {
       const match = /^(\S+) \(ignore_errors=(yes|no)\)$/.exec(line.trim());
-      if (match !== null) Object.assign(environment, await environmentIn(match[1]!, match[2] === 'yes'));
+      if (match !== null) Object.assign(environment, await readEnvironmentFiles(match[1]!, match[2] === 'yes'));
     }
-    const words = wordsOf(/argv\[\]=([^]*?) ; ignore_errors=/.exec(shown.get('ExecStart') ?? '')?.[1] ?? '').flatMap((word) =>
-      expanded(word, environment),
+    const args = splitArgs(/argv\[\]=([^]*?) ; ignore_errors=/.exec(properties.get('ExecStart') ?? '')?.[1] ?? '').flatMap((arg) =>
+      expandArg(arg, environment),
     );
-    if (words.length === 0)
+    if (args.length === 0)
       throw new WardenError('refused', `${unit} has no ExecStart command`, { hint: shellCommand('systemctl', 'cat', unit) });
     const lines = Object.entries(environment).map((pair) => pair.join('='));
-    const used = await withConfigFile(givenSettings(words, lines), readText);
+    const used = await withConfigFile(givenSettings(args, lines), readText);
     return startConfig(configFileOf(used.settings) ?? unit, used);
   }
 
@@ -46,12 +46,12 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       return !['inactive', 'failed', 'unknown'].includes(state);
     },
     async obstacle(signal) {
-      const shown = propertiesOf(await systemctl(['show', unit, '--no-pager', '--property=RefuseManualStop'], signal));
-      if (shown.get('RefuseManualStop') === 'yes') return `${unit} cannot be stopped manually (RefuseManualStop=yes)`;
+      const properties = propertiesOf(await systemctl(['show', unit, '--no-pager', '--property=RefuseManualStop'], signal));
+      if (properties.get('RefuseManualStop') === 'yes') return `${unit} cannot be stopped manually (RefuseManualStop=yes)`;
       if (process.geteuid?.() === 0) return undefined;
       // polkit rules may allow other users to stop units. Without polkit, only root can.
-      const question = ['--action-id', 'org.freedesktop.systemd1.manage-units', '--process', String(process.pid)];
-      const isAllowed = await command('pkcheck', question, signal).then(
+      const pkcheckArgs = ['--action-id', 'org.freedesktop.systemd1.manage-units', '--process', String(process.pid)];
+      const isAllowed = await runCommand('pkcheck', pkcheckArgs, signal).then(
         () => true,
         () => false,
       );
@@ -69,7 +69,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       const before = await config(signal);
       const text = await readText(environmentFile);
       if (before.initialClusterState === 'existing') return undefined;
-      const edit = existingInEnvironment(environmentFile, text);
+      const edit = setExistingInEnvironment(environmentFile, text);
       if (edit.line === undefined) return undefined;
       const copy = await keepCopy(environmentFile, `${environmentFile}.replaced-${stamp}`);
       await replaceFile(environmentFile, edit.text, signal);
@@ -81,7 +81,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       await systemctl(['start', '--no-block', unit], signal);
     },
     async log(signal) {
-      const text = await command('journalctl', ['--unit', unit, '--lines', LOG_LINES, '--no-pager', '--output', 'cat'], signal).catch(
+      const text = await runCommand('journalctl', ['--unit', unit, '--lines', LOG_LINES, '--no-pager', '--output', 'cat'], signal).catch(
         () => '',
       );
       signal.throwIfAborted();
@@ -104,26 +104,26 @@ function propertiesOf(text: string): ReadonlyMap<string, string> {
 }
 
 /** systemctl quotes arguments that contain spaces. */
-function wordsOf(text: string): string[] {
+function splitArgs(text: string): string[] {
   return [...text.matchAll(/"((?:[^"\\]|\\.)*)"|'([^']*)'|(\S+)/g)].map(([, double, single, plain]) =>
     double === undefined ? (single ?? plain ?? '') : double.replace(/\\(.)/g, '$1'),
   );
 }
 
-function assign(all: Record<string, string>, word: string): Record<string, string> {
-  const at = word.indexOf('=');
-  return at === -1 ? all : { ...all, [word.slice(0, at)]: word.slice(at + 1) };
+function assign(all: Record<string, string>, arg: string): Record<string, string> {
+  const at = arg.indexOf('=');
+  return at === -1 ? all : { ...all, [arg.slice(0, at)]: arg.slice(at + 1) };
 }
 
 /** An argument `$NAME` expands to several arguments, while `${NAME}` stays within its argument (systemd.service(5)). */
-function expanded(word: string, environment: Readonly<Record<string, string>>): string[] {
-  const own = /^\$(\w+)$/.exec(word);
-  if (own !== null) return wordsOf(environment[own[1]!] ?? '');
-  return [word.replace(/\$\{(\w+)\}/g, (_, name: string) => environment[name] ?? '')];
+function expandArg(arg: string, environment: Readonly<Record<string, string>>): string[] {
+  const own = /^\$(\w+)$/.exec(arg);
+  if (own !== null) return splitArgs(environment[own[1]!] ?? '');
+  return [arg.replace(/\$\{(\w+)\}/g, (_, name: string) => environment[name] ?? '')];
 }
 
 /** A glob pattern matches files in alphabetical order (systemd.exec(5)). */
-async function environmentIn(path: string, optional: boolean): Promise<Readonly<Record<string, string>>> {
+async function readEnvironmentFiles(path: string, optional: boolean): Promise<Readonly<Record<string, string>>> {
   try {
     const found = /[*?[]/.test(path) ? (await Array.fromAsync(glob(path))).toSorted() : [];
     const texts = await Promise.all((found.length === 0 ? [path] : found).map(readText));
@@ -143,13 +143,18 @@ async function readText(path: string): Promise<string> {
 }
 
 /** @param codes additional exit codes that count as success */
-async function command(program: string, words: readonly string[], signal: AbortSignal, codes: readonly number[] = []): Promise<string> {
+async function runCommand(
+  executable: string,
+  args: readonly string[],
+  signal: AbortSignal,
+  codes: readonly number[] = [],
+): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  execFile(program, [...words], { signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 }, (error, stdout, stderr) => {
+  execFile(executable, [...args], { signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 }, (error, stdout, stderr) => {
     if (error === null || (!signal.aborted && typeof error.code === 'number' && codes.includes(error.code))) return resolve(stdout);
     if (signal.aborted) return reject(asError(signal.reason));
-    const said = stderr.trim().split('\n').slice(-3).join('; ') || error.message.split('\n')[0];
-    reject(new WardenError('failed', `${[program, ...words].join(' ')}: ${said}`, { cause: error }));
+    const detail = stderr.trim().split('\n').slice(-3).join('; ') || error.message.split('\n')[0];
+    reject(new WardenError('failed', `${[executable, ...args].join(' ')}: ${detail}`, { cause: error }));
   });
   return promise;
 }

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { existingInEnvironment, readEnvironment } from './environment-file.ts';
+import { setExistingInEnvironment, readEnvironment } from './environment-file.ts';
 import { givenSettings } from '../../../platform/settings.ts';
-import { faultsOf, startConfig } from './start-config.ts';
-import { existingInManifest, readManifest } from './static-pod.ts';
+import { settingsProblems, startConfig } from './start-config.ts';
+import { setExistingInManifest, readManifest } from './static-pod.ts';
 
 const POD = readFileSync(join(import.meta.dirname, '../../../../test/support/static-pod.yaml'), 'utf8');
 
@@ -25,7 +25,7 @@ describe('initial-cluster-state of a static pod', () => {
     ['with one dash', '-initial-cluster-state=new', '    - -initial-cluster-state=existing'],
   ])('is changed in exactly one line when written %s', (_, written, line) => {
     const before = joined(written);
-    const { text, line: number } = existingInManifest('etcd.yaml', before);
+    const { text, line: number } = setExistingInManifest('etcd.yaml', before);
     expect(diff(before, text)).toEqual([`-    - ${written}`, `+${line}`]);
     expect(text.split('\n')[number! - 1]).toBe(line);
     expect(text.split('\n')).toHaveLength(before.split('\n').length);
@@ -33,29 +33,29 @@ describe('initial-cluster-state of a static pod', () => {
 
   test('is changed when the flag and its value are separate arguments', () => {
     const before = joined('--initial-cluster-state\n    - new');
-    expect(diff(before, existingInManifest('etcd.yaml', before).text)).toEqual(['-    - new', '+    - existing']);
+    expect(diff(before, setExistingInManifest('etcd.yaml', before).text)).toEqual(['-    - new', '+    - existing']);
   });
 
   test('is changed in a single-line list, and in the environment', () => {
     const pod = 'kind: Pod\nspec: {containers: [{name: etcd, command: [etcd, --initial-cluster-state=new, --initial-cluster=a=b]}]}\n';
-    expect(existingInManifest('etcd.yaml', pod).text).toBe(pod.replace('=new', '=existing'));
+    expect(setExistingInManifest('etcd.yaml', pod).text).toBe(pod.replace('=new', '=existing'));
     const env =
       'kind: Pod\nspec:\n  containers:\n  - name: etcd\n    command: [etcd]\n    env:\n    - name: ETCD_INITIAL_CLUSTER_STATE\n      value: "new" # first\n';
-    expect(existingInManifest('etcd.yaml', env).text).toBe(env.replace('"new"', '"existing"'));
+    expect(setExistingInManifest('etcd.yaml', env).text).toBe(env.replace('"new"', '"existing"'));
   });
 
   test('is added after initial-cluster, with the same quoting, if kubeadm omitted it', () => {
-    const added = existingInManifest('etcd.yaml', POD);
+    const added = setExistingInManifest('etcd.yaml', POD);
     expect(added).toMatchObject({ before: undefined, after: '    - --initial-cluster-state=existing' });
     expect(diff(POD, added.text)).toEqual(['+    - --initial-cluster-state=existing']);
     expect(added.text.split('\n')[added.line! - 2]).toContain('--initial-cluster=');
     const quoted = POD.replace('- --initial-cluster=INITIAL_CLUSTER', '- "--initial-cluster=INITIAL_CLUSTER"').replaceAll('\n', '\r\n');
-    expect(existingInManifest('etcd.yaml', quoted).text).toContain('\r\n    - "--initial-cluster-state=existing"\r\n');
+    expect(setExistingInManifest('etcd.yaml', quoted).text).toContain('\r\n    - "--initial-cluster-state=existing"\r\n');
   });
 
   test('is left unchanged if it is already existing', () => {
     const before = joined('--initial-cluster-state=existing');
-    expect(existingInManifest('etcd.yaml', before)).toEqual({ text: before, line: undefined, before: undefined, after: undefined });
+    expect(setExistingInManifest('etcd.yaml', before)).toEqual({ text: before, line: undefined, before: undefined, after: undefined });
   });
 
   test.each([
@@ -81,7 +81,7 @@ describe('initial-cluster-state of a static pod', () => {
     ['invalid YAML', 'kind: [Pod\n', /not valid YAML/],
     ['nothing', '', /exactly one YAML document/],
   ])('is not edited in a manifest with %s', (_, text, reason) => {
-    expect(() => existingInManifest('etcd.yaml', text)).toThrow(reason);
+    expect(() => setExistingInManifest('etcd.yaml', text)).toThrow(reason);
   });
 
   test('is read along with the other start settings', () => {
@@ -99,20 +99,20 @@ describe('initial-cluster-state of an environment file', () => {
     '# ETCD_INITIAL_CLUSTER_STATE=new\nETCD_NAME=m3\nETCD_INITIAL_CLUSTER="m1=a,m3=c"\n  ETCD_INITIAL_CLUSTER_STATE = "new"  \n\n; end\n';
 
   test('is changed in exactly one line', () => {
-    const { text, line } = existingInEnvironment('etcd.env', FILE);
+    const { text, line } = setExistingInEnvironment('etcd.env', FILE);
     expect(text).toBe(FILE.replace('"new"', '"existing"'));
     expect(line).toBe(4);
-    expect(existingInEnvironment('etcd.env', text)).toMatchObject({ text, line: undefined });
+    expect(setExistingInEnvironment('etcd.env', text)).toMatchObject({ text, line: undefined });
     const plain = FILE.replace('"new"', 'new').replaceAll('\n', '\r\n');
-    expect(existingInEnvironment('etcd.env', plain).text).toBe(plain.replace(' = new', ' = existing'));
+    expect(setExistingInEnvironment('etcd.env', plain).text).toBe(plain.replace(' = new', ' = existing'));
   });
 
   test('is added after ETCD_INITIAL_CLUSTER, with the same quoting, if it is missing', () => {
     const without = FILE.replace('  ETCD_INITIAL_CLUSTER_STATE = "new"  \n', '');
-    expect(existingInEnvironment('etcd.env', without).text).toBe(
+    expect(setExistingInEnvironment('etcd.env', without).text).toBe(
       without.replace('m3=c"\n', 'm3=c"\nETCD_INITIAL_CLUSTER_STATE="existing"\n'),
     );
-    expect(existingInEnvironment('etcd.env', 'ETCD_INITIAL_CLUSTER=a').text).toBe(
+    expect(setExistingInEnvironment('etcd.env', 'ETCD_INITIAL_CLUSTER=a').text).toBe(
       'ETCD_INITIAL_CLUSTER=a\nETCD_INITIAL_CLUSTER_STATE=existing',
     );
   });
@@ -124,7 +124,7 @@ describe('initial-cluster-state of an environment file', () => {
     ['it is empty', 'ETCD_INITIAL_CLUSTER_STATE=\n', /is empty/],
     ['neither environment variable is set', 'ETCD_NAME=m3\n', /neither/],
   ])('is not edited if %s', (_, text, reason) => {
-    expect(() => existingInEnvironment('etcd.env', text)).toThrow(reason);
+    expect(() => setExistingInEnvironment('etcd.env', text)).toThrow(reason);
   });
 
   test('values are read without their quotes, the last assignment wins, and comments are ignored', () => {
@@ -140,8 +140,8 @@ describe('the start settings of a member', () => {
   const joinedAs = { name: 'm3', initialCluster: 'm1=http://a:1,m3=http://c:1' };
 
   test('flags override the environment, and the last flag wins', () => {
-    const words = ['etcd', '--name', 'm2', '-name=m3', '--initial-cluster=x=y'];
-    const settings = givenSettings(words, ['ETCD_NAME=no', 'ETCD_INITIAL_CLUSTER_STATE=existing']);
+    const args = ['etcd', '--name', 'm2', '-name=m3', '--initial-cluster=x=y'];
+    const settings = givenSettings(args, ['ETCD_NAME=no', 'ETCD_INITIAL_CLUSTER_STATE=existing']);
     expect(startConfig('unit', { settings })).toEqual({
       where: 'unit',
       name: 'm3',
@@ -152,15 +152,18 @@ describe('the start settings of a member', () => {
 
   test('are valid with the members in any order, and each problem has its own message', () => {
     const right = { where: 'unit', name: 'm3', initialCluster: 'm3=http://c:1, m1=http://a:1,', initialClusterState: 'existing' };
-    expect(faultsOf(right, joinedAs)).toEqual([]);
-    expect(faultsOf({ ...right, name: undefined }, joinedAs)).toEqual([]);
-    const wrong = faultsOf({ where: 'unit', name: 'm9', initialCluster: 'm3=http://c:1', initialClusterState: undefined }, joinedAs);
+    expect(settingsProblems(right, joinedAs)).toEqual([]);
+    expect(settingsProblems({ ...right, name: undefined }, joinedAs)).toEqual([]);
+    const wrong = settingsProblems(
+      { where: 'unit', name: 'm9', initialCluster: 'm3=http://c:1', initialClusterState: undefined },
+      joinedAs,
+    );
     expect(wrong).toEqual([
       expect.stringMatching(/nothing, which means new.*set it to existing/),
       expect.stringContaining('exactly the current members: initial-cluster=m1=http://a:1,m3=http://c:1'),
       expect.stringMatching(/names the member m9.*names it m3/),
     ]);
-    expect(faultsOf({ ...right, initialCluster: undefined, initialClusterState: 'new' }, joinedAs)).toEqual([
+    expect(settingsProblems({ ...right, initialCluster: undefined, initialClusterState: 'new' }, joinedAs)).toEqual([
       expect.stringContaining('initial-cluster-state to new'),
       expect.stringContaining('no initial-cluster'),
     ]);

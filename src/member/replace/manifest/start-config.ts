@@ -1,6 +1,6 @@
 /** The settings with which etcd joins a cluster. */
 import { type UsedSettings, valueOf } from '../../../platform/settings.ts';
-import type { StartWith } from '../../join.ts';
+import type { JoinSettings } from '../../join.ts';
 
 /** An undefined setting is not set, so the etcd default applies. */
 export interface StartConfig {
@@ -21,7 +21,7 @@ export function startConfig(where: string, used: Pick<UsedSettings, 'settings'>)
 }
 
 /** Returns the reasons why etcd would not join with these settings, or would start a new cluster. Each includes the correct setting. */
-export function faultsOf(config: StartConfig, joined: Pick<StartWith, 'name' | 'initialCluster'>): string[] {
+export function settingsProblems(config: StartConfig, expected: Pick<JoinSettings, 'name' | 'initialCluster'>): string[] {
   const found: string[] = [];
   const { where, name, initialCluster, initialClusterState } = config;
   if (initialClusterState !== 'existing') {
@@ -29,14 +29,14 @@ export function faultsOf(config: StartConfig, joined: Pick<StartWith, 'name' | '
       `${where} sets initial-cluster-state to ${initialClusterState ?? 'nothing, which means new'}, so etcd would start a new cluster; set it to existing`,
     );
   }
-  if (initialCluster === undefined || listOf(initialCluster) !== listOf(joined.initialCluster)) {
+  if (initialCluster === undefined || listOf(initialCluster) !== listOf(expected.initialCluster)) {
     const given = initialCluster === undefined ? 'no initial-cluster' : `initial-cluster=${initialCluster}`;
     found.push(
-      `${where} sets ${given}, but etcd joins only if it lists exactly the current members: initial-cluster=${joined.initialCluster}`,
+      `${where} sets ${given}, but etcd joins only if it lists exactly the current members: initial-cluster=${expected.initialCluster}`,
     );
   }
-  if (name !== undefined && name !== joined.name)
-    found.push(`${where} names the member ${name}, but initial-cluster names it ${joined.name}`);
+  if (name !== undefined && name !== expected.name)
+    found.push(`${where} names the member ${name}, but initial-cluster names it ${expected.name}`);
   return found;
 }
 

@@ -8,7 +8,7 @@ import { refused } from '../../errors.ts';
 /** @throws WardenError `refused` */
 export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {
   const { object, container, name } = set;
-  const kubectl = (...words: readonly string[]): string => kubectlFor(unitOf(set), ...words);
+  const kubectl = (...args: readonly string[]): string => kubectlFor(unitOf(set), ...args);
   const probe = ['startupProbe', 'readinessProbe'].find((each) => needsQuorum(container[each]));
   if (members > 1 && partOf(object, 'spec', 'podManagementPolicy') !== 'Parallel' && probe !== undefined)
     throw refused(
@@ -26,8 +26,8 @@ export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {
 /** /livez, /version and a serializable /health respond without the other members. */
 function needsQuorum(probe: Json | undefined): boolean {
   if (!isObject(probe)) return false;
-  const words = [partOf(probe, 'httpGet', 'path') ?? '', ...listOf(partOf(probe, 'exec', 'command'))].map(textOf).join(' ').trim();
+  const target = [partOf(probe, 'httpGet', 'path') ?? '', ...listOf(partOf(probe, 'exec', 'command'))].map(textOf).join(' ').trim();
   // Commands such as wget request the same paths.
-  if (/(?:^|\/)(?:health|readyz)(?![\w.-])/.test(words)) return !/serializable=true|exclude=linearizable_read/.test(words);
-  return /healthcheck\.sh|etcdctl\b(?!.*\bendpoint\s+status\b)/s.test(words);
+  if (/(?:^|\/)(?:health|readyz)(?![\w.-])/.test(target)) return !/serializable=true|exclude=linearizable_read/.test(target);
+  return /healthcheck\.sh|etcdctl\b(?!.*\bendpoint\s+status\b)/s.test(target);
 }

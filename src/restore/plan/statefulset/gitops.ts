@@ -10,7 +10,7 @@ import type { JsonObject } from '../../../kubernetes/types.ts';
 import { command } from '../../../quote.ts';
 
 export interface GitOps {
-  readonly program: 'Argo CD' | 'Flux';
+  readonly controller: 'Argo CD' | 'Flux';
   readonly pause: readonly string[];
   readonly resume: readonly string[];
 }
@@ -19,16 +19,17 @@ const FLUX = { kustomize: 'kustomization.kustomize.toolkit.fluxcd.io', helm: 'he
 
 /** @returns the controllers whose labels or annotations are on the object. Argo CD before 3.0 often sets none */
 export function gitOpsOf(object: JsonObject): GitOps[] {
-  const mark = (kind: 'labels' | 'annotations', name: string): string => {
-    const marks = partOf(object, 'metadata', kind);
-    return isObject(marks) ? textOf(marks[name]) : '';
+  const metadataValue = (kind: 'labels' | 'annotations', name: string): string => {
+    const entries = partOf(object, 'metadata', kind);
+    return isObject(entries) ? textOf(entries[name]) : '';
   };
-  const tracked = mark('annotations', 'argocd.argoproj.io/tracking-id').split(':')[0] || mark('labels', 'argocd.argoproj.io/instance');
+  const tracked =
+    metadataValue('annotations', 'argocd.argoproj.io/tracking-id').split(':')[0] || metadataValue('labels', 'argocd.argoproj.io/instance');
   // For an Application in another namespace, the name is prefixed with that namespace.
   const [app = '', namespace = 'argocd'] = tracked.split('_').toReversed();
   const flux = (['kustomize', 'helm'] as const).flatMap((kind) => {
-    const name = mark('labels', `${kind}.toolkit.fluxcd.io/name`);
-    return name === '' ? [] : [fluxOf(FLUX[kind], mark('labels', `${kind}.toolkit.fluxcd.io/namespace`) || 'flux-system', name)];
+    const name = metadataValue('labels', `${kind}.toolkit.fluxcd.io/name`);
+    return name === '' ? [] : [fluxOf(FLUX[kind], metadataValue('labels', `${kind}.toolkit.fluxcd.io/namespace`) || 'flux-system', name)];
   });
   return [...(app === '' ? [] : [argoOf(namespace, app)]), ...flux];
 }
@@ -45,11 +46,11 @@ export function argoOf(namespace: string, app: string): GitOps {
       app,
       `argocd.argoproj.io/skip-reconcile${change}`,
     );
-  return { program: 'Argo CD', pause: [annotate('=true')], resume: [annotate('-')] };
+  return { controller: 'Argo CD', pause: [annotate('=true')], resume: [annotate('-')] };
 }
 
 export function fluxOf(kind: string, namespace: string, name: string): GitOps {
   const patch = ['kubectl', '-n', namespace, 'patch', kind, name, '--field-manager=flux-client-side-apply', '--type=merge', '-p'];
   const suspend = (value: boolean): string => command(...patch, JSON.stringify({ spec: { suspend: value } }));
-  return { program: 'Flux', pause: [suspend(true)], resume: [suspend(false)] };
+  return { controller: 'Flux', pause: [suspend(true)], resume: [suspend(false)] };
 }

@@ -5,7 +5,7 @@
  */
 import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
-import type { ClaimMount } from '../../../platform/statefulset/read.ts';
+import type { PodVolumeMount } from '../../../platform/statefulset/read.ts';
 import { ERRORS } from '../../../errors.ts';
 import { usageError } from '../../errors.ts';
 import type { PodMember, StatefulSetInput } from './types.ts';
@@ -13,18 +13,20 @@ import type { PodMember, StatefulSetInput } from './types.ts';
 /** Labels the Jobs and their pods. No etcd Service may select them. */
 export const JOB_LABEL = 'etcd-warden/restore';
 /** Where the Jobs mount the Secrets that the plan references or creates. */
-export const FILES = '/etc/etcd-restore';
+export const SECRETS_MOUNT_PATH = '/etc/etcd-restore';
 const SCRATCH = '/tmp';
 /** Exit codes that need an operator, so the Job is not retried: a usage error, no such backup, a missing key, damage or a refusal. */
-const FINAL = (['usage', 'nothing-found', 'key-missing', 'verification-failed', 'refused'] as const).map((code) => ERRORS[code].exit);
-const KEPT_S = 7 * 86_400;
+const PERMANENT_EXIT_CODES = (['usage', 'nothing-found', 'key-missing', 'verification-failed', 'refused'] as const).map(
+  (code) => ERRORS[code].exit,
+);
+const JOB_TTL_SECONDS = 7 * 86_400;
 /**
  * Only a daemon needs the change log segments that are waiting for upload. Their PVC can be on another node, where the
  * Job could not start.
  */
-const WAITING_CHANGES = '/var/lib/etcd-warden-changes';
+const CHANGE_LOG_SPOOL_PATH = '/var/lib/etcd-warden-changes';
 
-const OF_POD = ['imagePullSecrets', 'priorityClassName', 'runtimeClassName', 'tolerations', 'hostAliases', 'dnsConfig'];
+const INHERITED_POD_FIELDS = ['imagePullSecrets', 'priorityClassName', 'runtimeClassName', 'tolerations', 'hostAliases', 'dnsConfig'];
 
 export interface JobParts {
   readonly name: string;
@@ -36,14 +38,14 @@ export interface JobParts {
   /** Whether to mount the configuration, the Secrets and the certificates. */
   readonly reads: boolean;
   /** The pod on whose node the Job runs, because only that node can mount the volume. */
-  readonly beside?: string;
+  readonly sameNodeAs?: string;
   readonly retries: number;
   /** Paths in the etcd pods that the Job's volumes must provide. */
   readonly paths?: readonly string[];
   /** The Secret projection that holds the etcd password. */
   readonly password?: JsonObject | undefined;
   /** An init container, which gets the same volumes. */
-  readonly before?: { readonly name: string; readonly command: readonly string[] } | undefined;
+  readonly initContainer?: { readonly name: string; readonly command: readonly string[] } | undefined;
 }
 
 export function jobOf(input: StatefulSetInput, parts: JobParts): JsonObject {
@@ -52,38 +54,42 @@ export function jobOf(input: StatefulSetInput, parts: JobParts): JsonObject {
   const volumes = new Map<string, JsonObject>();
   const mounts = volumeMounts(input, parts, volumes);
   const source = parts.reads ? warden : undefined;
-  const podSpec = { ...set.podSpec, ...picked(source?.podSpec, ['serviceAccountName', 'imagePullSecrets']) };
-  const program = { image: input.image, ...picked(warden?.container, ['imagePullPolicy']) };
-  const rights = { securityContext: containerSecurity(input), resources: resourcesOf(input), volumeMounts: mounts };
+  const podSpec = { ...set.podSpec, ...pickNonEmpty(source?.podSpec, ['serviceAccountName', 'imagePullSecrets']) };
+  const imageFields = { image: input.image, ...pickNonEmpty(warden?.container, ['imagePullPolicy']) };
+  const containerFields = { securityContext: containerSecurity(input), resources: resourcesOf(input), volumeMounts: mounts };
   return {
     apiVersion: 'batch/v1',
     kind: 'Job',
     metadata: { name: parts.name, ...(set.namespace === undefined ? {} : { namespace: set.namespace }), labels: label },
     spec: {
       backoffLimit: parts.retries,
-      podFailurePolicy: { rules: [{ action: 'FailJob', onExitCodes: { operator: 'In', values: FINAL } }] },
-      ttlSecondsAfterFinished: KEPT_S,
+      podFailurePolicy: { rules: [{ action: 'FailJob', onExitCodes: { operator: 'In', values: PERMANENT_EXIT_CODES } }] },
+      ttlSecondsAfterFinished: JOB_TTL_SECONDS,
       template: {
         // With a sidecar proxy, the Job would never complete.
         metadata: { labels: { ...label, ...identityLabels(set.object), 'sidecar.istio.io/inject': 'false' } },
         spec: {
           restartPolicy: 'Never',
-          ...picked(podSpec, ['serviceAccountName']),
+          ...pickNonEmpty(podSpec, ['serviceAccountName']),
           automountServiceAccountToken: false,
           enableServiceLinks: false,
-          ...picked(podSpec, OF_POD),
-          ...(parts.beside === undefined ? {} : { affinity: beside(parts.beside) }),
-          ...picked({ securityContext: filled(podSpec['securityContext']) }, ['securityContext']),
-          ...(parts.before === undefined
+          ...pickNonEmpty(podSpec, INHERITED_POD_FIELDS),
+          ...(parts.sameNodeAs === undefined ? {} : { affinity: sameNodeAffinity(parts.sameNodeAs) }),
+          ...pickNonEmpty({ securityContext: withoutEmptyFields(podSpec['securityContext']) }, ['securityContext']),
+          ...(parts.initContainer === undefined
             ? {}
-            : { initContainers: [{ name: parts.before.name, ...program, command: parts.before.command, ...rights }] }),
+            : {
+                initContainers: [
+                  { name: parts.initContainer.name, ...imageFields, command: parts.initContainer.command, ...containerFields },
+                ],
+              }),
           containers: [
             {
               name: 'etcd-warden',
-              ...program,
+              ...imageFields,
               ...(parts.command === undefined ? { args: parts.args } : { command: parts.command }),
               ...environmentOf(input, parts),
-              ...rights,
+              ...containerFields,
             },
           ],
           volumes: [...volumes].map(([name, volume]) => ({ name, ...volume })),
@@ -99,7 +105,7 @@ function identityLabels(object: JsonObject): JsonObject {
   return isObject(labels) ? Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith('azure.workload.identity/'))) : {};
 }
 
-function beside(pod: string): JsonObject {
+function sameNodeAffinity(pod: string): JsonObject {
   const labelSelector = { matchLabels: { 'statefulset.kubernetes.io/pod-name': pod } };
   return {
     podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'kubernetes.io/hostname', labelSelector }] },
@@ -107,7 +113,7 @@ function beside(pod: string): JsonObject {
 }
 
 /** Returns the named fields that are not empty. Charts render many empty fields. */
-function picked(object: JsonObject | undefined, names: readonly string[]): JsonObject {
+function pickNonEmpty(object: JsonObject | undefined, names: readonly string[]): JsonObject {
   return Object.fromEntries(
     names.flatMap((name) => {
       const value = object?.[name];
@@ -118,18 +124,18 @@ function picked(object: JsonObject | undefined, names: readonly string[]): JsonO
   );
 }
 
-function filled(object: Json | undefined): JsonObject {
-  return isObject(object) ? picked(object, Object.keys(object)) : {};
+function withoutEmptyFields(object: Json | undefined): JsonObject {
+  return isObject(object) ? pickNonEmpty(object, Object.keys(object)) : {};
 }
 
 /** @throws WardenError `usage` if only the etcd image defines the user */
 function containerSecurity({ set, owner }: StatefulSetInput): JsonObject {
-  const context = filled(set.container['securityContext']);
+  const context = withoutEmptyFields(set.container['securityContext']);
   if (owner !== undefined) return { ...context, runAsUser: owner.uid, runAsGroup: owner.gid };
-  const told = (name: string): Json | undefined => context[name] ?? partOf(set.podSpec, 'securityContext', name);
-  if (told('runAsUser') !== undefined) return context;
+  const configured = (name: string): Json | undefined => context[name] ?? partOf(set.podSpec, 'securityContext', name);
+  if (configured('runAsUser') !== undefined) return context;
   // The etcd images run as root, but the etcd-warden image does not.
-  if (told('runAsNonRoot') !== true) return { ...context, runAsUser: 0 };
+  if (configured('runAsNonRoot') !== true) return { ...context, runAsUser: 0 };
   throw usageError(
     `the StatefulSet ${set.name} has runAsNonRoot, but no runAsUser: only its image defines which user owns the files`,
     'specify the numeric user and group IDs: --owner 1001:1001',
@@ -139,7 +145,7 @@ function containerSecurity({ set, owner }: StatefulSetInput): JsonObject {
 /** A restore needs less than 256 MiB, regardless of the database size. */
 function resourcesOf({ set, warden }: StatefulSetInput): Json {
   if (warden !== undefined && isObject(warden.container['resources'])) return warden.container['resources'];
-  const cpu = (kind: string): JsonObject => picked(partOf(set.container, 'resources', kind) as JsonObject | undefined, ['cpu']);
+  const cpu = (kind: string): JsonObject => pickNonEmpty(partOf(set.container, 'resources', kind) as JsonObject | undefined, ['cpu']);
   return { requests: { ...cpu('requests'), memory: '256Mi' }, limits: { ...cpu('limits'), memory: '512Mi' } };
 }
 
@@ -148,8 +154,8 @@ function environmentOf({ warden, secret }: StatefulSetInput, { reads }: JobParts
   const given = listOf(warden?.container['env']).filter(
     (entry) => secret === undefined || partOf(entry, 'name') !== 'CREDENTIALS_DIRECTORY',
   );
-  const env = [...given, ...(secret === undefined ? [] : [{ name: 'CREDENTIALS_DIRECTORY', value: FILES }])];
-  return { ...(env.length === 0 ? {} : { env }), ...picked(warden?.container, ['envFrom']) };
+  const env = [...given, ...(secret === undefined ? [] : [{ name: 'CREDENTIALS_DIRECTORY', value: SECRETS_MOUNT_PATH }])];
+  return { ...(env.length === 0 ? {} : { env }), ...pickNonEmpty(warden?.container, ['envFrom']) };
 }
 
 /** @param volumes receives the volumes that the mounts need */
@@ -166,7 +172,7 @@ function volumeMounts(input: StatefulSetInput, parts: JobParts, volumes: Map<str
   if (parts.reads) {
     for (const mount of listOf(warden?.container['volumeMounts']).filter(isObject)) {
       const volume = listOf(warden?.podSpec['volumes']).find((each) => partOf(each, 'name') === mount['name']);
-      if (isObject(volume) && mount['mountPath'] !== WAITING_CHANGES) add(mount, withoutName(volume));
+      if (isObject(volume) && mount['mountPath'] !== CHANGE_LOG_SPOOL_PATH) add(mount, withoutName(volume));
     }
     for (const { volume, path } of certificateMounts(input, parts.paths ?? [])) {
       const source = listOf(set.podSpec['volumes']).find((each) => partOf(each, 'name') === volume);
@@ -174,26 +180,26 @@ function volumeMounts(input: StatefulSetInput, parts: JobParts, volumes: Map<str
     }
     const sources = secretSources(input, parts.password);
     if (sources.length > 0)
-      add({ name: 'restore-files', mountPath: FILES, readOnly: true }, { projected: { defaultMode: 0o440, sources } });
+      add({ name: 'restore-files', mountPath: SECRETS_MOUNT_PATH, readOnly: true }, { projected: { defaultMode: 0o440, sources } });
   }
   if (!mounts.some(({ mountPath }) => mountPath === SCRATCH)) add({ name: 'restore-scratch', mountPath: SCRATCH }, { emptyDir: {} });
   return mounts;
 }
 
-function certificateMounts({ members: [first] }: StatefulSetInput, paths: readonly string[]): readonly ClaimMount[] {
+function certificateMounts({ members: [first] }: StatefulSetInput, paths: readonly string[]): readonly PodVolumeMount[] {
   return (first?.pod.mounts ?? []).filter((mount) => mount.claim === undefined && paths.some((path) => path.startsWith(`${mount.path}/`)));
 }
 
 function secretSources({ secret, files, set }: StatefulSetInput, password: JsonObject | undefined): JsonObject[] {
   return [
     ...(secret === undefined ? [] : [{ secret: { name: secret } }]),
-    ...(files.length === 0 ? [] : [{ secret: { name: madeSecret(set.name) } }]),
+    ...(files.length === 0 ? [] : [{ secret: { name: restoreSecretName(set.name) } }]),
     ...(password === undefined ? [] : [{ secret: password }]),
   ];
 }
 
 /** Returns the name of the Secret that the plan creates from files on this host. */
-export function madeSecret(set: string): string {
+export function restoreSecretName(set: string): string {
   return `${set}-restore`;
 }
 

@@ -4,17 +4,18 @@ import { isObject, listOf, partOf } from '../../../kubernetes/manifest-draft.ts'
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { type EtcdStatefulSet, podOf } from '../../../platform/statefulset/read.ts';
 import { unknownIn } from '../../../platform/statefulset/unknown.ts';
-import { restoreWords } from '../commands.ts';
+import { restoreArgv } from '../commands.ts';
 import type { PlanInput } from '../types.ts';
-import { FILES, jobOf } from './job.ts';
+import { SECRETS_MOUNT_PATH, jobOf } from './job.ts';
 import type { PlannedJob, PodMember, StatefulSetInput } from './types.ts';
 
 const NODE = '/nodejs/bin/node';
 /** A Job can fail because of a node or store failure. */
 const RETRIES = 2;
 /** The etcd-warden image has Node but no shell. `node -e` provides `fs` without an import. */
-export const REMOVE = 'for (const path of fs.globSync(process.argv.slice(1))) { console.log(path); fs.rmSync(path, { recursive: true }) }';
-export const SET_ASIDE = 'const [, path, aside] = process.argv; if (fs.existsSync(path)) fs.renameSync(path, aside)';
+export const REMOVE_SCRIPT =
+  'for (const path of fs.globSync(process.argv.slice(1))) { console.log(path); fs.rmSync(path, { recursive: true }) }';
+export const MOVE_ASIDE_SCRIPT = 'const [, path, aside] = process.argv; if (fs.existsSync(path)) fs.renameSync(path, aside)';
 
 export interface JobPlan {
   readonly input: PlanInput;
@@ -26,7 +27,7 @@ export interface JobPlan {
 /** Returns the etcd-warden arguments for the restore Job. */
 export function restoreArguments({ input, pods }: JobPlan, { name, dataDir, walDir }: PodMember): readonly string[] {
   const inPod: PlanInput = { ...input, sourceFlags: pods.flags, owner: undefined };
-  return [...restoreWords(inPod, { members: [name], dataDir, walDir, here: true, replace: true }).slice(1), '--platform', 'statefulset'];
+  return [...restoreArgv(inPod, { members: [name], dataDir, walDir, here: true, replace: true }).slice(1), '--platform', 'statefulset'];
 }
 
 export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
@@ -37,7 +38,7 @@ export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
     member,
     reads: true,
     retries: RETRIES,
-    before: removalLog(pods.set, member.dataDir),
+    initContainer: removalLog(pods.set, member.dataDir),
   });
 }
 
@@ -47,8 +48,8 @@ export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
  */
 function removalLog({ isBitnami, container }: EtcdStatefulSet, dataDir: string): { name: string; command: readonly string[] } | undefined {
   if (!isBitnami || partOf(container, 'lifecycle', 'preStop') === undefined) return undefined;
-  const note = `${dirname(dataDir)}/member_removal.log`;
-  return { name: 'set-note-aside', command: [NODE, '-e', SET_ASIDE, note, `${note}.before-restore`] };
+  const logFile = `${dirname(dataDir)}/member_removal.log`;
+  return { name: 'set-note-aside', command: [NODE, '-e', MOVE_ASIDE_SCRIPT, logFile, `${logFile}.before-restore`] };
 }
 
 export function cleanUpJob({ pods, id }: JobPlan, member: PodMember): JsonObject {
@@ -59,11 +60,11 @@ export function cleanUpJob({ pods, id }: JobPlan, member: PodMember): JsonObject
   );
   return jobOf(pods, {
     name: `etcd-clean-${id}-${pod.ordinal}`,
-    command: [NODE, '-e', REMOVE, ...old],
+    command: [NODE, '-e', REMOVE_SCRIPT, ...old],
     args: [],
     member,
     reads: false,
-    beside: pod.name,
+    sameNodeAs: pod.name,
     retries: 0,
   });
 }
@@ -92,28 +93,30 @@ interface Access {
 /** Takes the client credentials from the pods: certificates, and in the Bitnami chart the root password. */
 function accessOf({ set, members, access: given }: StatefulSetInput): Access {
   const pod = podOf(set, members[0]!.pod.ordinal);
-  const told = (flag: string): string | undefined => {
+  const knownSetting = (flag: string): string | undefined => {
     const value = pod.setting(flag);
     return value === undefined || value === '' || unknownIn(value) !== undefined ? undefined : value;
   };
   const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith('https:')));
   const files =
-    isTls && told('auto-tls') !== 'true' ? { cacert: told('trusted-ca-file'), cert: told('cert-file'), key: told('key-file') } : {};
+    isTls && knownSetting('auto-tls') !== 'true'
+      ? { cacert: knownSetting('trusted-ca-file'), cert: knownSetting('cert-file'), key: knownSetting('key-file') }
+      : {};
   const named = Object.entries(files).flatMap(([flag, path]) =>
     path === undefined || given.includes(`--${flag}`) ? [] : [{ flag, path }],
   );
   const unverified = isTls && !given.includes('--cacert') && !named.some(({ flag }) => flag === 'cacert');
-  const file = told('root-password-file');
+  const file = knownSetting('root-password-file');
   const variable = listOf(set.container['env']).find((entry) => partOf(entry, 'name') === 'ETCD_ROOT_PASSWORD');
   const secret = partOf(variable, 'valueFrom', 'secretKeyRef');
   const password = isObject(secret) ? { name: secret['name']!, items: [{ key: secret['key']!, path: 'etcd-password' }] } : undefined;
-  const login = file ?? (password === undefined ? undefined : `${FILES}/etcd-password`);
+  const passwordFile = file ?? (password === undefined ? undefined : `${SECRETS_MOUNT_PATH}/etcd-password`);
   return {
     flags: [
       ...given,
       ...named.flatMap(({ flag, path }) => [`--${flag}`, path]),
       ...(unverified ? ['--insecure-skip-tls-verify'] : []),
-      ...(login === undefined || given.includes('--user') ? [] : ['--user', 'root', '--password-file', login]),
+      ...(passwordFile === undefined || given.includes('--user') ? [] : ['--user', 'root', '--password-file', passwordFile]),
     ],
     password: given.includes('--user') ? undefined : password,
     paths: [...named.map(({ path }) => path), ...(file === undefined ? [] : [file])],

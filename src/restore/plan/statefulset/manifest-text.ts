@@ -31,9 +31,9 @@ function quoted(text: string): string {
  * @param kubectl builds a kubectl command for the namespace
  * @param then runs after the polling and before the final check
  */
-export function waitCommand(names: readonly string[], kubectl: (...words: readonly string[]) => string, then = ''): string {
-  const ended = `${kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}')} | grep -owE 'Complete|Failed' | wc -l`;
-  const loop = `for i in $(seq 720); do ${kubectl('get', ...names)} || break; [ "$(${ended})" -lt ${names.length} ] || break; sleep 5; done`;
+export function waitCommand(names: readonly string[], kubectl: (...args: readonly string[]) => string, then = ''): string {
+  const finishedCount = `${kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}')} | grep -owE 'Complete|Failed' | wc -l`;
+  const loop = `for i in $(seq 720); do ${kubectl('get', ...names)} || break; [ "$(${finishedCount})" -lt ${names.length} ] || break; sleep 5; done`;
   return `${loop}; ${then}${kubectl('wait', '--for=condition=complete', ...names, '--timeout=5s')}`;
 }
 

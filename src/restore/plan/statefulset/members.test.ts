@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { bitnamiManifest, ownManifest, podsIn, sidecarManifest } from '../../../../test/support/statefulsets.ts';
+import { bitnamiManifest, customManifest, podsIn, sidecarManifest } from '../../../../test/support/statefulsets.ts';
 import { refuseUnstartable } from './gates.ts';
 
 const facts = (text: string, given: Parameters<typeof podsIn>[2] = {}): unknown =>
@@ -47,7 +47,9 @@ command:
     --advertise-client-urls http://\${HOSTNAME}.kv:2379 --initial-cluster $(/scripts/members.sh)`;
 
   test('are found if a shell script starts etcd, even if another script generates the initial cluster', () => {
-    expect(podsIn(ownManifest(script)).initialCluster).toBe('kv-0=http://kv-0.kv:2380,kv-1=http://kv-1.kv:2380,kv-2=http://kv-2.kv:2380');
+    expect(podsIn(customManifest(script)).initialCluster).toBe(
+      'kv-0=http://kv-0.kv:2380,kv-1=http://kv-1.kv:2380,kv-2=http://kv-2.kv:2380',
+    );
   });
 
   test.each([
@@ -55,35 +57,37 @@ command:
     ['as separate arguments', 'command: [etcd]', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
     ['for the image entrypoint', '', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
     ['in a script', 'command: [sh, -c, "exec etcd $0 $*"]', []],
-  ])('are found if the data directory is named etcd, with flags %s', (_, start, places) => {
-    const flags = ['--name=kv-0', '--initial-advertise-peer-urls=http://kv-0.kv:2380', ...places, '--log-level=info'];
+  ])('are found if the data directory is named etcd, with flags %s', (_, start, directoryFlags) => {
+    const flags = ['--name=kv-0', '--initial-advertise-peer-urls=http://kv-0.kv:2380', ...directoryFlags, '--log-level=info'];
     const command = start.replace('$0 $*', `${flags.join(' ')} --data-dir /var/run/etcd --wal-dir /var/run/etcd/wal`);
-    const text = ownManifest(`${command}\nargs: ${JSON.stringify(flags)}`, { replicas: 1 });
+    const text = customManifest(`${command}\nargs: ${JSON.stringify(flags)}`, { replicas: 1 });
     expect(podsIn(text).members).toMatchObject([{ name: 'kv-0', dataDir: '/var/run/etcd', walDir: '/var/run/etcd/wal' }]);
   });
 
   test('are found after it was scaled to zero', () => {
     const text = bitnamiManifest().replace('replicas: 3', 'replicas: 0');
     expect(podsIn(text).members).toHaveLength(3);
-    expect(() => podsIn(ownManifest(script, { replicas: 0 }))).toThrow('the StatefulSet kv has no replicas, so its members are unknown');
+    expect(() => podsIn(customManifest(script, { replicas: 0 }))).toThrow('the StatefulSet kv has no replicas, so its members are unknown');
     const three = { initialCluster: 'kv-0=http://a:1,kv-1=http://b:1,kv-2=http://c:1' };
-    expect(podsIn(ownManifest(script, { replicas: 0 }), {}, three).members.map(({ pod }) => pod.name)).toEqual(['kv-0', 'kv-1', 'kv-2']);
+    expect(podsIn(customManifest(script, { replicas: 0 }), {}, three).members.map(({ pod }) => pod.name)).toEqual(['kv-0', 'kv-1', 'kv-2']);
   });
 
   test('can have names that only the user knows', () => {
     const given = { initialCluster: 'm1=http://kv-0.kv:2380,m2=http://kv-1.kv:2380', dataDir: '/var/run/etcd/{member}' };
-    expect(podsIn(ownManifest('command: [/start]'), {}, given).members.map(({ name, pod, dataDir }) => [name, pod.name, dataDir])).toEqual([
+    expect(
+      podsIn(customManifest('command: [/start]'), {}, given).members.map(({ name, pod, dataDir }) => [name, pod.name, dataDir]),
+    ).toEqual([
       ['m1', 'kv-0', '/var/run/etcd/m1'],
       ['m2', 'kv-1', '/var/run/etcd/m2'],
     ]);
-    expect(() => podsIn(ownManifest('command: [/start]'), {}, { ...given, initialCluster: 'm1=http://10.0.0.1:2380' })).toThrow(
+    expect(() => podsIn(customManifest('command: [/start]'), {}, { ...given, initialCluster: 'm1=http://10.0.0.1:2380' })).toThrow(
       '--initial-cluster lists member m1, which is not a pod of the StatefulSet kv',
     );
   });
 });
 
 describe('the error for an incomplete manifest names what is missing', () => {
-  const flags = (...words: readonly string[]): string => ownManifest(`command: [etcd]\nargs: ${JSON.stringify(words)}\n${ENV}`);
+  const flags = (...args: readonly string[]): string => customManifest(`command: [etcd]\nargs: ${JSON.stringify(args)}\n${ENV}`);
   const ENV = `env:
 - { name: NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
 - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
@@ -113,8 +117,8 @@ describe('the error for an incomplete manifest names what is missing', () => {
       /--data-dir PATH/,
     ],
     [[name, urls, '--data-dir=/data'], /\/data of kv-0 is not in a volume: Kubernetes deletes it with the pod/, /--data-dir/],
-  ])('%j', (words, message, hint) => {
-    expect(() => podsIn(flags(...words))).toThrow(
+  ])('%j', (args, message, hint) => {
+    expect(() => podsIn(flags(...args))).toThrow(
       expect.objectContaining({ message: expect.stringMatching(message) as string, hint: expect.stringMatching(hint) as string }),
     );
   });
@@ -128,7 +132,7 @@ describe('the error for an incomplete manifest names what is missing', () => {
 
   test('a manifest with no etcd StatefulSet, or with two, is refused', () => {
     expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow('the manifest contains no StatefulSet, only Deployment');
-    expect(() => podsIn(ownManifest('').replaceAll('etcd', 'redis'))).toThrow('no container of the StatefulSet kv runs etcd');
+    expect(() => podsIn(customManifest('').replaceAll('etcd', 'redis'))).toThrow('no container of the StatefulSet kv runs etcd');
     expect(() => podsIn(`${sidecarManifest()}---\n${bitnamiManifest()}`)).toThrow(
       'several StatefulSets in the manifest run etcd: etcd, db',
     );
@@ -138,7 +142,7 @@ describe('the error for an incomplete manifest names what is missing', () => {
 describe('a StatefulSet that would not start after the restore is refused', () => {
   const refusal = (text: string, members = 3): void => refuseUnstartable(podsIn(text).set, members);
   const own = (probe: string, spec = 'podManagementPolicy: OrderedReady'): string =>
-    ownManifest(
+    customManifest(
       `command: [etcd]\nargs: [--name=kv-0, --data-dir=/var/run/etcd/a, --initial-advertise-peer-urls=http://a:1]\nreadinessProbe: ${probe}`,
       { spec, replicas: 1 },
     );

@@ -1,7 +1,7 @@
 /** Determines the members of a StatefulSet. Values from the user take precedence over the settings of the pods. */
 import { isAbsolute, join } from 'node:path/posix';
 import { textOf } from '../../../kubernetes/manifest-draft.ts';
-import { type ClaimMount, type EtcdPod, type EtcdStatefulSet, podOf, required } from '../../../platform/statefulset/read.ts';
+import { type PodVolumeMount, type EtcdPod, type EtcdStatefulSet, podOf, requireSetting } from '../../../platform/statefulset/read.ts';
 import { unknownIn } from '../../../platform/statefulset/unknown.ts';
 import { command } from '../../../quote.ts';
 import { refused, usageError } from '../../errors.ts';
@@ -11,7 +11,7 @@ import { hostOf } from '../shell.ts';
 import type { PlanTarget } from '../types.ts';
 import { ORDINAL, type PodMember } from './types.ts';
 
-export interface GivenPlaces {
+export interface MemberOverrides {
   readonly initialCluster: string | undefined;
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
@@ -24,7 +24,7 @@ export interface FoundMembers {
 }
 
 /** @throws WardenError `usage` if the manifest lacks a required value, `refused` if the data is not on a PVC */
-export function membersOf(set: EtcdStatefulSet, given: GivenPlaces): FoundMembers {
+export function membersOf(set: EtcdStatefulSet, given: MemberOverrides): FoundMembers {
   const named = given.initialCluster === undefined ? undefined : parseInitialCluster(given.initialCluster);
   const pods = podsOf(set, named);
   const members = pods.map((pod) => memberOf(set, pod, named, given));
@@ -59,8 +59,11 @@ function podsOf(set: EtcdStatefulSet, named: InitialCluster | undefined): EtcdPo
         `use the pod names as member names: ${exampleOf(set)}`,
       );
     });
-  const told = pod(0).setting('initial-cluster');
-  const count = set.replicas > 0 || told === undefined || unknownIn(told) !== undefined ? set.replicas : parseInitialCluster(told).size;
+  const configured = pod(0).setting('initial-cluster');
+  const count =
+    set.replicas > 0 || configured === undefined || unknownIn(configured) !== undefined
+      ? set.replicas
+      : parseInitialCluster(configured).size;
   if (count > 0) return Array.from({ length: count }, (_, index) => pod(index));
   throw usageError(`the StatefulSet ${set.name} has no replicas, so its members are unknown`, `list the members: ${exampleOf(set)}`);
 }
@@ -71,11 +74,11 @@ function exampleOf(set: EtcdStatefulSet): string {
   return command('--initial-cluster', urls.join(','));
 }
 
-function memberOf(set: EtcdStatefulSet, pod: EtcdPod, named: InitialCluster | undefined, given: GivenPlaces): PodMember {
+function memberOf(set: EtcdStatefulSet, pod: EtcdPod, named: InitialCluster | undefined, given: MemberOverrides): PodMember {
   const own = named && [...named].find(([name, urls]) => name === pod.name || hostOf(urls[0] ?? '').startsWith(`${pod.name}.`));
-  const name = own?.[0] ?? required(pod, 'name', exampleOf(set));
-  const dataDir = placeOf(set, pod, name, 'data-dir', given.dataDir) ?? required(pod, 'data-dir', '--data-dir PATH');
-  const walDir = placeOf(set, pod, name, 'wal-dir', given.walDir);
+  const name = own?.[0] ?? requireSetting(pod, 'name', exampleOf(set));
+  const dataDir = directoryOf(set, pod, name, 'data-dir', given.dataDir) ?? requireSetting(pod, 'data-dir', '--data-dir PATH');
+  const walDir = directoryOf(set, pod, name, 'wal-dir', given.walDir);
   return {
     name,
     pod,
@@ -93,13 +96,13 @@ function peerUrlsOf(set: EtcdStatefulSet, pod: EtcdPod, name: string): readonly 
   if (advertised !== undefined && unknownIn(advertised) === undefined) return urlsIn(advertised);
   const cluster = pod.setting('initial-cluster');
   const listed = cluster === undefined || unknownIn(cluster) !== undefined ? undefined : parseInitialCluster(cluster).get(name);
-  return listed ?? urlsIn(required(pod, 'initial-advertise-peer-urls', exampleOf(set)));
+  return listed ?? urlsIn(requireSetting(pod, 'initial-advertise-peer-urls', exampleOf(set)));
 }
 
 /** Bitnami pods also advertise their Service, which may route to any member. */
 function clientUrlsOf(pod: EtcdPod): readonly string[] {
-  const told = pod.setting('advertise-client-urls') ?? '';
-  const urls = urlsIn(told).filter((url) => unknownIn(url) === undefined);
+  const configured = pod.setting('advertise-client-urls') ?? '';
+  const urls = urlsIn(configured).filter((url) => unknownIn(url) === undefined);
   const own = urls.filter((url) => hostOf(url).split('.')[0] === pod.name);
   return own.length > 0 ? own : urls;
 }
@@ -108,20 +111,20 @@ function urlsIn(text: string): string[] {
   return text.split(/[\s,]+/).filter((url) => url !== '');
 }
 
-function placeOf(set: EtcdStatefulSet, pod: EtcdPod, member: string, flag: string, given: string | undefined): string | undefined {
+function directoryOf(set: EtcdStatefulSet, pod: EtcdPod, member: string, flag: string, given: string | undefined): string | undefined {
   if (given !== undefined) return given.replaceAll(PLACEHOLDER, () => member);
-  const told = pod.setting(flag);
-  if (told === undefined || told === '' || unknownIn(told) !== undefined) return undefined;
-  const folder = textOf(set.container['workingDir']);
-  if (isAbsolute(told)) return join(told, '.').replace(/(?<=.)\/$/, '');
-  if (folder !== '') return join(folder, told);
+  const configured = pod.setting(flag);
+  if (configured === undefined || configured === '' || unknownIn(configured) !== undefined) return undefined;
+  const directory = textOf(set.container['workingDir']);
+  if (isAbsolute(configured)) return join(configured, '.').replace(/(?<=.)\/$/, '');
+  if (directory !== '') return join(directory, configured);
   throw usageError(
-    `the ${flag} of ${pod.name} is the relative path ${told}, and the manifest does not set a working directory`,
+    `the ${flag} of ${pod.name} is the relative path ${configured}, and the manifest does not set a working directory`,
     `specify the absolute path: --${flag} PATH`,
   );
 }
 
-function mountOf(pod: EtcdPod, path: string): ClaimMount {
+function mountOf(pod: EtcdPod, path: string): PodVolumeMount {
   const [mount] = pod.mounts
     .filter((each) => path === each.path || path.startsWith(each.path === '/' ? '/' : `${each.path}/`))
     .toSorted((a, b) => b.path.length - a.path.length);
@@ -133,7 +136,7 @@ function mountOf(pod: EtcdPod, path: string): ClaimMount {
 }
 
 /** One template can serve all pods only if everything follows from the ordinal. */
-function patternOf(set: EtcdStatefulSet, members: readonly PodMember[], given: GivenPlaces): PodMember | undefined {
+function patternOf(set: EtcdStatefulSet, members: readonly PodMember[], given: MemberOverrides): PodMember | undefined {
   const isRegular = members.every(({ name, pod }) => name === pod.name);
   if (members.length < 2 || !isRegular || JSON.stringify(set.object).includes(ORDINAL)) return undefined;
   const pod = podOf(set, ORDINAL);

@@ -3,14 +3,14 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PLANNED_ID, plannedSource } from '../../../../test/support/restore-plans.ts';
-import { removeFolder, temporaryFolder } from '../../../../test/support/watchdog.ts';
-import { bitnamiManifest, ownManifest, plannedInPods, sidecarManifest } from '../../../../test/support/statefulsets.ts';
+import { removeDirectory, temporaryDirectory } from '../../../../test/support/watchdog.ts';
+import { bitnamiManifest, customManifest, plannedInPods, sidecarManifest } from '../../../../test/support/statefulsets.ts';
 import { partOf } from '../../../kubernetes/manifest-draft.ts';
 import { readManifests } from '../../../kubernetes/read-manifests.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
 import { planRestore } from '../plan.ts';
 import type { PlanStep, RestorePlan } from '../types.ts';
-import { REMOVE, SET_ASIDE } from './jobs.ts';
+import { REMOVE_SCRIPT, MOVE_ASIDE_SCRIPT } from './jobs.ts';
 import type { PlannedJob } from './types.ts';
 
 const names = ({ steps }: RestorePlan): string[] => steps.map(({ name }) => name);
@@ -112,7 +112,7 @@ describe('the commands that create the Jobs', () => {
   });
 
   test('are separate if the member names do not follow from the pod names', () => {
-    const text = ownManifest(`command: [sh, -c]
+    const text = customManifest(`command: [sh, -c]
 args: ['etcd --name m$\{HOSTNAME##*-} --data-dir /var/run/etcd/data --initial-advertise-peer-urls http://$HOSTNAME.kv:2380']`);
     const plan = planRestore(plannedInPods(text));
     expect(created(stepOf(plan, 'restore').commands)).toEqual(jobsOf(plan, 'restore'));
@@ -213,7 +213,7 @@ describe('a Job', () => {
   });
 
   test('keeps the tolerations, and lets the volume determine the node', () => {
-    const text = ownManifest(
+    const text = customManifest(
       'command: [etcd]\nargs: [--name=kv-0, --data-dir=/var/run/etcd/a, --initial-advertise-peer-urls=http://kv-0.kv:2380]',
       { replicas: 1 },
     ).replace(
@@ -227,7 +227,7 @@ describe('a Job', () => {
   });
 
   const user = (security: string, owner?: { uid: number; gid: number }): unknown => {
-    const text = ownManifest(
+    const text = customManifest(
       `command: [etcd]
 args: [--name=kv-0, --data-dir=/var/run/etcd/a, --initial-advertise-peer-urls=http://kv-0.kv:2380]
 securityContext: ${security}`,
@@ -306,7 +306,7 @@ securityContext: ${security}`,
         command: [
           '/nodejs/bin/node',
           '-e',
-          SET_ASIDE,
+          MOVE_ASIDE_SCRIPT,
           '/bitnami/etcd/member_removal.log',
           '/bitnami/etcd/member_removal.log.before-restore',
         ],
@@ -316,19 +316,19 @@ securityContext: ${security}`,
 });
 
 test('the Node scripts remove only old directories, and move a file aside if it exists', () => {
-  const folder = temporaryFolder('statefulset');
-  const at = (name: string): string => join(folder, name);
-  const node = (...words: readonly string[]): void => void execFileSync(process.execPath, ['-e', ...words], { timeout: 10_000 });
+  const directory = temporaryDirectory('statefulset');
+  const at = (name: string): string => join(directory, name);
+  const node = (...args: readonly string[]): void => void execFileSync(process.execPath, ['-e', ...args], { timeout: 10_000 });
   try {
     for (const name of ['data/member', 'data.before-restore-1/member', 'data.before-restore-2']) mkdirSync(at(name), { recursive: true });
-    node(REMOVE, at('data.before-restore-*'));
-    expect(readdirSync(folder)).toEqual(['data']);
-    node(SET_ASIDE, at('note'), at('aside'));
+    node(REMOVE_SCRIPT, at('data.before-restore-*'));
+    expect(readdirSync(directory)).toEqual(['data']);
+    node(MOVE_ASIDE_SCRIPT, at('note'), at('aside'));
     writeFileSync(at('note'), '');
-    node(SET_ASIDE, at('note'), at('aside'));
-    expect(readdirSync(folder)).toEqual(['aside', 'data']);
+    node(MOVE_ASIDE_SCRIPT, at('note'), at('aside'));
+    expect(readdirSync(directory)).toEqual(['aside', 'data']);
   } finally {
-    removeFolder(folder);
+    removeDirectory(directory);
   }
 });
 

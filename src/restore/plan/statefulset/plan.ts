@@ -1,16 +1,16 @@
 /** Builds the parts of a plan that are specific to a StatefulSet. This module is pure. */
 import { command } from '../../../quote.ts';
 import { memberPlans } from '../members.ts';
-import type { PlanInput, PlanParts, RaisedRevisions } from '../types.ts';
+import type { PlanInput, PlanParts, PlannedRevisionBump } from '../types.ts';
 import { type JobPlan, jobsOf, restoreArguments } from './jobs.ts';
 import { statefulSetSteps } from './steps.ts';
 import type { StatefulSetInput } from './types.ts';
 
 /** The number of cluster ID digits in the Job names. The cluster ID differs for each backup and attempt. */
-const ID_LETTERS = 6;
+const JOB_ID_LENGTH = 6;
 
-export function planStatefulSet(input: PlanInput, pods: StatefulSetInput, revisions: RaisedRevisions): PlanParts {
-  const plan: JobPlan = { input, pods, id: input.cluster.clusterId.toString(16).padStart(16, '0').slice(0, ID_LETTERS) };
+export function planStatefulSet(input: PlanInput, pods: StatefulSetInput, revisions: PlannedRevisionBump): PlanParts {
+  const plan: JobPlan = { input, pods, id: input.cluster.clusterId.toString(16).padStart(16, '0').slice(0, JOB_ID_LENGTH) };
   const jobs = jobsOf(plan);
   const members = memberPlans(input).map((member) => {
     const found = pods.members.find(({ name }) => name === member.name)!;

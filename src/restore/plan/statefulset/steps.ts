@@ -6,25 +6,25 @@ import { unitOf } from '../../../platform/statefulset/read.ts';
 import { WHERE_PHRASES } from '../../../step.ts';
 import { step } from '../step.ts';
 import { restartCaches } from '../steps.ts';
-import type { PlanStep, RaisedRevisions } from '../types.ts';
+import type { PlanStep, PlannedRevisionBump } from '../types.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
-import { JOB_LABEL, madeSecret } from './job.ts';
+import { JOB_LABEL, restoreSecretName } from './job.ts';
 import { cleanUpJob, type JobPlan, restoreJob } from './jobs.ts';
 import { createCommands, nameOfJob, waitCommand } from './manifest-text.ts';
 import type { PlannedJob, StatefulSetInput } from './types.ts';
-import { openSecrets } from './warden.ts';
+import { inlineSecretNames } from './warden.ts';
 
-const KUBECTL = 'a host with kubectl';
+const KUBECTL_HOST = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];
 
-export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], revisions: RaisedRevisions): PlanStep[] {
+export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], revisions: PlannedRevisionBump): PlanStep[] {
   const { input, pods } = plan;
-  const kubectl = (...words: readonly string[]): string => kubectlFor(unitOf(pods.set), ...words);
+  const kubectl = (...args: readonly string[]): string => kubectlFor(unitOf(pods.set), ...args);
   const object = `statefulset/${pods.set.name}`;
   const podNames = pods.members.map(({ pod }) => `pod/${pod.name}`);
-  const gone = kubectl('wait', '--for=delete', ...podNames, '--timeout=10m');
+  const waitForPodDeletion = kubectl('wait', '--for=delete', ...podNames, '--timeout=10m');
   const count = String(pods.members.length);
-  const secrets = pods.warden === undefined ? [] : openSecrets(pods.warden);
+  const secrets = pods.warden === undefined ? [] : inlineSecretNames(pods.warden);
   const names = jobs.filter((job) => job.step === 'restore').map(({ manifest }) => nameOfJob(manifest));
   const gitOps = gitOpsOf(pods.set.object);
   const before = partOf(pods.set.object, 'spec', 'persistentVolumeClaimRetentionPolicy');
@@ -35,7 +35,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       name: 'keep-claims',
       title: 'retain the PVCs when the pods are removed',
       why: 'with the retention policy Delete, Kubernetes would delete the PVCs along with the pods',
-      where: KUBECTL,
+      where: KUBECTL_HOST,
       commands: [kubectl('patch', object, ...policy({ whenDeleted: 'Retain', whenScaled: 'Retain' }))],
       answer: '"patched", possibly with "(no change)"',
     }),
@@ -49,20 +49,20 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       name: 'stop-etcd',
       title: 'stop all etcd pods',
       why: 'two pods on the same node can mount the same volume, so all etcd pods must be gone before the volumes are restored',
-      where: KUBECTL,
-      commands: [kubectl('scale', object, '--replicas=0'), gone],
+      where: KUBECTL_HOST,
+      commands: [kubectl('scale', object, '--replicas=0'), waitForPodDeletion],
       answer: '"condition met" for each pod that was running',
       notes: [
         `a pod on a dead node stays Terminating. Make sure that the node is powered off, and only then force-delete the pod:\n${kubectl('delete', '--force', 'pod', 'NAME')}`,
       ],
     }),
-    ...makeSecret(pods, kubectl),
+    ...createSecretSteps(pods, kubectl),
     step({
       name: 'restore',
       title: 'restore each volume',
       why: 'each Job builds the new data directory next to the old one and verifies the backup. Only then does it swap in the new directory. The old directory is kept',
-      where: KUBECTL,
-      commands: [...guarded(gone, createCommands(...manifests(plan, jobs, 'restore'))), waitCommand(names, kubectl)],
+      where: KUBECTL_HOST,
+      commands: [...guarded(waitForPodDeletion, createCommands(...manifests(plan, jobs, 'restore'))), waitCommand(names, kubectl)],
       answer: '"condition met" for each Job',
       notes: [
         ...(secrets.length === 0 ? [] : [`keep this plan secret: like the manifest, it contains the values of ${secrets.join(', ')}`]),
@@ -77,7 +77,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       name: 'start-etcd',
       title: 'start all etcd pods',
       why: 'the pods need no configuration changes: etcd reads the membership from the restored data directory',
-      where: KUBECTL,
+      where: KUBECTL_HOST,
       commands: [
         kubectl('scale', object, `--replicas=${count}`),
         kubectl('wait', `--for=jsonpath={.status.readyReplicas}=${count}`, object, '--timeout=10m'),
@@ -94,22 +94,22 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
     ...(input.source.kubernetes === true ? [restartCaches(revisions, 'API servers')] : []),
     step({
       name: 'resume-gitops',
-      title: gitOps.length === 0 ? 'resume Argo CD or Flux, if you paused it' : `resume ${programs(gitOps)}`,
+      title: gitOps.length === 0 ? 'resume Argo CD or Flux, if you paused it' : `resume ${controllerNames(gitOps)}`,
       why: 'it applies no changes while it is paused',
-      where: KUBECTL,
+      where: KUBECTL_HOST,
       commands: gitOps.flatMap(({ resume }) => resume),
       ...(gitOps.length === 0
-        ? { decision: true, notes: EXAMPLES.map(({ program, resume }) => [`${program}:`, ...resume].join('\n')) }
+        ? { decision: true, notes: EXAMPLES.map(({ controller, resume }) => [`${controller}:`, ...resume].join('\n')) }
         : {}),
     }),
     step({
       name: 'clean-up',
       title: 'after a few days, if the cluster is healthy: remove the old data directories',
       why: 'until then, you need them to roll back. They contain all data of the old cluster',
-      where: KUBECTL,
+      where: KUBECTL_HOST,
       commands: [
         ...createCommands(...manifests(plan, jobs, 'clean-up')),
-        ...(pods.files.length === 0 ? [] : [kubectl('delete', 'secret', madeSecret(pods.set.name))]),
+        ...(pods.files.length === 0 ? [] : [kubectl('delete', 'secret', restoreSecretName(pods.set.name))]),
         ...(isObject(before) && Object.values(before).includes('Delete') ? [kubectl('patch', object, ...policy(before))] : []),
       ],
     }),
@@ -128,8 +128,8 @@ function policy(persistentVolumeClaimRetentionPolicy: JsonObject): string[] {
 }
 
 /** Makes each command run only if no pod is left. */
-function guarded(gone: string, [first = '', ...others]: readonly string[]): string[] {
-  return [`${gone} && ${first}`, ...others.map((each) => `${gone} && ${each}`)];
+function guarded(waitForPodDeletion: string, [first = '', ...others]: readonly string[]): string[] {
+  return [`${waitForPodDeletion} && ${first}`, ...others.map((each) => `${waitForPodDeletion} && ${each}`)];
 }
 
 type Manifests = Parameters<typeof createCommands>;
@@ -141,19 +141,19 @@ function manifests(plan: JobPlan, jobs: readonly PlannedJob[], wanted: 'restore'
   return [new Map(own), pattern && make(plan, pattern)];
 }
 
-function backupFirst(plan: JobPlan, kubectl: (...words: readonly string[]) => string): PlanStep {
+function backupFirst(plan: JobPlan, kubectl: (...args: readonly string[]) => string): PlanStep {
   return step({
     name: 'backup',
     title: 'take a fresh backup, if a member still responds',
     why: 'a pod of the Bitnami chart can remove its member from the cluster when it stops, so the old data directories alone may not be enough to roll back',
-    ...backupWays(plan, kubectl),
+    ...backupProcedure(plan, kubectl),
   });
 }
 
 /** The configuration in an etcd-warden container uses pod addresses, which other hosts cannot reach. */
-function backupWays(
+function backupProcedure(
   { pods, input }: JobPlan,
-  kubectl: (...words: readonly string[]) => string,
+  kubectl: (...args: readonly string[]) => string,
 ): Pick<PlanStep, 'where' | 'commands' | 'answer'> {
   const { warden, backup, flags } = pods;
   if (warden === undefined || !flags.includes('--config')) return { where: 'this host', commands: [backup], answer: '"complete"' };
@@ -161,31 +161,32 @@ function backupWays(
     // If the Job were named after the restore, the finished Job from an earlier plan would be mistaken for the fresh backup.
     const name = `etcd-backup-${input.time.replaceAll(/\D/g, '')}`;
     const commands = [kubectl('create', 'job', name, `--from=${warden.workload}`), waitCommand([`job/${name}`], kubectl)];
-    return { where: KUBECTL, commands, answer: '"condition met"' };
+    return { where: KUBECTL_HOST, commands, answer: '"condition met"' };
   }
-  return { where: KUBECTL, commands: [kubectl(...execWords(pods, warden.workload), 'backup', ...flags)], answer: '"complete"' };
+  return { where: KUBECTL_HOST, commands: [kubectl(...execArgs(pods, warden.workload), 'backup', ...flags)], answer: '"complete"' };
 }
 
-function execWords({ warden }: StatefulSetInput, place: string): string[] {
-  return ['exec', place, '-c', textOf(warden!.container['name']), '--', '/nodejs/bin/node', 'bin/etcd-warden'];
+function execArgs({ warden }: StatefulSetInput, target: string): string[] {
+  return ['exec', target, '-c', textOf(warden!.container['name']), '--', '/nodejs/bin/node', 'bin/etcd-warden'];
 }
 
-function programs(gitOps: ReturnType<typeof gitOpsOf>): string {
-  return [...new Set(gitOps.map(({ program }) => program))].join(' and ');
+function controllerNames(gitOps: ReturnType<typeof gitOpsOf>): string {
+  return [...new Set(gitOps.map(({ controller }) => controller))].join(' and ');
 }
 
 function pauseGitOps(gitOps: ReturnType<typeof gitOpsOf>): PlanStep {
-  const common = { name: 'pause-gitops', why: 'it would restart the pods during the restore', where: KUBECTL };
-  if (gitOps.length > 0) return step({ ...common, title: `pause ${programs(gitOps)}`, commands: gitOps.flatMap(({ pause }) => pause) });
+  const common = { name: 'pause-gitops', why: 'it would restart the pods during the restore', where: KUBECTL_HOST };
+  if (gitOps.length > 0)
+    return step({ ...common, title: `pause ${controllerNames(gitOps)}`, commands: gitOps.flatMap(({ pause }) => pause) });
   return step({
     ...common,
     title: 'pause Argo CD or Flux, if one of them manages the StatefulSet',
     decision: true,
-    notes: EXAMPLES.map(({ program, pause }) => [`${program}:`, ...pause].join('\n')),
+    notes: EXAMPLES.map(({ controller, pause }) => [`${controller}:`, ...pause].join('\n')),
   });
 }
 
-function makeSecret({ files, set }: StatefulSetInput, kubectl: (...words: readonly string[]) => string): PlanStep[] {
+function createSecretSteps({ files, set }: StatefulSetInput, kubectl: (...args: readonly string[]) => string): PlanStep[] {
   if (files.length === 0) return [];
   return [
     step({
@@ -194,26 +195,28 @@ function makeSecret({ files, set }: StatefulSetInput, kubectl: (...words: readon
       why: 'the Job manifests contain no secrets',
       where: 'this host',
       commands: [
-        kubectl('create', 'secret', 'generic', madeSecret(set.name), ...files.map(({ key, path }) => `--from-file=${key}=${path}`)),
+        kubectl('create', 'secret', 'generic', restoreSecretName(set.name), ...files.map(({ key, path }) => `--from-file=${key}=${path}`)),
       ],
       answer: '"created"',
-      notes: [`if the Secret exists from an earlier attempt, delete it first:\n${kubectl('delete', 'secret', madeSecret(set.name))}`],
+      notes: [
+        `if the Secret exists from an earlier attempt, delete it first:\n${kubectl('delete', 'secret', restoreSecretName(set.name))}`,
+      ],
     }),
   ];
 }
 
-function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...words: readonly string[]) => string): PlanStep {
+function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...args: readonly string[]) => string): PlanStep {
   const { pods } = plan;
   const common = {
     name: 'check',
     title: 'check the restored cluster',
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
-    where: KUBECTL,
+    where: KUBECTL_HOST,
     answer: `"restored: ${pods.members.length === 1 ? 'the member' : `all ${pods.members.length} members`} of cluster ..."`,
   };
   const job = jobs.find((each) => each.step === 'check');
   if (job === undefined) {
-    return step({ ...common, commands: [kubectl(...execWords(pods, pods.members[0]!.pod.name), 'restore', '--check', ...pods.flags)] });
+    return step({ ...common, commands: [kubectl(...execArgs(pods, pods.members[0]!.pod.name), 'restore', '--check', ...pods.flags)] });
   }
   const name = nameOfJob(job.manifest);
   return step({

@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../kubernetes/types.ts';
-import type { ClaimMount, EtcdPod, EtcdStatefulSet } from '../../../platform/statefulset/read.ts';
+import type { PodVolumeMount, EtcdPod, EtcdStatefulSet } from '../../../platform/statefulset/read.ts';
 
 /** A member, and the pod that runs it. */
 export interface PodMember {
@@ -10,7 +10,7 @@ export interface PodMember {
   readonly dataDir: string;
   readonly walDir: string | undefined;
   /** The PVCs that hold these directories, with their mount paths in the pod. */
-  readonly mounts: readonly ClaimMount[];
+  readonly mounts: readonly PodVolumeMount[];
 }
 
 /** An etcd-warden container in the same namespace. The Jobs reuse its image and its access to the stores. */

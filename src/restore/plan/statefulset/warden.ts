@@ -9,12 +9,12 @@ import type { WardenContainer } from './types.ts';
 /** The paths to the pod spec in a StatefulSet or Deployment, in a CronJob, and in a Pod. */
 const POD_SPECS = [['spec', 'template', 'spec'], ['spec', 'jobTemplate', 'spec', 'template', 'spec'], ['spec']];
 
-export function wardenIn(objects: readonly JsonObject[], set: EtcdStatefulSet): WardenContainer | undefined {
-  const near = objects.filter((object) => {
+export function findWardenContainer(objects: readonly JsonObject[], set: EtcdStatefulSet): WardenContainer | undefined {
+  const sameNamespace = objects.filter((object) => {
     const namespace = textOf(partOf(object, 'metadata', 'namespace')) || undefined;
     return namespace === undefined || set.namespace === undefined || namespace === set.namespace;
   });
-  const found = [set.object, ...near.filter((object) => object !== set.object)].flatMap((object): WardenContainer[] => {
+  const found = [set.object, ...sameNamespace.filter((object) => object !== set.object)].flatMap((object): WardenContainer[] => {
     const podSpec = POD_SPECS.map((path) => partOf(object, ...path)).find((spec) => isObject(spec) && Array.isArray(spec['containers']));
     if (!isObject(podSpec)) return [];
     const container = listOf(podSpec['containers']).filter(isObject).find(isWarden);
@@ -37,7 +37,7 @@ export function wardenIn(objects: readonly JsonObject[], set: EtcdStatefulSet): 
  * Returns the environment variables whose secret values are inline in the manifest, and therefore in the Job manifests.
  * File paths are not secrets.
  */
-export function openSecrets({ container }: WardenContainer): string[] {
+export function inlineSecretNames({ container }: WardenContainer): string[] {
   return listOf(container['env']).flatMap((entry) => {
     const [name, value] = [textOf(partOf(entry, 'name')), textOf(partOf(entry, 'value'))];
     const isNamed = /(?:secret|password|token|key|connection_string)$/i.test(name) && value !== '' && !value.startsWith('/');
@@ -51,19 +51,17 @@ function workloadOf(object: JsonObject): string {
 
 function isWarden(container: JsonObject): boolean {
   const image = basename(textOf(container['image']).replace(/[:@].*$/, ''));
-  return (
-    container['name'] === 'etcd-warden' || image === 'etcd-warden' || wordsOf(container).some((word) => basename(word) === 'etcd-warden')
-  );
+  return container['name'] === 'etcd-warden' || image === 'etcd-warden' || argvOf(container).some((arg) => basename(arg) === 'etcd-warden');
 }
 
-function wordsOf(container: JsonObject): string[] {
+function argvOf(container: JsonObject): string[] {
   return [...listOf(container['command']), ...listOf(container['args'])].map(textOf);
 }
 
 function configOf(container: JsonObject): string {
-  const words = wordsOf(container);
+  const argv = argvOf(container);
   const variable = listOf(container['env']).find((entry) => partOf(entry, 'name') === 'ETCD_WARDEN_CONFIG');
-  const joined = words.find((word) => word.startsWith('--config='))?.slice('--config='.length);
-  const at = words.indexOf('--config');
-  return joined ?? (at < 0 ? undefined : words[at + 1]) ?? (textOf(partOf(variable, 'value')) || DEFAULT_FILE);
+  const joined = argv.find((arg) => arg.startsWith('--config='))?.slice('--config='.length);
+  const at = argv.indexOf('--config');
+  return joined ?? (at < 0 ? undefined : argv[at + 1]) ?? (textOf(partOf(variable, 'value')) || DEFAULT_FILE);
 }

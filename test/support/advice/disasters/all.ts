@@ -8,26 +8,26 @@ import { fullOfKeys } from './full-of-keys.ts';
 import { learnerEndpoint } from './learner-endpoint.ts';
 import { majorityGone } from './majority-gone.ts';
 import { memberDown } from './member-down.ts';
-import { memberFrozen } from './member-frozen.ts';
-import { otherValues } from './other-values.ts';
+import { memberHung } from './member-frozen.ts';
+import { divergedMember } from './other-values.ts';
 import { quorumLost } from './quorum-lost.ts';
-import { restlessLeader } from './restless-leader.ts';
+import { flappingLeader } from './restless-leader.ts';
 import { wrongEndpoint } from './wrong-endpoint.ts';
 
 /** Disasters are combined in this order, because a cluster without quorum cannot be filled. */
 export const DISASTERS: readonly Disaster[] = [
   daemonRuns,
-  restlessLeader,
+  flappingLeader,
   expiredCertificate,
   fullOfHistory,
   fullOfKeys,
   wrongEndpoint,
   learnerEndpoint,
   memberDown,
-  memberFrozen,
+  memberHung,
   foreignData,
   damagedDatabase,
-  otherValues,
+  divergedMember,
   quorumLost,
   majorityGone,
 ];

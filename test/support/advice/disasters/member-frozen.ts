@@ -1,6 +1,6 @@
 import { type Disaster, victim } from '../disaster.ts';
 
-export const memberFrozen: Disaster = {
+export const memberHung: Disaster = {
   name: 'a member hangs',
   harms: 1,
   async make(world, random) {

@@ -1,7 +1,7 @@
 import { changeNeedle } from '../../replacing.ts';
 import { type Disaster, victim } from '../disaster.ts';
 
-export const otherValues: Disaster = {
+export const divergedMember: Disaster = {
   name: "a member's data differs from that of the other members",
   harms: 1,
   duties: ['move-data'],

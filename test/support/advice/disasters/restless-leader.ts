@@ -1,6 +1,6 @@
 import type { Disaster } from '../disaster.ts';
 
-export const restlessLeader: Disaster = {
+export const flappingLeader: Disaster = {
   name: 'the leader changes repeatedly',
   harms: 0,
   async make({ cluster }) {
