@@ -1,18 +1,18 @@
 import { defineConfig } from 'vitest/config';
-import { TestSequencer } from './tools/tests/order.ts';
-import { DurationReporter } from './tools/tests/times.ts';
+import { TestSequencer } from './tools/tests/sequencer.ts';
+import { DurationReporter } from './tools/tests/durations.ts';
 
 // Unit and integration tests are separate projects, so that the fast ones can run on their own after every change.
 // There are two workers, because the target hosts have two cores, and a three-member etcd per integration file already
 // uses more than that.
 /** These files mock modules, or use modules that keep state for the lifetime of the process. */
-const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/trust.test.ts'];
+const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/net/ca-certificates.test.ts'];
 /** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
 const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */
 const REPORT = process.env['ETCD_WARDEN_REPORT'];
-const SEEDS = ['test/support/seeds.ts'];
-const PROGRAMS = ['test/support/named-programs.ts'];
+const SEEDS = ['test/support/setup/seeds.ts'];
+const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
 const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
 /**
@@ -46,8 +46,8 @@ export default defineConfig({
         test: {
           name: 'integration',
           include: ['test/integration/**/*.test.ts', PROCESS_TESTS],
-          globalSetup: 'test/support/made-program.ts',
-          setupFiles: ['test/support/next-file.ts', ...PROGRAMS, 'test/support/worker-heap.ts'],
+          globalSetup: 'test/support/setup/build-cli.ts',
+          setupFiles: ['test/support/setup/file-isolation.ts', ...PROGRAMS, 'test/support/setup/worker-heap.ts'],
           // As with unit tests, a short file spent most of its time reloading and recompiling the same modules.
           isolate: false,
           execArgv: LARGE_HEAP_FLAGS,

@@ -1,8 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { MEMORY_FLAGS } from '../src/memory-flags.ts';
+import { MEMORY_FLAGS } from '../src/runtime/memory-flags.ts';
 import { program } from '../tools/programs.ts';
-import { startGateway } from '../test/support/gateway.ts';
+import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, bytesUnder, startWithDatabase } from './databases.ts';
 import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';

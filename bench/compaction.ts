@@ -1,10 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { startCluster, type Cluster } from '../test/support/cluster.ts';
+import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
-import { untilCompacted } from './garbage.ts';
-import { untilHostIdle } from './machine.ts';
+import { untilCompacted } from './fragmentation.ts';
+import { untilHostIdle } from './host-load.ts';
 import { measure, summarize, table, verdict } from './measure.ts';
 import { measureImpact, grantProbeLease, type ClientImpact } from './probes.ts';
 import { EXECUTABLE } from './warden.ts';

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import manifest from '../tools/setup/find.cjs';
-import { startCluster, type Cluster } from '../test/support/cluster.ts';
+import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { run } from '../test/support/processes.ts';
 
 /** Part of the directory name. Change it whenever the generated data changes. */

@@ -1,8 +1,8 @@
-import { startGateway } from '../test/support/gateway.ts';
-import { configMapValue } from '../test/support/kubernetes.ts';
-import { startS3FaultProxy } from '../test/support/s3-fault-proxy.ts';
+import { startGateway } from '../test/support/stores/s3-gateway.ts';
+import { configMapValue } from '../test/support/kubernetes/kubernetes.ts';
+import { startS3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
-import { encode } from '../test/support/wire.ts';
+import { encode } from '../test/support/etcd/protobuf.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
 import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE, measureBackup } from './warden.ts';

@@ -1,14 +1,14 @@
 /** Implements `npm run bench -- NAME`. See bench/README.md. */
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
-import { benchPointInTime } from './building.ts';
+import { benchPointInTime } from './point-in-time.ts';
 import { benchCompaction } from './compaction.ts';
 import { type Kind, KINDS } from './databases.ts';
 import { benchDefrag } from './defrag.ts';
 import { benchFleet } from './fleet.ts';
 import { benchGet } from './get.ts';
 import { benchIdle } from './idle.ts';
-import { benchIndex } from './index.ts';
+import { benchIndex } from './key-index.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
 import { benchProof } from './proof.ts';

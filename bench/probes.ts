@@ -1,9 +1,9 @@
 /** Measures the impact of an operation on clients, by continuously writing and renewing a lease through every member. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ClientDuplexStream } from '@grpc/grpc-js';
-import type { Cluster } from '../test/support/cluster.ts';
-import type { Member } from '../test/support/member.ts';
-import { decode, encode, integer, messages, type Message } from '../test/support/wire.ts';
+import type { Cluster } from '../test/support/etcd/cluster.ts';
+import type { Member } from '../test/support/etcd/member.ts';
+import { decode, encode, integer, messages, type Message } from '../test/support/etcd/protobuf.ts';
 
 /** The pause between two probes through the same member. */
 const PAUSE_MS = 2;

@@ -5,7 +5,7 @@
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import { decode, encode, integer, messages } from '../test/support/wire.ts';
+import { decode, encode, integer, messages } from '../test/support/etcd/protobuf.ts';
 
 export interface Load {
   /** The number of writes that etcd acknowledged. */

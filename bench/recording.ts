@@ -5,8 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseSegmentKey } from '../src/changes/segments.ts';
-import { startCluster, type Cluster } from '../test/support/cluster.ts';
+import { parseSegmentKey } from '../src/changes/segments/segments.ts';
+import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { until } from '../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../test/support/run-warden.ts';
 import { guardProcess, removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Gateway, startGateway } from '../test/support/gateway.ts';
-import { startS3FaultProxy } from '../test/support/s3-fault-proxy.ts';
+import { type Gateway, startGateway } from '../test/support/stores/s3-gateway.ts';
+import { startS3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory, bytesUnder, type Kind, KINDS, startWithKind } from './databases.ts';

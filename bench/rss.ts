@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '../test/support/processes.ts';
-import { startGateway } from '../test/support/gateway.ts';
+import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { program } from '../tools/programs.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';

@@ -1,9 +1,9 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { probeCluster } from '../src/etcd/look.ts';
+import { probeCluster } from '../src/etcd/cluster/probe.ts';
 import { maintain } from '../src/maintenance/maintain.ts';
-import { startCluster, type Cluster } from '../test/support/cluster.ts';
+import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
 import { product } from '../test/support/product.ts';
 import { startDaemon } from '../test/support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';

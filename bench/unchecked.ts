@@ -4,8 +4,8 @@
  */
 import { createClient, load } from './compiled.ts';
 
-const { createArchiveWriter } = await load<typeof import('../src/archive/sealer.ts')>('archive/sealer.js');
-const { writeSnapshotStream } = await load<typeof import('../src/archive/intake.ts')>('archive/intake.js');
+const { createArchiveWriter } = await load<typeof import('../src/archive/archive-writer.ts')>('archive/archive-writer.js');
+const { writeSnapshotStream } = await load<typeof import('../src/archive/snapshot-receiver.ts')>('archive/snapshot-receiver.js');
 
 const [endpoint, spoolPath, maxPlainBytes] = process.argv.slice(2) as [string, string, string];
 const { signal } = new AbortController();

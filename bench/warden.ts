@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Gateway } from '../test/support/gateway.ts';
+import type { Gateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { bundle } from '../tools/package/bundle.ts';
 import { makeExecutable } from '../tools/package/executable.ts';

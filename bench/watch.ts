@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { scanAllOtherClusters } from '../src/backup/other-clusters.ts';
-import { loadConfig } from '../src/config/load.ts';
+import { scanAllOtherClusters } from '../src/backup/inventory/other-clusters.ts';
+import { loadConfig } from '../src/config/load/load.ts';
 import type { Logger } from '../src/telemetry/logger.ts';
-import { sampleManifest } from '../test/support/manifests.ts';
-import { startGateway } from '../test/support/gateway.ts';
-import { copyAs, writeBackup } from '../test/support/many-clusters.ts';
-import { startS3FaultProxy, type S3FaultProxy } from '../test/support/s3-fault-proxy.ts';
+import { sampleManifest } from '../test/support/backups/manifests.ts';
+import { startGateway } from '../test/support/stores/s3-gateway.ts';
+import { copyAs, writeBackup } from '../test/support/backups/many-clusters.ts';
+import { startS3FaultProxy, type S3FaultProxy } from '../test/support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory } from './databases.ts';
 import { table, verdict } from './measure.ts';

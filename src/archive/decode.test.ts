@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
 import { hashContent, hashPlain, hashStoredAndDecode } from './decode.ts';
-import { FRAME_LENGTH } from './frames.ts';
-import { createArchiveWriter } from './sealer.ts';
+import { FRAME_LENGTH } from './zstd/frames.ts';
+import { createArchiveWriter } from './archive-writer.ts';
 
 const { signal } = new AbortController();
 const KEY = 'a.db.zst';

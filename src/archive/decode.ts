@@ -1,16 +1,16 @@
 /** Reads archives sequentially in bounded memory, and checks every frame, every chunk and the seek table. */
 import { createHash } from 'node:crypto';
-import { release } from '../store/release.ts';
+import { release } from '../store/release-buffer.ts';
 import type { Store } from '../store/types.ts';
-import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age.ts';
-import { openPayload } from './age-payload.ts';
+import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
+import { openPayload } from './age/age-payload.ts';
 import { ByteQueue } from './byte-queue.ts';
 import { Checksums } from './checksums.ts';
-import { decodeFrames } from './frame-stream.ts';
+import { decodeFrames } from './zstd/frame-stream.ts';
 import { createSweeper } from './free-memory.ts';
 import { createHashThread, type HashThread } from './hash-thread.ts';
-import { isCompressed, isEncrypted, MAGIC_LENGTH } from './layers.ts';
-import type { ReadRecord } from './notes.ts';
+import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
+import type { ReadRecord } from './zstd/read-record.ts';
 import type { OpenOptions } from './open.ts';
 
 export interface StoredSummary {

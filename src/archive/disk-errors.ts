@@ -1,7 +1,7 @@
 /** Turns file system errors into errors that name the path and what to do. */
 import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
-import { readFreeBytes } from '../store/local/room.ts';
+import { readFreeBytes } from '../store/local/free-space.ts';
 
 /** EDQUOT: the user's quota is exceeded. EFBIG: the file size limit of the process (ulimit -f) or of the file system is reached. */
 const DISK_FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);

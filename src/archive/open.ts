@@ -5,13 +5,13 @@
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { Store } from '../store/types.ts';
-import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age.ts';
-import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './age-payload.ts';
+import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
+import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './age/age-payload.ts';
 import { checkedAccess, openFile, outOfFile } from './file-access.ts';
-import { frameAccess, readSeekTable } from './frame-access.ts';
-import { isCompressed, isEncrypted, MAGIC_LENGTH } from './layers.ts';
-import type { ReadRecord } from './notes.ts';
-import type { FinishedSpool } from './sealer.ts';
+import { frameAccess, readSeekTable } from './zstd/frame-access.ts';
+import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
+import type { ReadRecord } from './zstd/read-record.ts';
+import type { FinishedSpool } from './archive-writer.ts';
 
 export interface OpenOptions {
   readonly signal: AbortSignal;

@@ -7,10 +7,10 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
-import { makeOwnedDirectory } from '../owner.ts';
-import { closeOnDisk, withDiskTimeout } from '../store/local/wait.ts';
-import { release } from '../store/release.ts';
-import { temporaryName } from '../store/temporary.ts';
+import { makeOwnedDirectory } from '../util/owner.ts';
+import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { release } from '../store/release-buffer.ts';
+import { temporaryName } from '../store/temporary-files.ts';
 import { diskError } from './disk-errors.ts';
 import { outOfFile, readFully } from './file-access.ts';
 

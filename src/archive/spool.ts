@@ -5,11 +5,11 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { crashPoint } from '../crash-points.ts';
+import { crashPoint } from '../runtime/crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
-import { copyOwner } from '../owner.ts';
-import { makePrivate } from '../store/local/share.ts';
-import { withDiskTimeout, SYNC_TIMEOUT_MS } from '../store/local/wait.ts';
+import { copyOwner } from '../util/owner.ts';
+import { makePrivate } from '../store/local/network-share.ts';
+import { withDiskTimeout, SYNC_TIMEOUT_MS } from '../store/local/disk-timeout.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { Checksums, type ChecksumResult } from './checksums.ts';
 import { diskError } from './disk-errors.ts';

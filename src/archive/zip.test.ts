@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { seeded } from '../../test/support/random.ts';
-import { zipFile, type ZipContent, type ZipOptions } from '../../test/support/zip-file.ts';
+import { zipFile, type ZipContent, type ZipOptions } from '../../test/support/backups/zip-file.ts';
 import { WardenError } from '../errors.ts';
 import { isZip, readZip, unzip } from './zip.ts';
 

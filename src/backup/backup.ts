@@ -7,53 +7,60 @@ import { randomBytes } from 'node:crypto';
 import { collectGarbage } from '../archive/free-memory.ts';
 import { withNewBackup } from '../catalog/assemble.ts';
 import { writeAcceptance } from '../catalog/facts.ts';
-import { detectGeneration, earlierLineages } from '../catalog/generations.ts';
+import { detectGeneration, earlierLineages } from '../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
-import { loadSigner, trustOf } from '../catalog/signing.ts';
+import { loadSigner, trustOf } from '../catalog/signing/settings.ts';
 import { isImported, type Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { type LastRecorded, readLastRecorded } from '../changes/last-recorded.ts';
-import { accessOf } from '../etcd/access.ts';
-import { chooseMembers } from '../etcd/choose.ts';
-import { ClusterLock } from '../etcd/cluster-lock.ts';
-import { openCoordination, type Coordination } from '../etcd/coordination.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { chooseMembers } from '../etcd/cluster/snapshot-candidates.ts';
+import { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
+import { openCoordination, type Coordination } from '../etcd/coordination/coordination.ts';
 import { hex } from '../etcd/ids.ts';
-import { probeCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { Candidate, ClusterAccess, ClusterView } from '../etcd/types.ts';
-import { notesOf } from '../etcd/view.ts';
+import { notesOf } from '../etcd/cluster/cluster-view.ts';
 import { FACT_SCHEMA } from '../format/facts.ts';
 import { newId } from '../format/ids.ts';
-import { dataKey } from '../format/keys.ts';
+import { dataKey } from '../format/object-keys.ts';
 import { backupLockPurpose } from '../format/released-texts.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, Manifest } from '../format/types.ts';
 import type { Head } from '../mvcc/head.ts';
 import { sharedDeviceWarning } from '../platform/shared-device.ts';
-import { command } from '../quote.ts';
-import { READABLE } from '../store/local/share.ts';
+import { command } from '../util/quote.ts';
+import { READABLE } from '../store/local/network-share.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
-import type { StoreFull } from '../store/full.ts';
+import type { StoreFull } from '../store/store-full.ts';
 import type { Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { toolName } from '../version.ts';
-import { type AttemptResult, memberFailureOf, type StoreResult } from './attempt.ts';
-import { SLOW_STORE_GRACE_MS, Destinations } from './destinations.ts';
+import { type AttemptResult, memberFailureOf, type StoreResult } from './take/attempt.ts';
+import { SLOW_STORE_GRACE_MS, Destinations } from './take/destinations.ts';
 import type { BackupFiles } from './files/files.ts';
-import { assignLineage, observedClusterOf, type LineageAssignment, type HistoryRequest } from './generation.ts';
-import { HistoryCheck } from './history-check.ts';
+import { assignLineage, observedClusterOf, type LineageAssignment, type HistoryRequest } from './take/generation.ts';
+import { HistoryCheck } from './take/history-check.ts';
 import type { ControlPlaneFiles } from './kubernetes/control-plane.ts';
-import { lagWarning } from './lag.ts';
-import { composeManifest, resultOf, resultOfConcurrentBackup, skippedResult, type BackupResult, type CheckedSnapshot } from './manifest.ts';
-import { noSnapshotError, receiveFrom, type Streamed, type SnapshotTarget } from './members.ts';
-import { BackupProof } from './proof.ts';
-import { publishEach } from './publish.ts';
-import { uploadToRecovered } from './returned-stores.ts';
-import { checkSpool, neededBytes, spoolDirectory } from './spool-folder.ts';
-import { canReuseBackup } from './taken-meanwhile.ts';
+import { lagWarning } from './take/lag.ts';
+import {
+  composeManifest,
+  resultOf,
+  resultOfConcurrentBackup,
+  skippedResult,
+  type BackupResult,
+  type CheckedSnapshot,
+} from './take/manifest.ts';
+import { noSnapshotError, receiveFrom, type Streamed, type SnapshotTarget } from './take/member-snapshot.ts';
+import { BackupProof } from './take/proof.ts';
+import { publishEach } from './take/publish.ts';
+import { uploadToRecovered } from './take/recovered-stores.ts';
+import { checkSpool, neededBytes, spoolDirectory } from './take/spool-directory.ts';
+import { canReuseBackup } from './take/concurrent-backup.ts';
 
-export type { BackupResult } from './manifest.ts';
+export type { BackupResult } from './take/manifest.ts';
 
 export interface BackupRequest extends HistoryRequest {
   readonly label?: string | undefined;
@@ -325,7 +332,7 @@ class BackupRun {
   ): Promise<Manifest['kubernetes']> {
     const { scanResult } = attempt;
     if ('failure' in scanResult || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
-    const { findRequirements } = await import('./kubernetes/needs.ts');
+    const { findRequirements } = await import('./kubernetes/requirements.ts');
     const { cluster } = this.#runContext;
     return findRequirements(attempt, { cluster, files, scratchDirectory, context, warn: (code, message) => this.#warn(code, message) });
   }
@@ -373,7 +380,7 @@ class BackupRun {
     const { request, cluster, stores } = this.#runContext;
     let removed = false;
     const freeSpaceOn = async (store: Store, full: StoreFull): Promise<void> => {
-      const { freeUpSpace } = await import('./make-room.ts');
+      const { freeUpSpace } = await import('./cleanup/free-space.ts');
       removed = true;
       await freeUpSpace(store, full, { stores, catalog, cluster, neededBytes: bytes, context });
     };

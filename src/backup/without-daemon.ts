@@ -1,14 +1,14 @@
 /** Backs up, removes leftovers and prunes with one listing of each store. */
-import { maxAgeFor, detectLongerInterval } from '../catalog/rhythm.ts';
+import { maxAgeFor, detectLongerInterval } from '../catalog/backup-interval.ts';
 import type { Backup } from '../catalog/types.ts';
-import { formatDurationShort } from '../config/units.ts';
+import { formatDurationShort } from '../util/units.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import { takeBackup, type BackupRequest, type BackupResult } from './backup.ts';
-import { pruneCluster, type PruneResult } from './prune.ts';
-import { sweepListed } from './sweep.ts';
+import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
+import { sweepListed } from './cleanup/sweep.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;

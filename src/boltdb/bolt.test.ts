@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { boltFile, type BoltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
+import { boltFile, type BoltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
 import { seeded } from '../../test/support/random.ts';
 import { openBolt, type Bucket } from './bolt.ts';
 import { parseMeta } from './meta.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { fileToDamage, PLANTED } from '../../test/support/bolt-damage.ts';
-import { boltFile, type BucketContent, type BucketContents, type Entries, inMemory } from '../../test/support/bolt-file.ts';
+import { fileToDamage, PLANTED } from '../../test/support/database/bolt-damage.ts';
+import { boltFile, type BucketContent, type BucketContents, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
 import { seeded } from '../../test/support/random.ts';
 import { type Bucket, type BucketParent, openBolt } from './bolt.ts';
 import { check, type CheckOptions, findDamage } from './check.ts';

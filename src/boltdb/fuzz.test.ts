@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { fileToDamage } from '../../test/support/bolt-damage.ts';
-import { boltFile } from '../../test/support/bolt-file.ts';
-import { checkAndRead, corruptFile } from '../../test/support/bolt-fuzz.ts';
+import { fileToDamage } from '../../test/support/database/bolt-damage.ts';
+import { boltFile } from '../../test/support/database/bolt-file.ts';
+import { checkAndRead, corruptFile } from '../../test/support/database/bolt-fuzz.ts';
 import { seeded } from '../../test/support/random.ts';
 
 // test/integration/boltdb/fuzz.test.ts runs longer, on files written by bbolt and etcd.

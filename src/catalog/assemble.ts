@@ -1,13 +1,13 @@
 /** Combines the scans of several stores into one catalog. */
-import { dataKey, filesKey, parseKey } from '../format/keys.ts';
+import { dataKey, filesKey, parseKey } from '../format/object-keys.ts';
 import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
-import { generationsOf } from './generations.ts';
-import { withImportTimes } from './imported.ts';
-import { evaluateDifference, namedMembers } from './most-voters.ts';
-import { sortByDataAge } from './order.ts';
-import { sameLineages, seamsOf } from './seams.ts';
+import { generationsOf } from './history/generations.ts';
+import { withImportTimes } from './history/import-times.ts';
+import { evaluateDifference, namedMembers } from './majority.ts';
+import { sortByDataAge } from './history/order.ts';
+import { sameLineages, seamsOf } from './history/seams.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 

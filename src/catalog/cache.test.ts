@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { fileCache } from './cache.ts';
 import { readCatalog } from './read.ts';

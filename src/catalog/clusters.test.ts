@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { seedBackup } from '../../test/support/backups.ts';
-import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
+import { seedBackup } from '../../test/support/backups/backups.ts';
+import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { listClustersInLockstep, listClusters } from './clusters.ts';
 import { readCatalog } from './read.ts';
 

@@ -3,8 +3,8 @@
  * every cluster with its objects.
  */
 import { asError, WardenError } from '../errors.ts';
-import { formatDurationShort } from '../config/units.ts';
-import { NAME, parseKey } from '../format/keys.ts';
+import { formatDurationShort } from '../util/units.ts';
+import { NAME, parseKey } from '../format/object-keys.ts';
 import { compareKeys } from '../store/keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { Catalog } from './types.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { seedAcceptance, seedBackup } from '../../test/support/backups.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { seedAcceptance, seedBackup } from '../../test/support/backups/backups.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { dismissalOf } from './dismissal.ts';
 import { readCatalog } from './read.ts';
 

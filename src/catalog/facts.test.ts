@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleRestore, seededBytes } from '../../test/support/manifests.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { LINEAGE_ONE, LINEAGE_TWO, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { announceRestore, datedAfter, releaseBackup, writeAcceptance, writeCheck, type FactContext } from './facts.ts';
-import { holdBackup } from './hold.ts';
+import { holdBackup } from './removal/hold.ts';
 import { readCatalog } from './read.ts';
 
 const { signal } = new AbortController();

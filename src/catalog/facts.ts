@@ -2,11 +2,11 @@
 import { WardenError } from '../errors.ts';
 import { encodeAcceptance, encodeCheck, FACT_SCHEMA } from '../format/facts.ts';
 import { IMPORTED_LINEAGE, type RandomBytes } from '../format/ids.ts';
-import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/keys.ts';
+import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/object-keys.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, Check } from '../format/types.ts';
-import { queryStores } from '../store/patience.ts';
+import { queryStores } from '../store/grace-period.ts';
 import type { Store } from '../store/types.ts';
 import type { Backup, Catalog } from './types.ts';
 

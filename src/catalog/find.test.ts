@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { LINEAGE_TWO } from '../../test/support/manifests.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { LINEAGE_TWO } from '../../test/support/backups/manifests.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { findBackup } from './find.ts';
 import { readCatalog } from './read.ts';

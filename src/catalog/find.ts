@@ -1,8 +1,8 @@
-import { closest } from '../config/suggest.ts';
+import { closest } from '../util/suggestions.ts';
 import { WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
-import { parseKey } from '../format/keys.ts';
-import { command } from '../quote.ts';
+import { parseKey } from '../format/object-keys.ts';
+import { command } from '../util/quote.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */

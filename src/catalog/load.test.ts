@@ -1,7 +1,7 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import type { Config } from '../config/types.ts';
 import { resolveClusterToRead } from './load.ts';
 

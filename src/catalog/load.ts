@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { fileCache, type CatalogCache } from './cache.ts';
 import { listClusters } from './clusters.ts';
 import { readCatalog, type ReadOptions } from './read.ts';
-import { settingsOf, trustOf } from './signing.ts';
+import { settingsOf, trustOf } from './signing/settings.ts';
 import type { Catalog } from './types.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../test/support/manifests.ts';
-import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
-import { filesKey } from '../format/keys.ts';
+import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../test/support/backups/manifests.ts';
+import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
+import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { readCatalog } from './read.ts';
 import { retentionView } from './retention-view.ts';

@@ -1,12 +1,12 @@
 /** Determines which backups exist, where they are stored, and which of them are verified. */
-import { formatDurationShort } from '../config/units.ts';
+import { formatDurationShort } from '../util/units.ts';
 import { WardenError } from '../errors.ts';
-import { queryStores } from '../store/patience.ts';
+import { queryStores } from '../store/grace-period.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
 import type { CatalogCache } from './cache.ts';
 import { scanStore, type StoreScan } from './scan.ts';
-import { signedObjects, trustedScans } from './trust.ts';
+import { signedObjects, trustedScans } from './signing/trust.ts';
 import type { Catalog, Trust } from './types.ts';
 
 export interface ReadOptions {

@@ -1,7 +1,7 @@
 /** Lists one cluster on one store, and reads its small objects. The content of an object must match its key. */
 import { asError, WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
-import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/keys.ts';
+import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/object-keys.ts';
 import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../format/manifest.ts';
 import type { Acceptance, Check, Manifest } from '../format/types.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';

@@ -1,6 +1,6 @@
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
-import type { TimeUncertainty } from './doubts.ts';
-import type { Difference } from './most-voters.ts';
+import type { TimeUncertainty } from './history/time-uncertainty.ts';
+import type { Difference } from './majority.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 
 /** Snapshots imported from other tools do not count for schedules, backup ages and generations. */
@@ -32,7 +32,7 @@ export interface Copy {
 export interface Backup {
   readonly id: string;
   readonly cluster: string;
-  /** The start time of the backup, by the clock of the host that took it. For imported backups, see src/catalog/imported.ts. */
+  /** The start time of the backup, by the clock of the host that took it. For imported backups, see src/catalog/history/import-times.ts. */
   readonly timeMs: number;
   /** It is unknown when this imported snapshot was taken, so `timeMs` is meaningless. */
   readonly undated?: boolean;
@@ -40,7 +40,7 @@ export interface Backup {
   readonly asOfMs: number;
   /** Set if the timestamp contradicts the content of other backups. */
   readonly doubt?: TimeUncertainty | undefined;
-  /** The manifest from the first store that has a readable one. src/catalog/seams.ts may correct the lineage. */
+  /** The manifest from the first store that has a readable one. src/catalog/history/seams.ts may correct the lineage. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
   /** `complete`: the backup is on all intended stores that were queried. `damaged`: no store has an intact copy. */
@@ -98,7 +98,7 @@ export interface Generation {
   readonly orderUnknown?: true;
 }
 
-/** See src/catalog/seams.ts. */
+/** See src/catalog/history/seams.ts. */
 export interface Seam {
   readonly id: string;
   readonly lineage: string;

@@ -1,16 +1,16 @@
 /** Reads the end of the change log. A backup continues that history only if the cluster still has these changes. */
-import { loadIdentities } from '../archive/identity.ts';
-import { saltOf } from '../catalog/fingerprints.ts';
+import { loadIdentities } from '../archive/age/identity.ts';
+import { saltOf } from '../catalog/history/fingerprints.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { subOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
-import { changesDirectory, readRecordingState } from './folder.ts';
-import { withChangesStores } from './of-cluster.ts';
-import { readSegments, type ReadSegmentOptions } from './read.ts';
-import { readStoredChanges, type StoredSegment } from './stored.ts';
-import { Tail } from './tail.ts';
+import { changesDirectory, readRecordingState } from './recorder-state.ts';
+import { withChangesStores } from './cluster-changes.ts';
+import { readSegments, type ReadSegmentOptions } from './segments/read-segments.ts';
+import { readStoredChanges, type StoredSegment } from './segments/stored-segments.ts';
+import { Tail } from './segments/tail.ts';
 
 export interface LastRecorded {
   readonly lineage: string;

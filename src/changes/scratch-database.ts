@@ -5,7 +5,7 @@
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
-import { damaged } from './frames.ts';
+import { damaged } from './segments/frames.ts';
 
 export interface ScratchDatabase extends PageSink {
   /** Call this after the last page. Each read returns a new buffer. */

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import { recordBackup, recordFailure } from '../daemon/job-metrics.ts';
+import { recordBackup, recordFailure } from '../daemon/cluster/job-metrics.ts';
 import { asError, WardenError } from '../errors.ts';
 import { replaceFile } from '../store/local/small-file.ts';
 import { createMetrics } from '../telemetry/metrics.ts';

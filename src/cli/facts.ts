@@ -1,8 +1,8 @@
 /** Helpers for commands that record a fact in every store, such as `hold`, `release` and `accept-cluster`. */
 import type { FactContext, FactOutcome } from '../catalog/facts.ts';
-import { factContext as ofCluster, settingsOf, trustOf } from '../catalog/signing.ts';
+import { factContext as ofCluster, settingsOf, trustOf } from '../catalog/signing/settings.ts';
 import { WardenError } from '../errors.ts';
-import type { CommandResult, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './command.ts';
 
 export const FACT_EXIT_CODES = { 3: 'recorded, but not on all stores' };
 

@@ -1,11 +1,11 @@
 import { PassThrough } from 'node:stream';
 import { expect, test, vi } from 'vitest';
-import { loadConfig } from '../config/load.ts';
+import { loadConfig } from '../config/load/load.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { explainLog } from './doctor/log.ts';
 import { readStatefulSet } from './restore/statefulset.ts';
-import type { Invocation } from './verb.ts';
+import type { Invocation } from './command.ts';
 
 test.each<readonly [command: string, read: (invocation: Invocation) => Promise<unknown>]>([
   ['doctor --log -', (invocation) => explainLog('-', invocation)],

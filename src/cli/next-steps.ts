@@ -1,15 +1,15 @@
 /** Adds the recommended next steps to a refusal, as `status` and `doctor` show them. */
 import { advise, nextSteps } from '../doctor/advice.ts';
 import { collectAdviceFacts } from '../doctor/advice/facts.ts';
-import { accessOf } from '../etcd/access.ts';
-import { probeCluster } from '../etcd/look.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { reportMaintenance } from '../maintenance/status.ts';
 import { clusterOf } from '../store/stores.ts';
 import { nextText } from './output/steps.ts';
 import { chosenCluster } from './selection.ts';
 import { clusterFindings } from './status/findings.ts';
-import type { CommandResult, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './command.ts';
 
 /** @param knownView the latest cluster probe, if it included reads */
 export async function withNextSteps(

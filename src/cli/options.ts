@@ -1,7 +1,7 @@
 /** Reads the values of a command's own flags. Commander stores `--data-dir` as `dataDir`. */
-import { parseDuration } from '../config/units.ts';
+import { parseDuration } from '../util/units.ts';
 import { WardenError, usageError } from '../errors.ts';
-import type { Invocation } from './verb.ts';
+import type { Invocation } from './command.ts';
 
 type Options = Pick<Invocation, 'options'>;
 

@@ -3,8 +3,8 @@ import { Command, Option } from 'commander';
 import { version } from '../version.ts';
 import type { Output } from './output/terminal.ts';
 import { fields, render } from './output/text.ts';
-import type { CommandDefinition } from './verb.ts';
-import { COMMANDS } from './verbs.ts';
+import type { CommandDefinition } from './command.ts';
+import { COMMANDS } from './commands.ts';
 
 export interface NamedCommand extends CommandDefinition {
   readonly name: string;
@@ -75,7 +75,7 @@ async function addFlagsAndHelp(command: Command, definition: CommandDefinition, 
   for (const [flags, description, repeatable] of definition.options ?? []) add(flags, description, repeatable !== undefined);
   add('--json', 'print one JSON document (docs/json.md)', false);
   add('--quiet', 'do not print progress', false);
-  const { flagOptions } = await import('../config/flags.ts');
+  const { flagOptions } = await import('../config/options/flags.ts');
   for (const scope of ['call', 'daemon', 'cluster', 'store'] as const)
     for (const { name, flags, description, repeatable } of flagOptions(scope))
       add(flags, description, repeatable, scope === 'call' || definition.shows?.includes(name) === true);

@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
-import { plannedInput, plannedSource, FULL_CONTENT } from '../../test/support/restore-plans.ts';
-import { OPTIONS } from '../config/options.ts';
+import { plannedInput, plannedSource, FULL_CONTENT } from '../../test/support/restore/restore-plans.ts';
+import { OPTIONS } from '../config/options/table.ts';
 import { ERRORS } from '../errors.ts';
 import { planRestore } from '../restore/plan/plan.ts';
 import type { PlanInput } from '../restore/plan/types.ts';
-import { PLATFORMS } from '../platform/table.ts';
+import { PLATFORMS } from '../platform/platform-table.ts';
 import { buildProgram } from './program.ts';
-import { COMMANDS } from './verbs.ts';
+import { COMMANDS } from './commands.ts';
 
 const pages = ['restore', 'platforms'].map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')).join('\n');
 

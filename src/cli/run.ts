@@ -1,20 +1,20 @@
 /** Runs a command line: loads the configuration, runs the command and prints its result. */
 import { CommanderError, Option } from 'commander';
-import type { LoadedConfig } from '../config/load.ts';
-import { closest } from '../config/suggest.ts';
+import type { LoadedConfig } from '../config/load/load.ts';
+import { closest } from '../util/suggestions.ts';
 import { asError, WardenError, usageError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
-import { adviceForCommand, adviceForFlag } from './foreign.ts';
-import { terminalPrompt } from './output/ask.ts';
+import { adviceForCommand, adviceForFlag } from './foreign-syntax.ts';
+import { terminalPrompt } from './output/prompt.ts';
 import { describeFailure, printFailure } from './output/failure.ts';
 import { jsonText } from './output/json.ts';
 import { progressLine } from './output/progress.ts';
 import { keepRunningOnClosedPipe, type Output, printNote, terminalOutput } from './output/terminal.ts';
 import { type Edit, render } from './output/text.ts';
 import { buildProgram, type NamedCommand } from './program.ts';
-import type { CommandResult, Invocation } from './verb.ts';
-import { COMMANDS } from './verbs.ts';
-import type { AdaptedArgs } from './words.ts';
+import type { CommandResult, Invocation } from './command.ts';
+import { COMMANDS } from './commands.ts';
+import type { AdaptedArgs } from './args.ts';
 
 export interface CliEnvironment {
   readonly env: NodeJS.ProcessEnv;
@@ -38,7 +38,7 @@ export async function runCli(
     };
     const program = await buildProgram(output, run, argv);
     // Skipped for `--help`, because this import takes as long as everything else together.
-    if (firstCommandIn(argv) !== undefined) adapted = (await import('./words.ts')).adaptArgs(argv, program);
+    if (firstCommandIn(argv) !== undefined) adapted = (await import('./args.ts')).adaptArgs(argv, program);
     json = adapted.args.includes('--json');
     await program.parseAsync(adapted.args, { from: 'user' });
     return code;
@@ -126,9 +126,9 @@ async function runCommand(
   if (withoutConfig !== undefined) return print(await withoutConfig(), output, json);
   const isDaemon = definition.name === 'run';
   const [{ loadConfig }, { realFiles }, { DEFAULT_FILE }] = await Promise.all([
-    import('../config/load.ts'),
-    import('../config/files.ts'),
-    import('../config/choose-file.ts'),
+    import('../config/load/load.ts'),
+    import('../config/load/file-access.ts'),
+    import('../config/load/choose-file.ts'),
   ]);
   let loaded: LoadedConfig;
   const skipsConfig = definition.needsNoConfigWith?.some((flag) => options[flag] !== undefined) === true;
@@ -164,7 +164,7 @@ async function runCommand(
     if (!isDaemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to exit immediately`);
   });
   const ask = environment.prompt ?? terminalPrompt(stop.signal);
-  const { flagsOf, withFlags } = await import('./suggested.ts');
+  const { flagsOf, withFlags } = await import('./suggested-commands.ts');
   const flagsFor = flagsOf({ options, config: loaded.config, cluster: loaded.selected.cluster, directory: process.cwd() });
   const completeCommands = (text: string): string => withFlags(text, flagsFor);
   // Unresponsive members and stores can take many seconds, so show immediately what the command is waiting for.

@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
-import { loadConfig, type LoadedConfig } from '../config/load.ts';
+import { loadConfig, type LoadedConfig } from '../config/load/load.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { chosenCluster, clusterSettings, requireStore, storesNamed, withBackups, withCopyStores } from './selection.ts';
-import type { CommandResult, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './command.ts';
 
 let directory: string;
 let file: string;

@@ -1,15 +1,15 @@
 /** Selects the clusters, stores and backups that a command uses. */
-import { settingsOf } from '../catalog/signing.ts';
+import { settingsOf } from '../catalog/signing/settings.ts';
 import type { Catalog } from '../catalog/types.ts';
-import type { LoadedConfig } from '../config/load.ts';
-import { closest, didYouMean } from '../config/suggest.ts';
+import type { LoadedConfig } from '../config/load/load.ts';
+import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import { textOption } from './options.ts';
-import type { CommandResult, Invocation } from './verb.ts';
+import type { CommandResult, Invocation } from './command.ts';
 
 /** Returns the cluster for a command that connects to etcd. */
 export function chosenCluster(loaded: LoadedConfig): string {

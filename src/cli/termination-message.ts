@@ -1,7 +1,7 @@
 /** Writes the file of `backup --termination-message`. Kubernetes shows its text in the pod status. */
 import { writeFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
-import type { PruneResult } from '../backup/prune.ts';
+import type { PruneResult } from '../backup/cleanup/prune.ts';
 import { asError, WardenError } from '../errors.ts';
 import { describeFailure } from './output/failure.ts';
 

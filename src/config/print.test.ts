@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { loadConfig } from './load.ts';
+import { loadConfig } from './load/load.ts';
 import { packConfig, unpackConfig } from './pack.ts';
 import { printConfig, printedConfig } from './print.ts';
 import type { StoreConfig } from './types.ts';

@@ -1,9 +1,9 @@
 /** The output of `config print`. */
-import { FORMATS } from './formats.ts';
-import type { LoadedConfig } from './load.ts';
-import { describeOrigin, maskText } from './problems.ts';
-import { setNested, type Entry } from './schema.ts';
-import { yaml } from './yaml-file.ts';
+import { FORMATS } from './formats/value-formats.ts';
+import type { LoadedConfig } from './load/load.ts';
+import { describeOrigin, maskText } from './load/problems.ts';
+import { setNested, type Entry } from './load/schema.ts';
+import { yaml } from './load/yaml-file.ts';
 
 const MASK = '********';
 

@@ -2,12 +2,12 @@
  * The configuration after validation. Its types are derived from the option tables, which describe each value, and from
  * the functions that complete them. Names that end in `Ms` are milliseconds, sizes are bytes, and paths are absolute.
  */
-import type { buildCluster } from './build-cluster.ts';
-import type { buildDaemon } from './build-daemon.ts';
-import type { StoreConfig } from './build-store.ts';
+import type { buildCluster } from './load/build-cluster.ts';
+import type { buildDaemon } from './load/build-daemon.ts';
+import type { StoreConfig } from './load/build-store.ts';
 
-export type { Receiver } from './build-daemon.ts';
-export type { AzureStoreConfig, LocalStoreConfig, S3StoreConfig, StoreConfig } from './build-store.ts';
+export type { Receiver } from './load/build-daemon.ts';
+export type { AzureStoreConfig, LocalStoreConfig, S3StoreConfig, StoreConfig } from './load/build-store.ts';
 export type { Schedule, Secret } from './values.ts';
 
 export interface ClusterConfig extends ReturnType<typeof buildCluster> {}

@@ -1,6 +1,6 @@
 /** The configuration of a section. Its type is derived from the option table, so that each option is defined only once. */
-import type { FormatName, Option, RawValue } from './option.ts';
-import type { History } from './units.ts';
+import type { FormatName, Option, RawValue } from './options/option.ts';
+import type { History } from '../util/units.ts';
 
 /** A secret is re-read for each use, so that changed files take effect. Never print it. */
 export interface Secret {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { FileAccess } from './files.ts';
-import { loadConfig, type LoadedConfig } from './load.ts';
+import type { FileAccess } from './load/file-access.ts';
+import { loadConfig, type LoadedConfig } from './load/load.ts';
 import { printConfig } from './print.ts';
 
 const FILE = '/etc/etcd-warden/config.yaml';

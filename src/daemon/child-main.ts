@@ -1,8 +1,8 @@
 /** The entry point of a job's process. A running daemon starts this path even after an upgrade: do not rename it. */
-import { extendConnectTimeout } from '../far-servers.ts';
-import { enableSourceMaps } from '../stack.ts';
-import { runJob } from './jobs.ts';
-import { serveJob } from './serve-job.ts';
+import { extendConnectTimeout } from '../net/connect-timeout.ts';
+import { enableSourceMaps } from '../runtime/source-maps.ts';
+import { runJob } from './jobs/registry.ts';
+import { serveJob } from './jobs/serve-job.ts';
 
 enableSourceMaps();
 extendConnectTimeout();

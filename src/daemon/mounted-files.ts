@@ -9,7 +9,7 @@
  */
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { parseEndpoint } from '../etcd/endpoint.ts';
+import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { type Mount, readMounts } from '../local-data/mounts.ts';
 
 export type MountedCluster = Pick<ClusterConfig, 'name' | 'endpoints' | 'dialTimeoutMs' | 'tls' | 'kubernetes'>;

@@ -4,9 +4,9 @@ import { packConfig } from '../config/pack.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
-import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster-runner.ts';
-import { configurationFor } from './environment.ts';
-import { initCounters } from './job-metrics.ts';
+import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
+import { configurationFor } from './jobs/environment.ts';
+import { initCounters } from './cluster/job-metrics.ts';
 
 const OBSERVE_INTERVAL_MS = 60_000;
 /**

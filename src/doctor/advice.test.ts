@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { memberView, clusterViewOf } from '../../test/support/membership.ts';
-import { fullCluster, POLICY } from '../../test/support/planner.ts';
+import { memberView, clusterViewOf } from '../../test/support/etcd/membership.ts';
+import { fullCluster, POLICY } from '../../test/support/maintenance/planner.ts';
 import { WardenError } from '../errors.ts';
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps, type AdviceFacts } from './advice.ts';
-import { evaluateMembers } from './members/judge.ts';
-import { isClusterDown, outageFinding } from './silent.ts';
+import { evaluateMembers } from './members/evaluate.ts';
+import { isClusterDown, outageFinding } from './unreachable-cluster.ts';
 import type { Finding } from './types.ts';
 
 const FLAGS = '--endpoints http://10.0.0.1:2379';

@@ -1,7 +1,7 @@
 /** Plans a rolling change of etcd settings without an outage: one member at a time, the leader last. */
 import type { Step } from '../step.ts';
 import type { NewSetting } from '../platform/settings.ts';
-import { detectHostSetup } from './rolling/machine.ts';
+import { detectHostSetup } from './rolling/host-setup.ts';
 import { rollingSteps } from './rolling/steps.ts';
 import type { CheckContext } from './types.ts';
 

@@ -6,8 +6,8 @@ import type { MaintenanceReport } from '../maintenance/status.ts';
 import type { Step } from '../step.ts';
 import type { FindingCode } from '../telemetry/findings/findings.ts';
 import type { RemedyParts } from '../telemetry/findings/remedy.ts';
-import type { MetricsSample, SamplesByMember } from './figures.ts';
-import type { StoredSource } from './stored.ts';
+import type { MetricsSample, SamplesByMember } from './metrics-sample.ts';
+import type { StoredSource } from './stored-backups.ts';
 
 export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
 export type CheckName = (typeof CHECKS)[number];

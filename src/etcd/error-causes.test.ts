@@ -1,11 +1,11 @@
 import { status as Code } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { errorDetails, WardenError } from '../errors.ts';
-import { explainCall } from './call-errors.ts';
+import { explainCall } from './client/call-errors.ts';
 import { ConnectionError, includesTimeout, memberErrorOf, upstreamMessage, withoutInternalFields } from './error-causes.ts';
-import { dialTimeout, failure } from './http2-call.ts';
-import { combineEndpointErrors } from './majority.ts';
-import { isDialTimeout, isStopped } from './view.ts';
+import { dialTimeout, failure } from './transport/http2-call.ts';
+import { combineEndpointErrors } from './cluster/cluster-selection.ts';
+import { isDialTimeout, isStopped } from './cluster/cluster-view.ts';
 
 const CALL = { endpoint: 'http://10.0.0.1:2379', method: 'Maintenance/Status', user: undefined, signal: undefined, deadlineMs: 5_000 };
 

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { sampleAcceptance, sampleCheck, sampleManifest, sampleRestore } from '../../test/support/manifests.ts';
+import { sampleAcceptance, sampleCheck, sampleManifest, sampleRestore } from '../../test/support/backups/manifests.ts';
 import { ACCEPTANCE_FIELDS, CHECK_FIELDS } from './facts.ts';
 import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES } from './manifest.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_FIELDS, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
-import { MAX_TEXT_LENGTH } from './shape.ts';
+import { MAX_TEXT_LENGTH } from './json-readers.ts';
 import type { Acceptance, Check, Manifest } from './types.ts';
 
 const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');

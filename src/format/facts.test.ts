@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { sampleAcceptance, sampleCheck, sampleRestore, seededBytes } from '../../test/support/manifests.ts';
+import { sampleAcceptance, sampleCheck, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
 import { decodeAcceptance, decodeCheck, encodeAcceptance, encodeCheck, FACT_MAX_BYTES } from './facts.ts';
-import { acceptanceKey, checkKey } from './keys.ts';
+import { acceptanceKey, checkKey } from './object-keys.ts';
 import type { Check } from './types.ts';
 
 const id = '20261122T100000123Z-k3f9qa';

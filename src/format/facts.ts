@@ -1,9 +1,9 @@
 /** Encodes and decodes checks of backups and facts about generations. They are immutable, and the newest of a kind wins. */
 import { WardenError } from '../errors.ts';
-import { parseKey } from './keys.ts';
+import { parseKey } from './object-keys.ts';
 import { parseJson, readProof, serialize, sanitizeText } from './manifest.ts';
 import { readEmbeddedRecord } from './restore-record.ts';
-import { signJson } from './signed.ts';
+import { signJson } from './signed-json.ts';
 import type { Signer } from './sshsig.ts';
 import {
   decimal,
@@ -24,7 +24,7 @@ import {
   time,
   type Fields,
   type Reader,
-} from './shape.ts';
+} from './json-readers.ts';
 import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type Check, type DrillStats } from './types.ts';
 
 export const FACT_SCHEMA = 1;

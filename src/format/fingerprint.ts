@@ -1,4 +1,4 @@
-/** Identifies one record and holds 16 bits of its hash. src/catalog/fingerprints.ts explains how it is used. */
+/** Identifies one record and holds 16 bits of its hash. src/catalog/history/fingerprints.ts explains how it is used. */
 export interface Fingerprint {
   readonly main: bigint;
   readonly sub: bigint;

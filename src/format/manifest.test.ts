@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { sampleManifest } from '../../test/support/manifests.ts';
-import { manifestKey } from './keys.ts';
+import { sampleManifest } from '../../test/support/backups/manifests.ts';
+import { manifestKey } from './object-keys.ts';
 import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES, MAX_FILE_PATHS } from './manifest.ts';
-import { MAX_TEXT_LENGTH } from './shape.ts';
+import { MAX_TEXT_LENGTH } from './json-readers.ts';
 import type { Manifest } from './types.ts';
 
 const full = sampleManifest({

@@ -5,7 +5,7 @@
 import { WardenError } from '../errors.ts';
 import { MAX_FINGERPRINTS } from './fingerprint.ts';
 import { timeOfId } from './ids.ts';
-import { manifestKey } from './keys.ts';
+import { manifestKey } from './object-keys.ts';
 import {
   compactDecimal,
   crc32,
@@ -28,8 +28,8 @@ import {
   MAX_TEXT_LENGTH,
   time,
   type Fields,
-} from './shape.ts';
-import { signJson } from './signed.ts';
+} from './json-readers.ts';
+import { signJson } from './signed-json.ts';
 import type { Signer } from './sshsig.ts';
 import {
   type ComparedFile,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sampleManifest } from '../../test/support/manifests.ts';
+import { sampleManifest } from '../../test/support/backups/manifests.ts';
 import { encodeManifest } from './manifest.ts';
 import { packManifest, unpackManifest } from './packed-manifest.ts';
 

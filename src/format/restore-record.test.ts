@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { sampleRestore } from '../../test/support/manifests.ts';
+import { sampleRestore } from '../../test/support/backups/manifests.ts';
 import { decodeRestoreRecord, encodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
 
 const full = sampleRestore({ filtered: true });

@@ -25,7 +25,7 @@ import {
   time,
   type Fields,
   type Reader,
-} from './shape.ts';
+} from './json-readers.ts';
 import type { RestoreRecord } from './types.ts';
 
 export type { RestoreRecord } from './types.ts';

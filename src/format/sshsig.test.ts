@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { FILE_SIGNATURE, OPENSSH_PUBLIC, trustedSigner, SIGNATURE } from '../../test/support/signing-keys.ts';
+import { FILE_SIGNATURE, OPENSSH_PUBLIC, trustedSigner, SIGNATURE } from '../../test/support/backups/signing-keys.ts';
 import { signedBy } from './sshsig.ts';
 
 const digest = createHash('sha512').update('hello\n').digest();

@@ -3,7 +3,7 @@
  * SHA-512. The base64 text without its armor fits on one line of JSON.
  */
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
-import { ED25519, publicKeyLine, RAW_KEY_LENGTH, SPKI_PREFIX, sshNumber, sshStrings } from '../ssh-fields.ts';
+import { ED25519, publicKeyLine, RAW_KEY_LENGTH, SPKI_PREFIX, sshNumber, sshStrings } from '../util/ssh-fields.ts';
 
 /** Distinguishes these signatures from signatures that the same key makes for other purposes. */
 export const NAMESPACE = 'etcd-warden';

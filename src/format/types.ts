@@ -94,7 +94,7 @@ export interface Manifest {
     readonly relation: HistoryRelation;
     /** The index of the last raft entry in the snapshot. */
     readonly raftIndex: string;
-    /** Fingerprints of sampled records. See src/catalog/fingerprints.ts. */
+    /** Fingerprints of sampled records. See src/catalog/history/fingerprints.ts. */
     readonly records: readonly string[];
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
@@ -118,7 +118,7 @@ export interface Manifest {
   readonly kubernetes?: KubernetesNeeds;
   /** Why the content is suspect, such as a CORRUPT alarm during the backup. */
   readonly suspect?: string;
-  /** See src/format/signed.ts. */
+  /** See src/format/signed-json.ts. */
   readonly signature?: string;
 }
 

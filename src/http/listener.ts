@@ -9,7 +9,7 @@ import type { Server as TlsServer } from 'node:tls';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { bind, type Address } from './address.ts';
-import { problem, rawResponse, send, type HttpResponse } from './answer.ts';
+import { problem, rawResponse, send, type HttpResponse } from './response.ts';
 import { Connection } from './connection.ts';
 import { OpenConnections } from './open-connections.ts';
 

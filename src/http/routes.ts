@@ -1,9 +1,9 @@
 /** The routes of the probes and the API (docs/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
-import { json, problem, type HttpResponse } from './answer.ts';
+import { json, problem, type HttpResponse } from './response.ts';
 import type { Handler, Request } from './listener.ts';
-import { pageResponse, render } from './page/answer.ts';
+import { pageResponse, render } from './page/response.ts';
 import { reportWithoutDetails, withoutDetails } from './page/without-details.ts';
 import type { ApiSource, ProbeSource, ReadyReport } from './types.ts';
 

@@ -2,8 +2,8 @@
 import { openObject, type OpenArchive } from '../archive/open.ts';
 import type { Backup, Copy } from '../catalog/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import { dataKey } from '../format/keys.ts';
-import { command } from '../quote.ts';
+import { dataKey } from '../format/object-keys.ts';
+import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 

@@ -3,7 +3,7 @@
  * side is in memory.
  */
 import type { KeyDirectory, KeyRange } from './types.ts';
-import { liveAt } from './state.ts';
+import { liveAt } from './revisions.ts';
 
 export interface SideKey {
   readonly key: Buffer;

@@ -1,6 +1,6 @@
 /** Presents the running cluster as one side of a diff. */
 import { WardenError } from '../errors.ts';
-import type { LiveRange } from '../etcd/live-range.ts';
+import type { LiveRange } from '../etcd/kv/live-range.ts';
 import type { DiffSide } from './diff.ts';
 import { displayKey } from './display/text.ts';
 

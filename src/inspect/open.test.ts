@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { keyOfData, seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { boltFile } from '../../test/support/bolt-file.ts';
-import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
+import { keyOfData, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { boltFile } from '../../test/support/database/bolt-file.ts';
+import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { foreignKind } from './foreign.ts';
+import { foreignKind } from './file-type.ts';
 import { isFileReference, openSnapshot } from './open.ts';
 import { streamSnapshot } from './stream.ts';
 

@@ -2,7 +2,7 @@
 import { findBackup, periodOf } from '../catalog/find.ts';
 import { WardenError } from '../errors.ts';
 import { openCopies } from './copies.ts';
-import { openSnapshotFile } from './file.ts';
+import { openSnapshotFile } from './snapshot-file.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 /** Matches snapshot names from RKE2 and k3s (`etcd-snapshot-NODE-1763805600`) and from RKE (`2021-01-08T21:16:56Z_etcd`). */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { memoryDirectory, memoryKeys } from '../../test/support/memory-keys.ts';
+import { memoryDirectory, memoryKeys } from '../../test/support/etcd/memory-keys.ts';
 import { checkSameEtcd } from './same-etcd.ts';
 
 const identity = Buffer.from('/etcd-warden/identity');

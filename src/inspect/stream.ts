@@ -3,8 +3,8 @@ import { createReadStream } from 'node:fs';
 import { decodeBytes, decodeStream } from '../archive/decode.ts';
 import { createSweeper } from '../archive/free-memory.ts';
 import type { OpenOptions } from '../archive/open.ts';
-import { dataKey } from '../format/keys.ts';
-import { release } from '../store/release.ts';
+import { dataKey } from '../format/object-keys.ts';
+import { release } from '../store/release-buffer.ts';
 import type { OpenedSnapshot } from './types.ts';
 
 const CHUNK_BYTES = 2 ** 20;

@@ -1,7 +1,7 @@
 /** Reports database usage by key prefix, as `du` does for a disk. Memory use does not depend on the number of keys. */
 import { displayKey } from './display/text.ts';
 import { Groups } from './groups.ts';
-import { changeAt } from './state.ts';
+import { changeAt } from './revisions.ts';
 import type { KeyEntry } from './types.ts';
 
 export interface PrefixSize {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encode, type Field } from '../../test/support/wire.ts';
+import { encode, type Field } from '../../test/support/etcd/protobuf.ts';
 import { decodeStored } from './decode.ts';
 import type { Json, StoredObject } from './types.ts';
 

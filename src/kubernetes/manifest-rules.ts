@@ -2,7 +2,7 @@
  * Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
  * resources that may no longer exist or may now belong to another object.
  */
-import { convertCrd } from './definition-rule.ts';
+import { convertCrd } from './crd-conversion.ts';
 import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
 import type { Json, StoredObject } from './types.ts';
 

@@ -2,7 +2,7 @@ import { WardenError } from '../errors.ts';
 import { BYTES, type Cursor, readBytes, readFields, readInt64, readUnsigned, skipValue, VARINT } from '../mvcc/protobuf.ts';
 import type { Field, Message } from './fields.ts';
 import { MAX_DEPTH, objectOf } from './json.ts';
-import { jsonOf, SPECIAL_FORMS, type Value } from './special.ts';
+import { jsonOf, SPECIAL_FORMS, type Value } from './special-forms.ts';
 import type { Json } from './types.ts';
 
 const FIXED64 = 1;

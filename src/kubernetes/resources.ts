@@ -1,4 +1,4 @@
-import { closest } from '../config/suggest.ts';
+import { closest } from '../util/suggestions.ts';
 import { type Row, TABLE } from './resources-table.ts';
 import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
 

@@ -1,12 +1,12 @@
 /** Inspects and moves the data directory of a member on this host. */
 import { lstat, mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { formatBytes } from '../config/units.ts';
+import { formatBytes } from '../util/units.ts';
 import { asError, WardenError } from '../errors.ts';
-import { command } from '../quote.ts';
-import { copySelinuxLabel } from '../store/local/label.ts';
-import { readFreeBytes } from '../store/local/room.ts';
-import { withDiskTimeout } from '../store/local/wait.ts';
+import { command } from '../util/quote.ts';
+import { copySelinuxLabel } from '../store/local/selinux-label.ts';
+import { readFreeBytes } from '../store/local/free-space.ts';
+import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { findProcessUsing } from './in-use.ts';

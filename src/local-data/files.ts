@@ -2,7 +2,7 @@
 import { access, constants, copyFile, lstat, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
-import { copySelinuxLabel } from '../store/local/label.ts';
+import { copySelinuxLabel } from '../store/local/selinux-label.ts';
 import { changeOwner, ownerLike } from './owner.ts';
 
 /** The hint for a missing permission to set the SELinux label of the replaced file. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { MAINTENANCE_OPTIONS } from '../config/options-maintenance.ts';
+import { MAINTENANCE_OPTIONS } from '../config/options/maintenance.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { METRICS } from '../telemetry/metric-table.ts';
 import { RULES } from './planner/types.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { POLICY } from '../../test/support/planner.ts';
-import { loadConfig } from '../config/load.ts';
+import { POLICY } from '../../test/support/maintenance/planner.ts';
+import { loadConfig } from '../config/load/load.ts';
 import { policyOf } from './maintain.ts';
 
 const load = (flags: Record<string, unknown> = {}, env: Record<string, string> = {}) =>

@@ -1,12 +1,12 @@
 /** Reads revision timestamps and proof results from the stored backups. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { currentGeneration } from '../catalog/generations.ts';
+import { currentGeneration } from '../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
-import type { RecordedDifference } from '../etcd/recorded-difference.ts';
+import type { RecordedDifference } from '../etcd/hashkv/recorded-difference.ts';
 import { withStores } from '../store/stores.ts';
 import { proofHistory } from '../verify/proof/history.ts';
 import type { ClusterState, RevisionMark } from './planner/types.ts';

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { compactRequest, DISARM, fullCluster, MIB, ROUTINE, POLICY } from '../../test/support/planner.ts';
-import { simulatedCluster, type SimulatedCluster } from '../../test/support/played-cluster.ts';
+import { compactRequest, DISARM, fullCluster, MIB, ROUTINE, POLICY } from '../../test/support/maintenance/planner.ts';
+import { simulatedCluster, type SimulatedCluster } from '../../test/support/maintenance/simulated-cluster.ts';
 import { runRound } from './round.ts';
-import type { StepTimings } from './steps/setting.ts';
+import type { StepTimings } from './steps/step-context.ts';
 
 /** Hangs until the caller aborts. */
 function hangUntilAborted(signal: AbortSignal | undefined): Promise<void> {

@@ -4,16 +4,16 @@
  * step has an unexpected result.
  */
 import { errorDetails } from '../errors.ts';
-import type { ClusterLock } from '../etcd/cluster-lock.ts';
+import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { plan } from './planner/plan.ts';
-import { predictedPauseMs } from './planner/rate.ts';
+import { predictedPauseMs } from './planner/defrag-rate.ts';
 import type { Action, ClusterState, Plan, Policy, RoundRequest, Rule } from './planner/types.ts';
 import type { MaintenanceRecordStore } from './record/maintenance-record.ts';
 import { awaitCompaction, awaitSnapshot, compact } from './steps/compact.ts';
 import { defragment } from './steps/defrag.ts';
 import { disarm } from './steps/disarm.ts';
 import { moveLeader } from './steps/move-leader.ts';
-import { nameOf, pause, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/setting.ts';
+import { nameOf, pause, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/step-context.ts';
 import type { ActionResult, RoundResult, Observation } from './types.ts';
 
 export interface RoundOptions {

@@ -4,7 +4,7 @@
  * damaged, sampling starts over.
  */
 import { join } from 'node:path';
-import { decimal, hexId, integer, list, oneOf, record, text } from '../format/shape.ts';
+import { decimal, hexId, integer, list, oneOf, record, text } from '../format/json-readers.ts';
 import { readSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
 import type { RevisionMark } from './planner/types.ts';
 import type { Samples } from './types.ts';

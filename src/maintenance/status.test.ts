@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { sampleManifest } from '../../test/support/manifests.ts';
-import { NOW_MS, planOf, observationOf } from '../../test/support/plans.ts';
+import { sampleManifest } from '../../test/support/backups/manifests.ts';
+import { NOW_MS, planOf, observationOf } from '../../test/support/maintenance/plans.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { Samples } from './types.ts';
 import { quotaForecastOf, type MaintenanceReport } from './status.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { CLUSTER, memberView, clusterViewOf } from '../../test/support/membership.ts';
+import { CLUSTER, memberView, clusterViewOf } from '../../test/support/etcd/membership.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { gatesFor } from './gates.ts';
 import { type Change, type MemberGate, refusedBy } from './rules.ts';

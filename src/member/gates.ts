@@ -3,16 +3,16 @@
  * connected to the member that receives the request. These rules count the voters that have just served a linearizable
  * read, and allow one change at a time.
  */
-import { bugAffecting } from '../etcd-bugs.ts';
+import { bugAffecting } from '../etcd/known-bugs.ts';
 import { hex } from '../etcd/ids.ts';
-import { areLocal } from '../etcd/peer-urls.ts';
+import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
-import { labelOf } from '../etcd/view.ts';
-import { command } from '../quote.ts';
-import { corruptGate, downGate, quorumAfterGate, quorumGate, inProgressGates } from './gates-quorum.ts';
-import { chooseJoinRole } from './joining.ts';
+import { labelOf } from '../etcd/cluster/cluster-view.ts';
+import { command } from '../util/quote.ts';
+import { corruptGate, downGate, quorumAfterGate, quorumGate, inProgressGates } from './quorum-gates.ts';
+import { chooseJoinRole } from './join-role.ts';
 import { type Addition, type Change, gate, type MemberGate, refusedBy } from './rules.ts';
-import { healthyOf, majority, MAX_LAG, votersOf } from '../etcd/voters.ts';
+import { healthyOf, majority, MAX_LAG, votersOf } from '../etcd/cluster/voters.ts';
 
 /** Evaluates all rules for a change, in display order. */
 export function gatesFor(view: ClusterView, change: Change): MemberGate[] {

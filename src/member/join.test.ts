@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { memberView, clusterViewOf } from '../../test/support/membership.ts';
-import { successorIn } from '../etcd/voters.ts';
+import { memberView, clusterViewOf } from '../../test/support/etcd/membership.ts';
+import { successorIn } from '../etcd/cluster/voters.ts';
 import { joinProgress, joinInstructions, joinSettings } from './join.ts';
 
 test('the settings for a new member list all members', () => {

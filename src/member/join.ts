@@ -1,15 +1,15 @@
 /** Builds the settings for a new member, and waits until it has caught up. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
-import { interruption } from '../etcd/call-errors.ts';
+import { interruption } from '../etcd/client/call-errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { probeCluster } from '../etcd/look.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView, ListedMember, Member } from '../etcd/types.ts';
-import { labelOf } from '../etcd/view.ts';
+import { labelOf } from '../etcd/cluster/cluster-view.ts';
 import { writtenSettings } from '../platform/settings.ts';
-import { assignment, quote } from '../quote.ts';
-import type { ChangeOptions } from './change.ts';
-import { MAX_LAG } from '../etcd/voters.ts';
+import { assignment, quote } from '../util/quote.ts';
+import type { ChangeOptions } from './requests.ts';
+import { MAX_LAG } from '../etcd/cluster/voters.ts';
 
 /** All other settings are the same as on the other members. */
 export interface JoinSettings {

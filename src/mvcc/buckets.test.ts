@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { boltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
-import { encode } from '../../test/support/wire.ts';
+import { boltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
+import { encode } from '../../test/support/etcd/protobuf.ts';
 import { type Bolt, openBolt } from '../boltdb/bolt.ts';
 import { readAuth } from './auth.ts';
 import { readLeaseIds } from './leases.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { memoryScratch, randomHistory, sourceOf } from '../../test/support/history.ts';
+import { memoryScratch, randomHistory, sourceOf } from '../../test/support/database/history.ts';
 import { seeded } from '../../test/support/random.ts';
 import { checkContinuity } from './continuity.ts';
 import { encodeKeyValue, type KeyValue } from './key-value.ts';
 import { encodeRevision, parseRevision } from './revision.ts';
-import type { RawRecord } from './source.ts';
+import type { RawRecord } from './record-source.ts';
 
 function put(main: number, key: string, create: number, version: number, changes: Partial<KeyValue> = {}, sub = 0): RawRecord {
   const record = {

@@ -12,7 +12,7 @@ import { historyBroken } from './errors.ts';
 import { createKeyFold, type FoldRules } from './key-fold.ts';
 import { type KeyValue, parseKeyValue } from './key-value.ts';
 import { isTombstone, mainOf, subOf } from './revision.ts';
-import type { RecordSource } from './source.ts';
+import type { RecordSource } from './record-source.ts';
 import type { DigestOptions } from './survivors.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { boltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
-import { memoryScratch, randomHistory } from '../../test/support/history.ts';
+import { boltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
+import { memoryScratch, randomHistory } from '../../test/support/database/history.ts';
 import { seeded } from '../../test/support/random.ts';
-import { encode } from '../../test/support/wire.ts';
+import { encode } from '../../test/support/etcd/protobuf.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
 import { readAuth } from './auth.ts';

@@ -11,7 +11,7 @@
 import { WardenError } from '../errors.ts';
 import { createRunningSum, type RunningSum } from './crc32c/crc32c.ts';
 import { isTombstone, mainOf } from './revision.ts';
-import type { RecordSource } from './source.ts';
+import type { RecordSource } from './record-source.ts';
 import { type DigestOptions, findSurvivors, type Survivors } from './survivors.ts';
 
 export interface HashKvOptions extends DigestOptions {

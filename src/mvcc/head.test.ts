@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { boltFile, type Entries, inMemory } from '../../test/support/bolt-file.ts';
+import { boltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { type Head, readHead, releaseOf } from './head.ts';
 import { encodeRevision, parseRevision } from './revision.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { memoryScratch } from '../../test/support/history.ts';
+import { memoryScratch } from '../../test/support/database/history.ts';
 import { seeded } from '../../test/support/random.ts';
 import { digestKey } from './digest.ts';
 import { createKeyFold, type FoldRules } from './key-fold.ts';

@@ -2,7 +2,7 @@
 import type { Bolt } from '../boltdb/bolt.ts';
 import { notEtcd } from './errors.ts';
 import { encodeRevision, isRevision } from './revision.ts';
-import type { RecordSource } from './source.ts';
+import type { RecordSource } from './record-source.ts';
 
 /**
  * @throws WardenError `not-etcd` without a bucket `key`. The source throws `bolt-damaged`, and

@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { memoryScratch, type ModelChange, type ModelHistory, randomHistory, sourceOf, stateAt } from '../../test/support/history.ts';
+import {
+  memoryScratch,
+  type ModelChange,
+  type ModelHistory,
+  randomHistory,
+  sourceOf,
+  stateAt,
+} from '../../test/support/database/history.ts';
 import { seeded } from '../../test/support/random.ts';
 import { parseKeyValue } from './key-value.ts';
 import { parseRevision } from './revision.ts';

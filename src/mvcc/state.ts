@@ -5,7 +5,7 @@
 import { WardenError } from '../errors.ts';
 import type { Head } from './head.ts';
 import { mainOf } from './revision.ts';
-import type { RawRecord, RecordSource } from './source.ts';
+import type { RawRecord, RecordSource } from './record-source.ts';
 import { type DigestOptions, findSurvivors } from './survivors.ts';
 
 export type History = Pick<Head, 'revision' | 'compactRevision' | 'compactionFinished'>;

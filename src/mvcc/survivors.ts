@@ -9,7 +9,7 @@ import { createKeyFold } from './key-fold.ts';
 import type { KeyTable } from './key-table.ts';
 import { isTombstone, mainOf } from './revision.ts';
 import type { Scratch } from './scratch.ts';
-import type { RawRecord, RecordSource } from './source.ts';
+import type { RawRecord, RecordSource } from './record-source.ts';
 
 export interface DigestOptions {
   /** Stores digests that do not fit in memory. Without it, memory use is unbounded. */

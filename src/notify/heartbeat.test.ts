@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { startReceiver } from '../../test/support/receiver.ts';
+import { startReceiver } from '../../test/support/network/receiver.ts';
 import { sendHeartbeat } from './heartbeat.ts';
 
 const { signal } = new AbortController();

@@ -1,6 +1,6 @@
 import type { Receiver } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { messageFor, rejection } from './messages.ts';
+import { messageFor, rejection } from './payloads.ts';
 import { post } from './post.ts';
 import type { Notice } from './types.ts';
 

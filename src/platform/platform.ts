@@ -5,7 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findEtcdUnit, etcdPathsIn, readText, type EtcdPaths } from './systemd-unit.ts';
-import { type Platform, PLATFORM_TABLE } from './table.ts';
+import { type Platform, PLATFORM_TABLE } from './platform-table.ts';
 
 export interface DetectedPlatform extends EtcdPaths {
   readonly platform: Platform;

@@ -2,7 +2,7 @@
  * RKE2 and k3s both run etcd inside their own service, and set the names, URLs and certificates of its members
  * themselves. They cannot use a data directory or a member that another tool created.
  */
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import type { NewSetting } from './settings.ts';
 
 export interface Rancher {

@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { findDataDirsInUse, type WantedEtcd } from './places-in-use.ts';
+import { findDataDirsInUse, type WantedEtcd } from './data-dirs-in-use.ts';
 
 export async function sharedDeviceWarning(
   directory: string,

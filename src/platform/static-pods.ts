@@ -2,7 +2,7 @@
  * Commands for kubeadm static pods. The kubelet runs a pod for every file in its directory, including copies and
  * partially written files.
  */
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import type { NewSetting } from './settings.ts';
 
 const MANIFESTS = '/etc/kubernetes/manifests';

@@ -1,5 +1,5 @@
 /** Changes etcd settings wherever the systemd unit defines them: in flags, environment variables or a configuration file. */
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import { type NewSetting, variableOf } from './settings.ts';
 import type { SettingsFile } from './systemd-unit.ts';
 

@@ -5,7 +5,7 @@
 import { constants } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { diskError } from '../archive/disk-errors.ts';
-import { crashPoint } from '../crash-points.ts';
+import { crashPoint } from '../runtime/crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_SCHEMA, type RestoreRecord } from '../format/restore-record.ts';
@@ -15,7 +15,7 @@ import { buildWithEtcdutl } from './builder/etcdutl.ts';
 import { buildDatabase } from './database/build.ts';
 import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
-import { resolveLocation, type TargetLocation } from './directory/place.ts';
+import { resolveLocation, type TargetLocation } from './directory/location.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
 import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
 import { usageError } from './errors.ts';

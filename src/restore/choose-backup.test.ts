@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { LINEAGE_TWO, type ManifestFields } from '../../test/support/manifests.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
-import { trustedSigner } from '../../test/support/signing-keys.ts';
+import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { LINEAGE_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
+import { trustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';

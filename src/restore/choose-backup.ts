@@ -1,11 +1,11 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, notFoundHint } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
-import { firstRevision } from '../changes/window.ts';
-import { formatDuration } from '../config/units.ts';
+import { firstRevision } from '../changes/recovery-window.ts';
+import { formatDuration } from '../util/units.ts';
 import { WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import { usageError } from './errors.ts';
 
 /** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */

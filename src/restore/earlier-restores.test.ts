@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { seedAcceptance, seedBackup } from '../../test/support/backups.ts';
-import { sampleRestore } from '../../test/support/manifests.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { seedAcceptance, seedBackup } from '../../test/support/backups/backups.ts';
+import { sampleRestore } from '../../test/support/backups/manifests.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { findEarlierRestore, type EarlierRestoreOptions } from './earlier-restores.ts';

@@ -6,7 +6,7 @@
  * cluster.go genID), unchanged from 3.4 to 3.7.
  */
 import { createHash } from 'node:crypto';
-import { byBytes, parsePeerUrl } from '../etcd/peer-urls.ts';
+import { byBytes, parsePeerUrl } from '../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../etcd/types.ts';
 import { refuseControlCharacters, usageError } from './errors.ts';
 import type { Content, NewCluster } from './types.ts';

@@ -1,15 +1,15 @@
 /** Executes a prepared restore, and records it in the stores of its backup. */
 import { announceRestore } from '../catalog/facts.ts';
-import { factContext, settingsOf, trustOf } from '../catalog/signing.ts';
+import { factContext, settingsOf, trustOf } from '../catalog/signing/settings.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { areLocal } from '../etcd/peer-urls.ts';
+import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import { displayKey } from '../inspect/display/text.ts';
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
 import { buildMembers } from './build.ts';
-import { withFallbackHint } from './older.ts';
+import { withFallbackHint } from './fallback-hint.ts';
 import type { PreparedRestore } from './prepare.ts';
 import type { BuildResult, NewCluster } from './types.ts';
 

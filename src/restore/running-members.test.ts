@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer as createTcp, type AddressInfo, type Server } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
-import { createCa } from '../../test/support/certificates.ts';
+import { createCa } from '../../test/support/network/certificates.ts';
 import { newCluster, parseInitialCluster } from './identity.ts';
-import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/peers.ts';
+import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/cluster/address-probes.ts';
 import { findRunningMembers, evaluateRunningMembers, refuseRunningCluster } from './running-members.ts';
 
 const { signal } = new AbortController();

@@ -15,9 +15,9 @@ import {
   isListening,
   type EndpointObservation,
   type PeerObservation,
-} from '../etcd/peers.ts';
+} from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import { refused } from './errors.ts';
 import type { NewCluster } from './types.ts';
 

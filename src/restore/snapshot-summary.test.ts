@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { boltFile, type BucketContents } from '../../test/support/bolt-file.ts';
-import { encode } from '../../test/support/wire.ts';
+import { boltFile, type BucketContents } from '../../test/support/database/bolt-file.ts';
+import { encode } from '../../test/support/etcd/protobuf.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';

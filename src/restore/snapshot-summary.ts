@@ -8,7 +8,7 @@ import { isKubernetesKey } from '../mvcc/kubernetes.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
-import type { RecordSource } from '../mvcc/source.ts';
+import type { RecordSource } from '../mvcc/record-source.ts';
 
 export interface SnapshotSummary {
   readonly head: Head;

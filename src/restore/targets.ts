@@ -1,8 +1,8 @@
 /** Decides which members of the new cluster this host restores, and to which directories. Pure. */
 import { basename, dirname, join, resolve } from 'node:path';
-import { parsePeerUrls } from '../etcd/peer-urls.ts';
+import { parsePeerUrls } from '../etcd/cluster/peer-urls.ts';
 import type { StoredMember } from '../mvcc/members.ts';
-import { command } from '../quote.ts';
+import { command } from '../util/quote.ts';
 import { refuseControlCharacters, usageError } from './errors.ts';
 import { parseInitialCluster, type InitialCluster } from './identity.ts';
 import type { BuildTarget } from './types.ts';

@@ -3,7 +3,7 @@ import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { faultError, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Tuning } from './tuning.ts';
-import { orAbort, wait } from './waiting.ts';
+import { orAbort, wait } from '../util/waiting.ts';
 
 export interface CallSettings {
   readonly signal: AbortSignal;

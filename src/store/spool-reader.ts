@@ -3,8 +3,8 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { WardenError } from '../errors.ts';
 import type { GrowingFile, UploadOptions } from './types.ts';
-import { withDiskTimeout } from './local/wait.ts';
-import { orAbort } from './waiting.ts';
+import { withDiskTimeout } from './local/disk-timeout.ts';
+import { orAbort } from '../util/waiting.ts';
 
 /** Reads a spool file from the start while it is still growing. */
 export class SpoolReader {

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { withLocalResults } from './own-results.ts';
+import { withLocalResults } from './local-results.ts';
 import type { Store } from './types.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Reads a plain snapshot once, sequentially, and checks its length and trailer. */
 import { createHash } from 'node:crypto';
-import { TRAILER_LENGTH } from '../archive/intake.ts';
+import { TRAILER_LENGTH } from '../archive/snapshot-receiver.ts';
 import { createSweeper } from '../archive/free-memory.ts';
-import { release } from '../store/release.ts';
+import { release } from '../store/release-buffer.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';

@@ -1,11 +1,11 @@
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { tmpdir } from 'node:os';
 import { describe, expect, test } from 'vitest';
-import { keyOfData, keyOfManifest, seedCheck } from '../../test/support/backups.ts';
-import type { ManifestFields } from '../../test/support/manifests.ts';
-import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
+import { keyOfData, keyOfManifest, seedCheck } from '../../test/support/backups/backups.ts';
+import type { ManifestFields } from '../../test/support/backups/manifests.ts';
+import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
-import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../test/support/sealed-snapshot.ts';
+import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../test/support/database/encoded-snapshot.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Config } from '../config/types.ts';
 import { encodeManifest } from '../format/manifest.ts';

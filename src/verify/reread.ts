@@ -15,18 +15,18 @@ import {
   type DecodedSummary,
   type StoredSummary,
 } from '../archive/decode.ts';
-import { createReadRecord, type ReadRecord } from '../archive/notes.ts';
+import { createReadRecord, type ReadRecord } from '../archive/zstd/read-record.ts';
 import { reopenObject } from '../archive/open.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { type Backup, hadVerifiedContent } from '../catalog/types.ts';
-import { scratchDirectory } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { dataKey } from '../format/keys.ts';
+import { dataKey } from '../format/object-keys.ts';
 import { isComparable } from '../format/proof.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
-import type { IntegrityScan, IntegrityScanResult } from '../mvcc/examination/types.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../mvcc/integrity-scan/types.ts';
 import { newerSchema } from '../mvcc/schema.ts';
 import type { Store } from '../store/types.ts';
 
@@ -119,7 +119,7 @@ type ScanCallback<Result> = (scanResult: IntegrityScanResult, file: RandomAccess
 async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result>): Promise<Result> {
   const { backup, store, context } = copy;
   const encrypted = backup.manifest.stored.encryption !== 'none';
-  const { createIntegrityScan } = await import('../mvcc/examination/examination.ts');
+  const { createIntegrityScan } = await import('../mvcc/integrity-scan/integrity-scan.ts');
   const scan = await createIntegrityScan({
     scratch: inspectScratch(scratchDirectory(context.config), { encrypted }),
     seed: randomInt(2 ** 32),

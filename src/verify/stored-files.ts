@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Backup } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, WardenError } from '../errors.ts';
-import { filesKey } from '../format/keys.ts';
+import { filesKey } from '../format/object-keys.ts';
 import type { Manifest, StoredFiles } from '../format/types.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { seedBackup, seedCheck } from '../../test/support/backups.ts';
-import { memoryStore } from '../../test/support/memory-store.ts';
+import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
-import { sampleManifest } from '../../test/support/manifests.ts';
+import { sampleManifest } from '../../test/support/backups/manifests.ts';
 import { summarizeVerification } from './verification-plan.ts';
 
 const DAY = 86_400_000;

@@ -4,7 +4,7 @@
  */
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import type { Check } from '../format/types.ts';
-import { isArchivedResult } from './drill-survey.ts';
+import { isArchivedResult } from './drill-summary.ts';
 import { isImported, type Backup, type Catalog, type Copy } from '../catalog/types.ts';
 
 export interface VerificationPolicy {

@@ -3,17 +3,17 @@ import { randomInt } from 'node:crypto';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { asError, errorDetails, type ErrorCode } from '../errors.ts';
-import { openSnapshotFile } from '../inspect/file.ts';
+import { openSnapshotFile } from '../inspect/snapshot-file.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
 import { readAuth } from '../mvcc/auth.ts';
-import type { IntegrityScan } from '../mvcc/examination/types.ts';
+import type { IntegrityScan } from '../mvcc/integrity-scan/types.ts';
 import { readHead, type Head } from '../mvcc/head.ts';
 import { readLeaseIds } from '../mvcc/leases.ts';
 import { readStoredMembers } from '../mvcc/members.ts';
 import { requireKnownSchema } from '../mvcc/schema.ts';
 import { databaseOf, readSnapshot } from './read-snapshot.ts';
 import type { VerifyLevel } from './reread.ts';
-import { scratchDirectory } from '../config/scratch-folder.ts';
+import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { JobContext } from '../context.ts';
 import { provesDamage } from './verify.ts';
 
@@ -60,7 +60,7 @@ export async function verifyFile(path: string, identities: readonly string[] | u
     try {
       // A newer etcd may write data that looks damaged to this version.
       requireKnownSchema(await readHead(await openBolt(snapshot.file, signal), signal), `verifying ${snapshot.name}`);
-      const { createIntegrityScan } = await import('../mvcc/examination/examination.ts');
+      const { createIntegrityScan } = await import('../mvcc/integrity-scan/integrity-scan.ts');
       const scratch = inspectScratch(directory, { encrypted: snapshot.file.encrypted });
       const opened = (scan = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) }));
       const plain = await readSnapshot(snapshot.file, path, (block) => opened.write(block), context);

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { createArchiveWriter } from '../archive/sealer.ts';
+import { createArchiveWriter } from '../archive/archive-writer.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Config } from '../config/types.ts';
 import type { Manifest } from '../format/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { keyOfData, seedBackup } from '../../test/support/backups.ts';
-import { memoryStore, type MemoryStore } from '../../test/support/memory-store.ts';
+import { keyOfData, seedBackup } from '../../test/support/backups/backups.ts';
+import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
 import { verifyCopy, type VerifyLine } from './verify.ts';
 

@@ -1,7 +1,7 @@
 /** Verifies stored backups, and records the results next to them. */
 import { datedAfter, writeCheck } from '../catalog/facts.ts';
-import { wasRemoved } from '../catalog/guard.ts';
-import { factContext } from '../catalog/signing.ts';
+import { wasRemoved } from '../catalog/removal/removal-guard.ts';
+import { factContext } from '../catalog/signing/settings.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, ERRORS, WardenError, type ErrorCode } from '../errors.ts';

@@ -2,7 +2,7 @@
 import { prefixOf } from '../inspect/summary.ts';
 import { decodeStored, isProtobuf } from '../kubernetes/decode.ts';
 import { type ObjectLocation, locationOfKey, resourceOfKey, RESOURCES } from '../kubernetes/resources.ts';
-import { writerOf } from '../kubernetes/writer.ts';
+import { writerOf } from '../kubernetes/last-writer.ts';
 
 export type Origin = { readonly prefix: Buffer; readonly kind?: undefined } | ObjectOrigin;
 

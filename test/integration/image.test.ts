@@ -7,10 +7,10 @@ import { dirname, join } from 'node:path';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../tools/programs.ts';
-import { writeCertificates } from '../support/certificates.ts';
-import { startCluster, type Cluster } from '../support/cluster.ts';
-import { podTemplateOf, render, type Container, type PodTemplate } from '../support/kube-chart.ts';
-import { buildImage, startContainer, type Image, type Mount } from '../support/kube-image.ts';
+import { writeCertificates } from '../support/network/certificates.ts';
+import { startCluster, type Cluster } from '../support/etcd/cluster.ts';
+import { podTemplateOf, render, type Container, type PodTemplate } from '../support/kubernetes/kube-chart.ts';
+import { buildImage, startContainer, type Image, type Mount } from '../support/kubernetes/kube-image.ts';
 import { freePorts, until, type Running } from '../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 

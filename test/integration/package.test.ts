@@ -25,13 +25,13 @@ import { gunzipSync } from 'node:zlib';
 import { publint } from 'publint';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HASH_THREAD_MIN_BYTES } from '../../src/archive/decode.ts';
-import { COMMANDS } from '../../src/cli/verbs.ts';
+import { COMMANDS } from '../../src/cli/commands.ts';
 import { isEveryVariantTested, program, variants } from '../../tools/programs.ts';
-import { startCluster, type Cluster } from '../support/cluster.ts';
+import { startCluster, type Cluster } from '../support/etcd/cluster.ts';
 import { debianRoot, type DebianRoot } from '../support/debian-root.ts';
 import { buildPackages, type Packages } from '../support/packages.ts';
 import { freePorts, run, until } from '../support/processes.ts';
-import { initialClusterOf, newSites, startRestored } from '../support/restored.ts';
+import { initialClusterOf, newSites, startRestored } from '../support/restore/restored-cluster.ts';
 import { startDaemon } from '../support/run-warden.ts';
 import { guardDirectory } from '../support/watchdog.ts';
 

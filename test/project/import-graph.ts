@@ -33,13 +33,13 @@ const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util'
 // Pure directories may import these outside files, which contain only tables, types and pure functions.
 const PLAIN_FILES = new Set([
   'errors.ts',
-  'etcd-bugs.ts',
-  'ssh-fields.ts',
+  'etcd/known-bugs.ts',
+  'util/ssh-fields.ts',
   'config/types.ts',
-  'config/units.ts',
-  'etcd/voters.ts',
-  'config/suggest.ts',
-  'quote.ts',
+  'util/units.ts',
+  'etcd/cluster/voters.ts',
+  'util/suggestions.ts',
+  'util/quote.ts',
   'step.ts',
 ]);
 /** Matches the source and data files of this project. */

@@ -3,8 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { loadedWith, readSources } from './import-graph.ts';
 
 const sources = readSources(join(import.meta.dirname, '../../src'));
+const commands = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/commands/'));
 /** Every command that reads a local store without a configuration file loads these files. */
-const COMMON = ['cli/main.ts', 'config/load.ts', 'catalog/load.ts', 'store/stores.ts', 'store/local/store.ts'];
+const COMMON = ['cli/main.ts', 'config/load/load.ts', 'catalog/load.ts', 'store/stores.ts', 'store/local/store.ts'];
 /**
  * Each of these takes longer to load than a command's own work: gRPC and its messages 200 ms, YAML 60 ms, and undici,
  * which node:http loads, 70 ms.
@@ -18,23 +19,22 @@ test('no source file has a `using` declaration, because Node 22 cannot parse it 
 
 describe('command startup', () => {
   test('loads no package but commander, even for the help of a command', () => {
-    const commands = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/verbs/'));
     const packages = [...loadedWith(sources, ['cli/main.ts', ...commands])].filter((name) => !name.startsWith('node:'));
     expect(packages).toEqual(['commander']);
   });
 
   test.each([
-    ['list', ['backup/prune.ts']],
+    ['list', ['backup/cleanup/prune.ts']],
     ['show', []],
     ['restore', ['cli/restore/restore.ts']],
     ['get', ['cli/inspect/get.ts']],
     ['diff', ['cli/inspect/diff.ts']],
     ['keys', ['cli/inspect/keys.ts']],
     ['verify', ['verify/verify.ts', 'verify/verify-file.ts']],
-    ['prune', ['backup/prune.ts']],
-    ['export', ['backup/export.ts', 'backup/export-file.ts']],
+    ['prune', ['backup/cleanup/prune.ts']],
+    ['export', ['backup/transfer/export.ts', 'backup/transfer/export-file.ts']],
   ])('%s loads nothing large before it is needed', (command, work) => {
-    const loaded = [...loadedWith(sources, [...COMMON, `cli/verbs/${command}.ts`, ...work])];
+    const loaded = [...loadedWith(sources, [...COMMON, commands.find((path) => path.endsWith(`/${command}.ts`))!, ...work])];
     expect(loaded.filter((name) => LARGE.test(name))).toEqual([]);
   });
 

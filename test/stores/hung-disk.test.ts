@@ -2,9 +2,9 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { parseKey } from '../../src/format/keys.ts';
-import { startCluster } from '../support/cluster.ts';
-import { canFreeze, mountDisk } from '../support/frozen-disk.ts';
+import { parseKey } from '../../src/format/object-keys.ts';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { canFreeze, mountDisk } from '../support/stores/hung-disk.ts';
 import { until } from '../support/processes.ts';
 import { runWarden, startDaemon } from '../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';

@@ -4,8 +4,8 @@ import { afterAll, beforeAll } from 'vitest';
 import { openS3Store } from '../../src/store/s3/store.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
 import { describeStore } from '../integration/store/conformance.ts';
-import { storeConfig } from '../support/gateway.ts';
-import { startSeaweedfs, type Seaweedfs } from '../support/seaweedfs.ts';
+import { storeConfig } from '../support/stores/s3-gateway.ts';
+import { startSeaweedfs, type Seaweedfs } from '../support/stores/seaweedfs.ts';
 
 let server: Seaweedfs;
 beforeAll(async () => {

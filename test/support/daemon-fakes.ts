@@ -1,15 +1,15 @@
 /** Fakes for daemon tests: a clock, jobs and configurations. */
 import type { BackupResult } from '../../src/backup/backup.ts';
-import { loadConfig } from '../../src/config/load.ts';
+import { loadConfig } from '../../src/config/load/load.ts';
 import type { ClusterConfig, Config, MaintenanceConfig } from '../../src/config/types.ts';
 import type { ProgressEvent } from '../../src/context.ts';
 import type { Clock } from '../../src/daemon/clock.ts';
-import type { ClusterContext } from '../../src/daemon/cluster-context.ts';
-import { ClusterController, type ClusterStatus } from '../../src/daemon/cluster-runner.ts';
-import { JobQueue } from '../../src/daemon/job-queue.ts';
-import type { JobRequest, JobResult, JobKind } from '../../src/daemon/jobs.ts';
-import type { ElectionState, LeadershipState } from '../../src/daemon/leadership.ts';
-import type { BackupInventory } from '../../src/backup/survey.ts';
+import type { ClusterContext } from '../../src/daemon/cluster/context.ts';
+import { ClusterController, type ClusterStatus } from '../../src/daemon/cluster/controller.ts';
+import { JobQueue } from '../../src/daemon/jobs/queue.ts';
+import type { JobRequest, JobResult, JobKind } from '../../src/daemon/jobs/registry.ts';
+import type { ElectionState, LeadershipState } from '../../src/daemon/cluster/leader-election.ts';
+import type { BackupInventory } from '../../src/backup/inventory/inventory.ts';
 import { WardenError } from '../../src/errors.ts';
 import type { Logger } from '../../src/telemetry/logger.ts';
 import { createMetrics } from '../../src/telemetry/metrics.ts';

@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import type { Cluster } from './cluster.ts';
-import type { Member } from './member.ts';
-import { initialClusterOf, joinFlags } from './replacing.ts';
+import type { Cluster } from './etcd/cluster.ts';
+import type { Member } from './etcd/member.ts';
+import { initialClusterOf, joinFlags } from './etcd/member-replacement.ts';
 
 export interface FakeUnit {
   readonly unit: string;

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { guardProcess } from './watchdog.ts';
 
-export { freePorts } from './ports.ts';
+export { freePorts } from './network/ports.ts';
 
 /** How much of a process's output is kept for test failure messages. */
 const KEPT_OUTPUT_BYTES = 256 * 1024;

@@ -8,8 +8,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isCollection, isMap, isScalar, parseDocument, type Pair, type Scalar } from 'yaml';
-import { LISTS, type Option } from '../../src/config/option.ts';
-import { OPTIONS } from '../../src/config/options.ts';
+import { LISTS, type Option } from '../../src/config/options/option.ts';
+import { OPTIONS } from '../../src/config/options/table.ts';
 import { program } from '../programs.ts';
 
 const ROOT = join(import.meta.dirname, '../..');

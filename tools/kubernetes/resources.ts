@@ -6,8 +6,8 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { startCluster, type Cluster } from '../../test/support/cluster.ts';
-import { startApiserver, type Apiserver } from '../../test/support/kube-apiserver.ts';
+import { startCluster, type Cluster } from '../../test/support/etcd/cluster.ts';
+import { startApiserver, type Apiserver } from '../../test/support/kubernetes/kube-apiserver.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const TARGET = join(ROOT, 'src/kubernetes/resources-table.ts');

@@ -1,5 +1,5 @@
 /** Defines the alerts on etcd's own metrics. */
-import { HEALTH_THRESHOLDS } from '../../src/telemetry/limits.ts';
+import { HEALTH_THRESHOLDS } from '../../src/telemetry/thresholds.ts';
 import type { AlertGroup } from './types.ts';
 
 const JOB = 'job=~".*etcd.*",job!~".*warden.*"';

@@ -1,5 +1,5 @@
 /** Defines the alerts on maintenance and on the state of etcd. */
-import { EXPECTED_REFUSALS } from '../../src/telemetry/limits.ts';
+import { EXPECTED_REFUSALS } from '../../src/telemetry/thresholds.ts';
 import { maxOverActiveDaemons } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
 

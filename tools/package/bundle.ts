@@ -8,7 +8,7 @@ export const ROOT = join(import.meta.dirname, '../..');
 export interface Bundle {
   /** CommonJS modules by name: the entry points, and the chunks that they load lazily. */
   readonly modules: ReadonlyMap<string, string>;
-  /** The source map of each module, keyed by file name, such as `main.js.map` (src/stack.ts). */
+  /** The source map of each module, keyed by file name, such as `main.js.map` (src/runtime/source-maps.ts). */
   readonly maps: ReadonlyMap<string, string>;
   /** The absolute paths of the bundled packages. */
   readonly packages: readonly string[];

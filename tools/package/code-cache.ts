@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { MEMORY_FLAGS } from '../../src/memory-flags.ts';
+import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
 
 /** These are the commands that users and scripts wait for. Nothing listens on port 1 of this host. */
 const CLUSTER = ['--endpoints', 'http://127.0.0.1:1'];

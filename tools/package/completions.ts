@@ -1,5 +1,5 @@
 /** Generates shell completions for commands, their first arguments and their flags. In other positions, the shells complete file names. */
-import type { CommandDescription, Flag } from './verbs.ts';
+import type { CommandDescription, Flag } from './commands.ts';
 
 export function bashCompletion(commands: readonly CommandDescription[]): string {
   const cases = commands.map(({ name, choices, flags }) => {

@@ -8,7 +8,7 @@ import { version } from '../../src/version.ts';
 import { ROOT } from './bundle.ts';
 import { bashCompletion, fishCompletion, zshCompletion } from './completions.ts';
 import { manPage } from './man.ts';
-import { describeCommands } from './verbs.ts';
+import { describeCommands } from './commands.ts';
 
 export interface DebOptions {
   readonly architecture: 'amd64' | 'arm64';

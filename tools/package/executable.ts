@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
-import { MEMORY_FLAGS } from '../../src/memory-flags.ts';
+import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
 import { ROOT, type Bundle } from './bundle.ts';
 import { buildCodeCache } from './code-cache.ts';
 

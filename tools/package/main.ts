@@ -47,7 +47,7 @@ try {
   rmSync(work, { recursive: true, force: true });
 }
 if (wants('arm64') && !values.untried)
-  await (await import('./try-arm64.ts')).smokeTestArm64(join(OUTPUT, `etcd-warden-${version}-linux-arm64`));
+  await (await import('./smoke-test-arm64.ts')).smokeTestArm64(join(OUTPUT, `etcd-warden-${version}-linux-arm64`));
 
 async function makeFor(processor: Processor, { packages, ...program }: Bundle): Promise<void> {
   const node = fetchNode(processor, work);

@@ -1,7 +1,7 @@
 /** Writes the man page. */
 import { EXIT_CODES } from '../../src/cli/program.ts';
 import { version } from '../../src/version.ts';
-import type { CommandDescription, Flag } from './verbs.ts';
+import type { CommandDescription, Flag } from './commands.ts';
 
 export function manPage(commands: readonly CommandDescription[]): string {
   const globalFlags = commands[0]!.flags.filter(({ name }) => commands.every(({ flags }) => flags.some((flag) => flag.name === name)));

@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './bundle.ts';
-import { writeRelease } from './files.ts';
+import { writeRelease } from './bundle-files.ts';
 import { npm } from './npm.ts';
 
 /** These package.json fields are published. The others are only needed in a checkout. */

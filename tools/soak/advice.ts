@@ -1,8 +1,8 @@
 /** Implements `npm run soak -- --advice`: injects random disasters, and a driver follows the advice that etcd-warden prints. */
-import { chooseDisasters, runScenario } from '../../test/support/advice/play.ts';
-import { errorText } from '../../test/support/advice/text.ts';
+import { chooseDisasters, runScenario } from '../../test/support/advice/scenario.ts';
+import { errorText } from '../../test/support/advice/error-text.ts';
 import { seeded } from '../../test/support/random.ts';
-import { printLine, printTitle } from '../demo/say.ts';
+import { printLine, printTitle } from '../demo/output.ts';
 
 /** @returns whether all clusters were repaired */
 export async function soakAdvice({ minutes, seed }: { readonly minutes: number; readonly seed: number }): Promise<boolean> {

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
-import { printLine, printTitle } from '../demo/say.ts';
+import { printLine, printTitle } from '../demo/output.ts';
 import { soakAdvice } from './advice.ts';
 import { evaluateSlots, type StoreVerdict, type ListedBackup } from './ledger.ts';
-import { LANES, sleep, runLane } from './mishaps.ts';
-import { compareRevisions, collectHashes, untilRecorded } from './moments.ts';
-import { BUCKET, createTestbed, DISK, type Testbed } from './world.ts';
+import { LANES, sleep, runLane } from './faults.ts';
+import { compareRevisions, collectHashes, untilRecorded } from './revision-hashes.ts';
+import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
 
 const USAGE =
   'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice [--minutes 60] [--seed N]';

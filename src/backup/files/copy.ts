@@ -2,7 +2,7 @@
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { filesKey } from '../../format/keys.ts';
+import { filesKey } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 

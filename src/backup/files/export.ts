@@ -4,7 +4,7 @@ import { readTar } from '../../archive/tar.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { filesKey } from '../../format/keys.ts';
+import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';

@@ -1,14 +1,14 @@
 /** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
-import { pathsOfFiles } from '../../config/file-sets.ts';
+import { pathsOfFiles } from '../../config/formats/file-sets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { filesKey } from '../../format/keys.ts';
+import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { FileObserver } from './read.ts';
-import { archiveFiles, type ArchivedFiles } from './seal.ts';
+import { archiveFiles, type ArchivedFiles } from './archive.ts';
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */

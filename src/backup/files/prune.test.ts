@@ -2,9 +2,9 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { seedBackup } from '../../../test/support/backups.ts';
+import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
-import { memoryStore } from '../../../test/support/memory-store.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';

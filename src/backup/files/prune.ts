@@ -6,10 +6,10 @@ import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { timeOfId } from '../../format/ids.ts';
-import { clusterPrefix, parseKey } from '../../format/keys.ts';
+import { clusterPrefix, parseKey } from '../../format/object-keys.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { keptByRetention } from '../without-manifest.ts';
+import { keptByRetention } from '../orphan-retention.ts';
 
 /**
  * Files are kept as long as any store has any object of their backup, and until a newer backup is verified. Files that

@@ -6,9 +6,9 @@ import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
-import { release } from '../../store/release.ts';
+import { release } from '../../store/release-buffer.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */

@@ -2,7 +2,7 @@
  * Finds the files that an API server needs among those stored with a backup. This must happen while they are read,
  * because stored files are encrypted. The contents never leave the memory of this process.
  */
-import { toUtf8 } from '../../config/files.ts';
+import { toUtf8 } from '../../config/load/file-access.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
 
 interface ControlPlaneFile {

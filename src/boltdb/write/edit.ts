@@ -9,7 +9,7 @@ import { damaged } from '../errors.ts';
 import type { RandomAccess } from '../random-access.ts';
 import { readBatches } from '../tree.ts';
 import { Blocks } from './blocks.ts';
-import { writeMetaPages } from './image.ts';
+import { writeMetaPages } from './page-encoding.ts';
 import type { NewEntry, PageSink } from './sink.ts';
 import { bucketValue, type Pages, type StoredBucket, writeBuckets } from './tree-writer.ts';
 

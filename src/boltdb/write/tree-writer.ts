@@ -6,7 +6,7 @@ import { WardenError } from '../../errors.ts';
 import type { ByteOrder } from '../byte-order.ts';
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../page.ts';
 import type { Blocks } from './blocks.ts';
-import { bucketHeader, inlineBucket, leafLength, writeHeader } from './image.ts';
+import { bucketHeader, inlineBucket, leafLength, writeHeader } from './page-encoding.ts';
 import type { NewEntry } from './sink.ts';
 
 /**

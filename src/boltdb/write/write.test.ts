@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { boltFile, inMemory } from '../../../test/support/bolt-file.ts';
+import { boltFile, inMemory } from '../../../test/support/database/bolt-file.ts';
 import { type Random, seeded } from '../../../test/support/random.ts';
 import { openBolt } from '../bolt.ts';
 import { check } from '../check.ts';

@@ -5,7 +5,7 @@
 import type { BucketName } from '../bucket-header.ts';
 import { BIG_ENDIAN, type ByteOrder, LITTLE_ENDIAN } from '../byte-order.ts';
 import { Blocks } from './blocks.ts';
-import { bucketHeader, writeMetaPages } from './image.ts';
+import { bucketHeader, writeMetaPages } from './page-encoding.ts';
 import type { NewEntry, PageSink } from './sink.ts';
 import { bucketValue, type Pages, type StoredBucket, TreeWriter, writeBuckets, writeError } from './tree-writer.ts';
 

@@ -1,5 +1,5 @@
 /** Implements the `doctor` command. */
-import { runDoctor } from '../../doctor/examine.ts';
+import { runDoctor } from '../../doctor/run-checks.ts';
 import { worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
@@ -7,7 +7,7 @@ import { ERRORS } from '../../errors.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { textOption } from '../options.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { doctorRunJson, doctorRunText } from './text.ts';
 
 export async function doctor(invocation: Invocation): Promise<CommandResult> {

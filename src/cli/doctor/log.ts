@@ -1,23 +1,23 @@
 /** Implements `doctor --log`, which analyzes an etcd log. It needs neither etcd nor a store. */
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
-import { readFailure } from '../../config/files.ts';
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { readFailure } from '../../config/load/file-access.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../doctor/advice/commands.ts';
 import { findingJson } from '../../doctor/json.ts';
 import { causeOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
-import { diskClaim, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/judge.ts';
+import { diskClaim, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';
 import { type LogReport, readLog } from '../../doctor/log/read.ts';
-import { reasonOf } from '../../doctor/log/words.ts';
+import { reasonOf } from '../../doctor/log/election-reasons.ts';
 import type { Names } from '../../doctor/log/names.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { ERRORS, usageError } from '../../errors.ts';
-import { quote } from '../../quote.ts';
+import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, times, type Text } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { findingText } from './text.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

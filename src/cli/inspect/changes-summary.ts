@@ -1,14 +1,14 @@
 /** Implements `changes --summary`: write volume by writer, from the change log or, if there is none, from the live keys. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
-import { type WrittenBy, WriteTally } from '../../writers/tally.ts';
+import { type WrittenBy, WriteTally } from '../../writers/write-tally.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { count, labelled } from '../output/text.ts';
 import { chosenCluster, hasStores } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { omittedText, originColumns, originJson } from './origins.ts';
-import { isoTime, type ChangeLogSelection, type ChangeQuery, withChangeLog } from './recorded-since.ts';
+import { isoTime, type ChangeLogSelection, type ChangeQuery, withChangeLog } from './change-log.ts';
 import { type SummaryOptions, summaryOptions } from './summary-options.ts';
 
 export async function changesSummary(invocation: Invocation, wanted: ChangeQuery): Promise<CommandResult> {
@@ -39,7 +39,7 @@ export async function changesSummary(invocation: Invocation, wanted: ChangeQuery
   chosenCluster(loaded);
   // Print the note first, because the cluster may be unreachable.
   printNote(output, `${missing.message}; reading the live keys instead, which counts all writes since each key was created`);
-  return (await import('./living-summary.ts')).summarizeLiveKeys(invocation, wanted.target, options);
+  return (await import('./live-summary.ts')).summarizeLiveKeys(invocation, wanted.target, options);
 }
 
 async function summarizeChangeLog(

@@ -1,4 +1,4 @@
-import type { Dated } from '../../changes/dated.ts';
+import type { Dated } from '../../changes/dated-changes.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
@@ -7,9 +7,9 @@ import { nullable, printJsonList } from '../output/json.ts';
 import { type Column, printTable } from '../output/table.ts';
 import { type Output, printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { targetOf } from './objects.ts';
-import { isoTime, sinceOption, withChangeLog } from './recorded-since.ts';
+import { isoTime, sinceOption, withChangeLog } from './change-log.ts';
 import { keyJson, leaseJson } from './shared.ts';
 import { requireSummary } from './summary-options.ts';
 

@@ -1,10 +1,10 @@
-import { compareManifests } from '../../catalog/fingerprints.ts';
+import { compareManifests } from '../../catalog/history/fingerprints.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { usageError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
-import { identityKey, ownKeys } from '../../etcd/own-keys.ts';
+import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import {
   type DiffCounts,
   type Difference,
@@ -23,14 +23,14 @@ import { showValue, type ShownValue } from '../../inspect/display/value.ts';
 import { liveSide } from '../../inspect/live.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
-import { unifiedLines } from '../../inspect/unified.ts';
+import { unifiedLines } from '../../inspect/unified-diff.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
 import { count } from '../output/text.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { listOption } from '../options.ts';
-import { withRecoveryPoint } from './moment.ts';
+import { withRecoveryPoint } from './recovery-point.ts';
 import { resolveRanges, type Target, targetOf } from './objects.ts';
 import {
   keyJson,
@@ -97,7 +97,7 @@ async function withSide<Result>(
     });
   const { loaded, context } = invocation;
   const cluster = settingsOf(invocation, sources) ?? clusterOf(context.config, chosenCluster(loaded));
-  const { LiveRange } = await import('../../etcd/live-range.ts');
+  const { LiveRange } = await import('../../etcd/kv/live-range.ts');
   const live = new LiveRange(accessOf(cluster));
   try {
     context.progress({ step: 'read', message: 'querying the cluster' });
@@ -134,7 +134,10 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
     return a !== undefined && b !== undefined && a.lineage === b.lineage && compareManifests(a, b) === 'same';
   }
   if (backup.clusterId === undefined || backup.clusterId !== live.clusterId || live.revision < backup.revision) return false;
-  const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([import('../../etcd/keys.ts'), import('../../inspect/same-etcd.ts')]);
+  const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([
+    import('../../etcd/kv/keys-client.ts'),
+    import('../../inspect/same-etcd.ts'),
+  ]);
   const client = new KeysClient(accessOf(live.from));
   try {
     const identity = Buffer.from(identityKey(live.from.keyPrefix));

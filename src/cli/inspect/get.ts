@@ -1,6 +1,6 @@
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { asError, WardenError, usageError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { type DiffSide, snapshotSide } from '../../inspect/diff.ts';
 import { mayBeObject } from '../../inspect/display/kubernetes.ts';
 import { displayKey, isHarmless } from '../../inspect/display/text.ts';
@@ -8,16 +8,16 @@ import { isSecret, showValue } from '../../inspect/display/value.ts';
 import type { ObjectSelection } from '../../inspect/objects/selection.ts';
 import { onlyKey } from '../../inspect/range.ts';
 import { liveSide } from '../../inspect/live.ts';
-import { similarKeys } from '../../inspect/similar.ts';
-import { changeAt, chooseRevision, liveAt } from '../../inspect/state.ts';
+import { similarKeys } from '../../inspect/similar-keys.ts';
+import { changeAt, chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { flagOf, revisionOption } from '../options.ts';
 import { fields, verbatim } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
-import { inspect } from './moment.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { inspect } from './recovery-point.ts';
 import { locate, missingObjectError, type Target, targetOf } from './objects.ts';
 import { keyJson, leaseJson, LIVE, liveJson, type InspectedSnapshot, snapshotJson, valueJson } from './shared.ts';
 
@@ -116,7 +116,7 @@ async function getLive(invocation: Invocation, target: Target): Promise<CommandR
   if (options['store'] !== undefined) throw usageError('--store does not work with `live`');
   const requested = revisionOption(invocation);
   const targetArgs = invocation.arguments.slice(1).map((arg) => displayKey(Buffer.from(arg)));
-  const { LiveRange } = await import('../../etcd/live-range.ts');
+  const { LiveRange } = await import('../../etcd/kv/live-range.ts');
   const live = new LiveRange(accessOf(clusterOf(config, chosenCluster(loaded))));
   try {
     const bounds = target.selection === undefined ? onlyKey(target.key!) : {};
@@ -165,7 +165,7 @@ async function printObjects(invocation: Invocation, selection: ObjectSelection, 
   const asStored = options['asStored'] === true;
   if (options['yaml'] !== true && !asStored) refuseList('show');
   const [{ findResourceRanges }, { streamManifests }] = await Promise.all([
-    import('../../inspect/objects/folders.ts'),
+    import('../../inspect/objects/resource-ranges.ts'),
     import('../../inspect/objects/manifests.ts'),
   ]);
   const directories = await findResourceRanges(selection, side, source, signal);

@@ -1,5 +1,5 @@
 import { type Backup, isImported } from '../../catalog/types.ts';
-import { readStoredChanges } from '../../changes/stored.ts';
+import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
 import { errorDetails, type ErrorDetails, usageError, WardenError } from '../../errors.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
@@ -9,10 +9,10 @@ import type { RevisionMark } from '../../format/types.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { notFound } from './get.ts';
-import { inspect } from './moment.ts';
-import { readKeyChanges, idOf } from './recorded.ts';
+import { inspect } from './recovery-point.ts';
+import { readKeyChanges, idOf } from './key-changes.ts';
 import { locateOne, missingObjectError, targetOf } from './objects.ts';
 import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 

@@ -2,9 +2,9 @@
  * Uses the change log to supplement a backup: the value in the newest backup can be older than the lost value, and etcd
  * discards old deletions when it compacts.
  */
-import { datedChanges } from '../../changes/dated.ts';
-import type { ReadSegmentOptions } from '../../changes/read.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
+import { datedChanges } from '../../changes/dated-changes.ts';
+import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { periodOf } from '../../catalog/find.ts';
 import { DeletionSearch, type RevisionBeforeDeletions } from '../../inspect/deletions.ts';
 import { displayKey } from '../../inspect/display/text.ts';
@@ -12,11 +12,11 @@ import { prefixRange } from '../../inspect/range.ts';
 import type { KeyDirectory } from '../../inspect/types.ts';
 import { requestedTimeMs } from '../../restore/choose-backup.ts';
 import { WardenError } from '../../errors.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { textOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { count } from '../output/text.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 import type { InspectedSnapshot, Sources } from './shared.ts';
 
 /**

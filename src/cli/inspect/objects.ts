@@ -6,7 +6,7 @@ import { onlyKey, prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import type { FoundObject } from '../../inspect/objects/find.ts';
 import { textOption } from '../options.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 import { keyArgument } from './shared.ts';
 
 /** The meaning of the arguments after the backup ID. A key with exactly this name takes precedence. */
@@ -64,7 +64,7 @@ export async function locate({ key, selection, certain }: Target, side: DiffSide
   if (selection.name === undefined) return certain || (await isKind(selection, side, signal)) ? { selection } : { key: key! };
   const object = await findObject(selection, side, signal);
   if (object?.exists !== true && certain) {
-    const { requireKubernetes } = await import('../../inspect/objects/folders.ts');
+    const { requireKubernetes } = await import('../../inspect/objects/resource-ranges.ts');
     await requireKubernetes(side, source, signal);
   }
   if (object !== undefined) return { key: object.key, object, selection };
@@ -115,7 +115,7 @@ export async function resolveRanges(
   if (selection === undefined || (!certain && selection.kinds.length === 0)) return prefix;
   const [{ findObject, unknownKind }, { findResourceRanges, hasKeys }] = await Promise.all([
     import('../../inspect/objects/find.ts'),
-    import('../../inspect/objects/folders.ts'),
+    import('../../inspect/objects/resource-ranges.ts'),
   ]);
   if (!certain) for (const { keys } of sides) if (await hasKeys(keys, prefixRange(key), signal)) return prefix;
   const found = new Map<string, KeyRange>();

@@ -1,12 +1,12 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
-import { observedClusterOf } from '../../backup/generation.ts';
+import { observedClusterOf } from '../../backup/take/generation.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
-import { KeysClient } from '../../etcd/keys.ts';
-import { probeCluster } from '../../etcd/look.ts';
-import { identityKey, ownKeys } from '../../etcd/own-keys.ts';
+import { KeysClient } from '../../etcd/kv/keys-client.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
@@ -18,13 +18,13 @@ import { prefixRange } from '../../inspect/range.ts';
 import { type SameEtcd, checkSameEtcd } from '../../inspect/same-etcd.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { confirm } from '../output/ask.ts';
+import { confirm } from '../output/prompt.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import { count, labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { keyJson, leaseJson } from './shared.ts';
 
 interface PutTask {

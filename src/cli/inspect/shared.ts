@@ -1,13 +1,13 @@
 /** Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON. */
 import { isUtf8 } from 'node:buffer';
-import { loadIdentities } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { scratchDirectory } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { usageError } from '../../errors.ts';
-import { openKeyDirectory } from '../../inspect/directory.ts';
+import { openKeyDirectory } from '../../inspect/key-directory.ts';
 import type { ShownValue } from '../../inspect/display/value.ts';
 import { isFileReference, openSnapshot } from '../../inspect/open.ts';
-import { readRevisionRange, type RevisionRange } from '../../inspect/state.ts';
+import { readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { Store } from '../../store/types.ts';
 import { textOption } from '../options.ts';
@@ -15,7 +15,7 @@ import { nullable } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';

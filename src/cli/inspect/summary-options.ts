@@ -1,7 +1,7 @@
 /** Parses the flags of `keys --summary` and `changes --summary`. */
 import { usageError } from '../../errors.ts';
 import { numberOption, textOption } from '../options.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 
 const DEFAULT_DEPTH = 3;
 

@@ -1,8 +1,8 @@
 /** Formats a maintenance plan for `--dry-run`, the confirmation prompt and `status`. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { majority } from '../../etcd/voters.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import { majority } from '../../etcd/cluster/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
-import { MIN_MEASURABLE_BYTES } from '../../maintenance/planner/rate.ts';
+import { MIN_MEASURABLE_BYTES } from '../../maintenance/planner/defrag-rate.ts';
 import type { Action, ClusterState, MemberState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { Observation } from '../../maintenance/types.ts';
 import { nullable, pick } from '../output/json.ts';

@@ -1,8 +1,8 @@
 /** Implements `member list`, `add`, `promote` and `remove`. `member replace` is in replace.ts. */
 import { ERRORS, usageError } from '../../errors.ts';
-import type { HashComparison } from '../../etcd/hashes.ts';
+import type { HashComparison } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import {
   changeMembers,
   listMembers,
@@ -10,18 +10,18 @@ import {
   type MemberRequest,
   type MemberResult,
   planMemberChange,
-} from '../../member/change-members.ts';
+} from '../../member/commands.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { joinInstructions } from '../../member/join.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { durationOption, textOption } from '../options.ts';
-import { confirm } from '../output/ask.ts';
+import { confirm } from '../output/prompt.ts';
 import { nullable, pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { render, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';
 
 const START_TIMEOUT_MS = 30 * 60_000;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { jsonText } from '../output/json.ts';
 import { render } from '../output/text.ts';
 import { gatesJson, gatesText, membersJson, membersText } from './members.ts';

@@ -1,11 +1,11 @@
 /** Formats the members of a cluster for the `member` command. */
 import { hex } from '../../etcd/ids.ts';
-import { knownQuorum } from '../../etcd/quorum.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { MemberGate } from '../../member/rules.ts';
-import { countText, healthyOf } from '../../etcd/voters.ts';
-import { command } from '../../quote.ts';
+import { countText, healthyOf } from '../../etcd/cluster/voters.ts';
+import { command } from '../../util/quote.ts';
 import { byName } from '../maintenance/plan.ts';
 import { nullable, pick } from '../output/json.ts';
 import { rulesText } from '../output/rules.ts';

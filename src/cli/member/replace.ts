@@ -3,20 +3,20 @@ import { resolve } from 'node:path';
 import { completeCommand, withCommands } from '../../doctor/advice/commands.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { parsePeerUrls } from '../../etcd/peer-urls.ts';
+import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { openReplace, type ReplacePreview, type ReplaceRequest } from '../../member/replace/replace.ts';
-import type { ReplaceOutcome, StepDone } from '../../member/replace/run.ts';
-import { PLATFORMS } from '../../platform/table.ts';
+import type { ReplaceOutcome, StepDone } from '../../member/replace/step-loop.ts';
+import { PLATFORMS } from '../../platform/platform-table.ts';
 import { choiceOption, durationOption, flagOf, textOption } from '../options.ts';
-import { confirm } from '../output/ask.ts';
+import { confirm } from '../output/prompt.ts';
 import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { stepsText } from '../output/steps.ts';
 import { render, type Text, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { gatesJson, gatesText } from './members.ts';
 
 export async function replace(invocation: Invocation): Promise<CommandResult> {

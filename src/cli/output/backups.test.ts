@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { sampleManifest } from '../../../test/support/manifests.ts';
+import { sampleManifest } from '../../../test/support/backups/manifests.ts';
 import type { Backup, Catalog, Copy } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
 import { age, BACKUP_COLUMNS, catalogNotes, type BackupRow } from './backups.ts';

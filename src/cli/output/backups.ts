@@ -1,10 +1,10 @@
 /** Formats backups as tables and as JSON. */
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
-import type { TimeUncertainty } from '../../catalog/doubts.ts';
+import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { pick } from './json.ts';
 import type { Column } from './table.ts';
 import { count } from './text.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
-import { ConfigError } from '../../config/problems.ts';
+import { ConfigError } from '../../config/load/problems.ts';
 import { WardenError } from '../../errors.ts';
 import { describeFailure, printFailure } from './failure.ts';
 

@@ -1,5 +1,5 @@
 /** Computes the next scheduled backup times of a cluster. */
-import { runsOf } from '../../config/cron.ts';
+import { runsOf } from '../../config/formats/cron.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 
 export interface NextRuns {

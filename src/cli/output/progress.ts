@@ -1,5 +1,5 @@
 /** Reports progress: on one live line in a terminal, and every ten seconds in a log file. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { ProgressEvent } from '../../context.ts';
 import type { Output } from './terminal.ts';
 import { truncateTo, printable } from './text.ts';

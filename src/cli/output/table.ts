@@ -1,5 +1,5 @@
 /** Human-readable tables. Scripts use `--json`. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { Output } from './terminal.ts';
 import { printable, type Text, widthOf, wrap } from './text.ts';
 

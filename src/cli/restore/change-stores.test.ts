@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
-import { memoryStore } from '../../../test/support/memory-store.ts';
-import { readStoredChanges } from '../../changes/stored.ts';
-import type { LoadedConfig } from '../../config/load.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
+import type { LoadedConfig } from '../../config/load/load.ts';
 import { withChangeStores } from './change-stores.ts';
 
 test('reading the change log does not wait again for a store that could not be listed', async () => {

@@ -2,9 +2,9 @@
 import type { Catalog } from '../../catalog/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { withFailedListing } from '../../store/unlisted.ts';
+import { withFailedListing } from '../../store/failed-listing.ts';
 import type { BackupSource } from '../selection.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 
 /** With `--from`, only the stores that it names are read. */
 export async function withChangeStores<Result>(

@@ -1,7 +1,7 @@
 /** Implements `restore --check`, which compares the members with the restore record. */
 import { readFile } from 'node:fs/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from '../../format/restore-record.ts';
 import { checkRestored, type RestoredCheck, type RestoredMember } from '../../restore/check/check.ts';
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
@@ -12,7 +12,7 @@ import { durationOption, textOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
 const EXIT_CODES = { restored: 0, agreed: 3, waiting: 1, inconclusive: 1, differs: 13 } as const;

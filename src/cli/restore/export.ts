@@ -1,20 +1,20 @@
 /** Implements `export` with `--at` or `--revision`, and the export of a data directory. */
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { loadIdentities } from '../../archive/identity.ts';
-import { type ExportResult, exportBackup, type ExportSink } from '../../backup/export.ts';
-import { exportPointInTime } from '../../backup/export-moment.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
+import { type ExportResult, exportBackup, type ExportSink } from '../../backup/transfer/export.ts';
+import { exportPointInTime } from '../../backup/transfer/export-point-in-time.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { command } from '../../quote.ts';
-import { chooseRecoveryPoint } from '../../restore/changes/choose.ts';
+import { command } from '../../util/quote.ts';
+import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { textOption } from '../options.ts';
-import type { BaseBackup } from '../../restore/from-data/source.ts';
+import type { BaseBackup } from '../../restore/from-data/data-dir-source.ts';
 import { printNote } from '../output/terminal.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { withChangeStores } from './change-stores.ts';
-import { etcdFor } from './order.ts';
-import { selectorFor, type RecoveryPointSelector } from './moment-selector.ts';
+import { etcdFor } from './options.ts';
+import { selectorFor, type RecoveryPointSelector } from './recovery-point-selector.ts';
 
 type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>) => Promise<CommandResult>;
 
@@ -59,8 +59,8 @@ export async function exportDataDir(invocation: Invocation, reference: string, s
   const { context, output, loaded } = invocation;
   const walDir = textOption(invocation, 'fromWalDir');
   const [{ openDataDirSource }, { exportSource }] = await Promise.all([
-    import('../../restore/from-data/source.ts'),
-    import('../../backup/export-moment.ts'),
+    import('../../restore/from-data/data-dir-source.ts'),
+    import('../../backup/transfer/export-point-in-time.ts'),
   ]);
   const location = {
     path: resolve(reference),

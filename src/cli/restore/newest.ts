@@ -1,23 +1,23 @@
 /** Chooses the data for a `--latest` plan. A member's data is used if it is newer than the backups. */
 import { randomBytes } from 'node:crypto';
-import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { viaKubectlExec, planCommand } from '../../platform/statefulset/hosts.ts';
-import { type Platform, PLATFORM_TABLE } from '../../platform/table.ts';
-import { command } from '../../quote.ts';
-import type { DataDirOptions } from '../../restore/from-data/source.ts';
+import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { command } from '../../util/quote.ts';
+import type { DataDirOptions } from '../../restore/from-data/data-dir-source.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
-import { parseSurvivorArg } from '../../restore/sources/answer.ts';
-import { findNewestData } from '../../restore/sources/find.ts';
-import { rankSourcesForPods } from '../../restore/sources/judge.ts';
-import type { DataSource, RankedSources } from '../../restore/sources/types.ts';
+import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
+import { findNewestData } from '../../restore/candidates/find-newest.ts';
+import { rankSourcesForPods } from '../../restore/candidates/rank.ts';
+import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
 import { patternOf } from '../../restore/targets.ts';
 import { listOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
-import { etcdFor } from './order.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { etcdFor } from './options.ts';
 import { givenFlags, ownFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
-import { planBackupFirst, planOnOtherHost } from './sources.ts';
+import { planBackupFirst, planOnOtherHost } from './candidates-report.ts';
 
 export interface NewestChoice {
   readonly ranked?: RankedSources | undefined;

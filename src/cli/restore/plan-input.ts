@@ -1,12 +1,12 @@
 /** Collects the input for a restore plan. */
 import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
-import { flagOptions } from '../../config/flags.ts';
-import { dataKey, manifestKey } from '../../format/keys.ts';
+import { flagOptions } from '../../config/options/flags.ts';
+import { dataKey, manifestKey } from '../../format/object-keys.ts';
 import type { PlanInput, PlanSource } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import type { Store } from '../../store/types.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 
 /** These flags are passed on to the commands in the plan. */
 export const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { plannedInput, plannedSource } from '../../../test/support/restore-plans.ts';
+import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';
-import { PLATFORMS } from '../../platform/table.ts';
+import { PLATFORMS } from '../../platform/platform-table.ts';
 import { render } from '../output/text.ts';
 import { planText, remainingText } from './plan-text.ts';
 

@@ -1,5 +1,5 @@
 /** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { PlanStep, RestorePlan } from '../../restore/plan/types.ts';
 import { commandsText, hanging, noteText, stepsText } from '../output/steps.ts';
 import { fields, indented, render, type Text } from '../output/text.ts';

@@ -1,10 +1,10 @@
 /** Formats what a restore would undo, as text and JSON. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/shell.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
-import type { NewerRestorePoint } from '../../restore/preview/newer.ts';
+import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';
 import { durationOption, numberOption, textOption } from '../options.ts';
@@ -12,7 +12,7 @@ import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, indented, render, type Text, verbatim } from '../output/text.ts';
-import type { Invocation } from '../verb.ts';
+import type { Invocation } from '../command.ts';
 import { givenFlags } from './plan-input.ts';
 import { narrow } from './plan-text.ts';
 

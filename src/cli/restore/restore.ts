@@ -1,10 +1,10 @@
 /** Implements `restore`: chooses the backup, plans, asks for confirmation, and builds the data directories. */
-import { loadIdentities } from '../../archive/identity.ts';
-import type { TimeMark } from '../../changes/moment.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
+import type { TimeMark } from '../../changes/point-in-time.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { type PerformedRestore, performRestore } from '../../restore/perform.ts';
@@ -17,19 +17,19 @@ import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreO
 import type { BuiltDatabase } from '../../restore/types.ts';
 import type { Store } from '../../store/types.ts';
 import { textOption } from '../options.ts';
-import { confirm } from '../output/ask.ts';
+import { confirm } from '../output/prompt.ts';
 import { pick } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
 import { count, labelled, type Text } from '../output/text.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { withChangeStores } from './change-stores.ts';
-import { snapshotFileOf, parseRestoreOptions } from './order.ts';
+import { snapshotFileOf, parseRestoreOptions } from './options.ts';
 import { chooseNewest, chooseNewestForPods, noteNewer, storeFlags, commandBuilderFor } from './newest.ts';
 import { planInput } from './plan-input.ts';
 import { runPreview } from './preview.ts';
 import { planText, remainingSteps, remainingText } from './plan-text.ts';
-import { previewDisk, candidatesJson, candidatesText } from './sources.ts';
+import { previewDisk, candidatesJson, candidatesText } from './candidates-report.ts';
 import type { GivenStatefulSet } from './statefulset.ts';
 
 export async function restore(invocation: Invocation): Promise<CommandResult> {

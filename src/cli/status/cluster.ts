@@ -1,10 +1,10 @@
 /** Reports the members of a cluster for `status`. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
-import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/leader-changes.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/cluster/raft-leader-changes.ts';
 import { hex } from '../../etcd/ids.ts';
-import { knownQuorum } from '../../etcd/quorum.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
-import { type Absent, absentOf, notesOf } from '../../etcd/view.ts';
+import { type Absent, absentOf, notesOf } from '../../etcd/cluster/cluster-view.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
 import type { PastDefrag, Quota } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport } from '../../maintenance/status.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { seedBackup } from '../../../test/support/backups.ts';
+import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig, maintenanceConfig } from '../../../test/support/daemon-fakes.ts';
-import { memoryStore } from '../../../test/support/memory-store.ts';
-import { clusterOf, MIB } from '../../../test/support/planner.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { clusterOf, MIB } from '../../../test/support/maintenance/planner.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { backupFindings, quotaFindings } from './findings.ts';

@@ -1,20 +1,20 @@
 /** Derives the findings of `status` with the same rules as `doctor`, but without additional requests. */
-import { newestReadable } from '../../backup/survey.ts';
-import { currentGeneration } from '../../catalog/generations.ts';
+import { newestReadable } from '../../backup/inventory/inventory.ts';
+import { currentGeneration } from '../../catalog/history/generations.ts';
 import { isImported, type Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { BackupFacts, StoresInventory } from '../../doctor/backups/facts.ts';
-import { evaluateBackups } from '../../doctor/backups/judge.ts';
-import { evaluateMembers } from '../../doctor/members/judge.ts';
+import { evaluateBackups } from '../../doctor/backups/evaluate.ts';
+import { evaluateMembers } from '../../doctor/members/evaluate.ts';
 import { quotaFacts } from '../../doctor/quota/facts.ts';
-import { evaluateQuota } from '../../doctor/quota/judge.ts';
+import { evaluateQuota } from '../../doctor/quota/evaluate.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { errorDetails } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
-import { command } from '../../quote.ts';
-import { drillsOn } from '../../verify/drill-survey.ts';
+import { command } from '../../util/quote.ts';
+import { drillsOn } from '../../verify/drill-summary.ts';
 import { provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification } from '../../verify/verification-plan.ts';
 import type { Protection } from './protection.ts';

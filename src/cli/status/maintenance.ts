@@ -1,5 +1,5 @@
 /** Reports the next maintenance step and the quota forecast for `status`. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { CRITICAL_RULES } from '../../maintenance/planner/defragmentation.ts';
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';

@@ -1,10 +1,10 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
-import { currentGeneration } from '../../catalog/generations.ts';
+import { currentGeneration } from '../../catalog/history/generations.ts';
 import { type Catalog, isImported, isProved } from '../../catalog/types.ts';
-import { formatAgo, formatDurationShort } from '../../config/units.ts';
-import { unrepaired } from '../../etcd/recorded-difference.ts';
+import { formatAgo, formatDurationShort } from '../../util/units.ts';
+import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-survey.ts';
+import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summary.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
 import { count, labelled, type Text } from '../output/text.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { defragOf, memberState, NOW_MS, planOf, observationOf } from '../../../test/support/plans.ts';
+import { defragOf, memberState, NOW_MS, planOf, observationOf } from '../../../test/support/maintenance/plans.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import { render } from '../output/text.ts';

@@ -1,19 +1,19 @@
-import { foreignHistoryReason } from '../../backup/generation.ts';
+import { foreignHistoryReason } from '../../backup/take/generation.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
-import { maxAgeFor } from '../../catalog/rhythm.ts';
+import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { type ClusterChanges, readClusterChanges } from '../../changes/of-cluster.ts';
-import { recoveryWindow, windowJson } from '../../changes/window.ts';
-import type { LoadedConfig } from '../../config/load.ts';
+import { type ClusterChanges, readClusterChanges } from '../../changes/cluster-changes.ts';
+import { recoveryWindow, windowJson } from '../../changes/recovery-window.ts';
+import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { IN_DANGER } from '../../doctor/quota/judge.ts';
-import { evaluateStuckProcesses } from '../../doctor/stuck.ts';
-import { accessOf } from '../../etcd/access.ts';
-import { probeCluster } from '../../etcd/look.ts';
-import { QUORUM_UNKNOWN } from '../../etcd/quorum.ts';
+import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
+import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
 import { quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
-import { readStuckProcesses } from '../../store/local/given-up.ts';
+import { readStuckProcesses } from '../../store/local/stuck-processes.ts';
 import { stepJson } from '../../step.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import { catalogJson } from '../output/backups.ts';
@@ -21,11 +21,11 @@ import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { nextRuns, nextRunsText } from '../output/next-runs.ts';
 import { labelled, type Text } from '../output/text.ts';
-import { changeLogNotes, windowText } from '../output/window.ts';
+import { changeLogNotes, windowText } from '../output/recovery-window.ts';
 import { chosenCluster, resolveCluster, requireStore } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import { type ClusterReport, clusterText, readLeaderChanges, reportCluster, unhealthyMembers } from './cluster.ts';
-import { describeWork, firstBackupSince, readHolders, workText } from './work.ts';
+import { describeWork, firstBackupSince, readHolders, workText } from './holders.ts';
 import { findingsJson, findingsText, type Fault } from './findings-text.ts';
 import { backupFindings, clusterFindings, quotaFindings } from './findings.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
@@ -82,7 +82,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
   const seen =
     view instanceof Error
-      ? await (await import('../../doctor/silent.ts')).diagnoseProbeError(cluster, view, context)
+      ? await (await import('../../doctor/unreachable-cluster.ts')).diagnoseProbeError(cluster, view, context)
       : clusterFindings(view);
   const findings = [
     ...evaluateStuckProcesses(await readStuckProcesses(loaded.config.stateDir, nowMs), nowMs),
@@ -98,7 +98,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     findings.length === 0
       ? { advised: [], steps: [] }
       : await (
-          await import('./advised.ts')
+          await import('./advice.ts')
         ).adviseStatus(findings, {
           cluster,
           name,
@@ -113,7 +113,9 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const isInDanger = !(view instanceof Error) && findings.some(({ code }) => IN_DANGER.has(code));
   const liveWriter = maintenance instanceof Error ? undefined : maintenance.observation.state.live?.writer;
   const writer = isInDanger
-    ? await (await import('./writer.ts')).reportLargestWriter({ cluster, view, name: backups?.cluster, fromLiveKeys: liveWriter }, context)
+    ? await (
+        await import('./largest-writer.ts')
+      ).reportLargestWriter({ cluster, view, name: backups?.cluster, fromLiveKeys: liveWriter }, context)
     : undefined;
   return {
     exitCode: faults.length === 0 ? 0 : 1,

@@ -2,17 +2,17 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { seedBackup } from '../../../test/support/backups.ts';
+import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
-import { seedDirectory } from '../../../test/support/seeded-folder.ts';
-import { loadConfig } from '../../config/load.ts';
-import { knownClustersFile } from '../../daemon/known-clusters.ts';
-import { drillStateFile } from '../../daemon/state-files.ts';
+import { seedDirectory } from '../../../test/support/backups/seeded-directory.ts';
+import { loadConfig } from '../../config/load/load.ts';
+import { knownClustersFile } from '../../daemon/cluster/known-clusters.ts';
+import { drillStateFile } from '../../daemon/cluster/state-files.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { render } from '../output/text.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
-import { definition as dismiss } from '../verbs/dismiss.ts';
-import { definition as ask } from '../verbs/status.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { definition as dismiss } from '../commands/backups/dismiss.ts';
+import { definition as ask } from '../commands/cluster/status.ts';
 import { watchedStatus } from './watched.ts';
 
 describe('watched clusters', () => {

@@ -1,27 +1,27 @@
 /** Reports the clusters that are known only through `watch`, evaluated with the same rules as in the daemon. */
-import { scanAllOtherClusters } from '../../backup/other-clusters.ts';
-import type { BackupInventory } from '../../backup/survey.ts';
-import { gapsOf, type OtherCluster } from '../../backup/found-clusters.ts';
-import { closest, didYouMean } from '../../config/suggest.ts';
-import type { LoadedConfig } from '../../config/load.ts';
+import { scanAllOtherClusters } from '../../backup/inventory/other-clusters.ts';
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { gapsOf, type OtherCluster } from '../../backup/inventory/found-clusters.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
+import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Config } from '../../config/types.ts';
-import { mergeDrillHistories } from '../../daemon/drills.ts';
-import { knownClustersFile } from '../../daemon/known-clusters.ts';
-import { drillStateFile } from '../../daemon/state-files.ts';
+import { mergeDrillHistories } from '../../daemon/cluster/drill-schedule.ts';
+import { knownClustersFile } from '../../daemon/cluster/known-clusters.ts';
+import { drillStateFile } from '../../daemon/cluster/state-files.ts';
 import type { DrillFacts } from '../../doctor/backups/facts.ts';
-import { evaluateBackups } from '../../doctor/backups/judge.ts';
-import { forWatchedCluster } from '../../doctor/backups/owner.ts';
+import { evaluateBackups } from '../../doctor/backups/evaluate.ts';
+import { forWatchedCluster } from '../../doctor/backups/watched-cluster.ts';
 import { findingJson } from '../../doctor/json.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { nextText } from '../output/steps.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { otherClustersHint } from '../selection.ts';
-import type { CommandResult, Invocation } from '../verb.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 
 interface Row {
   readonly name: string;

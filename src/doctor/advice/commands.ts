@@ -1,5 +1,5 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 
 /** @returns the flags for this command, as command-line arguments */

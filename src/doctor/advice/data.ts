@@ -1,5 +1,5 @@
 /** Advice for members that have different data. */
-import { evaluateMemberData } from '../../etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import type { Step } from '../../step.ts';
 import { replaceAfterLearners } from './members.ts';
 import type { Adviser, AdviceFacts } from './types.ts';

@@ -1,14 +1,14 @@
 /** Collects the facts that advice is based on. */
-import { currentGeneration } from '../../catalog/generations.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
-import { compareHashes } from '../../etcd/hashes.ts';
-import { withTimeout } from '../../etcd/time-limit.ts';
-import { evaluateMemberData } from '../../etcd/wrong-data.ts';
+import { currentGeneration } from '../../catalog/history/generations.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
-import { findNewestData, type SourceSearch } from '../../restore/sources/find.ts';
+import { findNewestData, type SourceSearch } from '../../restore/candidates/find-newest.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
-import { commandBuildersOf } from '../rolling/access.ts';
-import { detectMemberPlatform } from '../rolling/machine.ts';
+import { commandBuildersOf } from '../rolling/command-builders.ts';
+import { detectMemberPlatform } from '../rolling/host-setup.ts';
 import type { Finding, CheckContext } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
 

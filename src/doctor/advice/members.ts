@@ -1,17 +1,17 @@
 /** Advice for members that are missing, foreign or not part of the quorum. */
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { evaluateMemberData } from '../../etcd/wrong-data.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
-import { majority, votersOf } from '../../etcd/voters.ts';
+import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { viaKubectlExec, planCommand } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
 import { isUnknown, strayOf } from '../members/presence.ts';
 import { replaceSteps } from './replace.ts';
 import { logCommand, startCommands, startStep } from './start.ts';
-import { locationOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/command-builders.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */

@@ -1,13 +1,13 @@
 /** Advice for replacing a broken member. */
 import type { Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { evaluateMemberData } from '../../etcd/wrong-data.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { refusedBy, type MemberGate } from '../../member/rules.ts';
 import { replaceGates } from '../../member/replace/gates.ts';
 import { rancherReplacement } from '../../member/replace/rancher.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
-import { locationOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/command-builders.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
 
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';

@@ -1,10 +1,10 @@
 /** Advice for starting or restarting etcd on a member. */
 import type { Member } from '../../etcd/types.ts';
-import { isStopped, labelOf } from '../../etcd/view.ts';
+import { isStopped, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
-import { locationOf } from '../rolling/access.ts';
+import { locationOf } from '../rolling/command-builders.ts';
 import { type AdviceFacts } from './types.ts';
 
 /** With these errors, the etcd process may be running but hung. */

@@ -1,11 +1,11 @@
-import type { HashComparison } from '../../etcd/hashes.ts';
+import type { HashComparison } from '../../etcd/hashkv/hash-comparison.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { ClusterState, Policy } from '../../maintenance/planner/types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import type { RecordedDifference } from '../../etcd/recorded-difference.ts';
-import type { RankedSources } from '../../restore/sources/types.ts';
+import type { RecordedDifference } from '../../etcd/hashkv/recorded-difference.ts';
+import type { RankedSources } from '../../restore/candidates/types.ts';
 import type { Step } from '../../step.ts';
-import type { CommandBuilders } from '../rolling/access.ts';
+import type { CommandBuilders } from '../rolling/command-builders.ts';
 import type { Finding } from '../types.ts';
 
 /** The result of one cluster probe, and the means to write commands that connect to the cluster. */

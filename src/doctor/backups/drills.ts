@@ -1,5 +1,5 @@
-import { formatDurationShort } from '../../config/units.ts';
-import { failedDrill, overdueMs } from '../../verify/drill-survey.ts';
+import { formatDurationShort } from '../../util/units.ts';
+import { failedDrill, overdueMs } from '../../verify/drill-summary.ts';
 import type { Finding } from '../types.ts';
 import type { DrillFacts } from './facts.ts';
 

@@ -1,5 +1,5 @@
-import type { InventoryBackup, BackupInventory } from '../../backup/survey.ts';
-import type { DrillSummary } from '../../verify/drill-survey.ts';
+import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
+import type { DrillSummary } from '../../verify/drill-summary.ts';
 
 type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes'>;
 

@@ -1,7 +1,7 @@
 /** Evaluates what a versioned bucket does with deleted backups. */
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { S3StoreConfig } from '../../config/types.ts';
-import { quote } from '../../quote.ts';
+import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
 

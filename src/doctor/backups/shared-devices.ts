@@ -1,5 +1,5 @@
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
-import type { WantedEtcd } from '../../platform/places-in-use.ts';
+import type { WantedEtcd } from '../../platform/data-dirs-in-use.ts';
 import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import type { Finding } from '../types.ts';
 

@@ -2,7 +2,7 @@
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { findMixedOwners } from '../../store/local/owners.ts';
-import { testStores } from '../../store/try-stores.ts';
+import { testStores } from '../../store/connection-test.ts';
 import type { Store } from '../../store/types.ts';
 import type { Finding } from '../types.ts';
 import { failureText } from './facts.ts';

@@ -1,6 +1,6 @@
 /** Reads certificates from files and chains, and finds the CAs that issued them. */
 import { X509Certificate } from 'node:crypto';
-import { readCertificates } from '../../config/files.ts';
+import { readCertificates } from '../../config/load/file-access.ts';
 
 const PEM = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g;
 

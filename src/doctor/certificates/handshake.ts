@@ -3,7 +3,7 @@ import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, createSecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
-import type { Endpoint } from '../../etcd/endpoint.ts';
+import type { Endpoint } from '../../etcd/transport/endpoint.ts';
 
 export interface HandshakeOptions {
   readonly signal: AbortSignal;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
-import { parseEndpoint } from '../../etcd/endpoint.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { portsOf } from './ports.ts';
 
 const configured = [parseEndpoint('https://10.0.0.1:2379', true)];

@@ -1,8 +1,8 @@
 /** Selects the TLS ports of a cluster whose certificates are checked. */
-import type { Endpoint } from '../../etcd/endpoint.ts';
-import { parseEndpoint, dialRefusalReason } from '../../etcd/endpoint.ts';
+import type { Endpoint } from '../../etcd/transport/endpoint.ts';
+import { parseEndpoint, dialRefusalReason } from '../../etcd/transport/endpoint.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 
 export interface Port {
   readonly kind: 'server' | 'peer';

@@ -3,7 +3,7 @@
  * connection. It reads CA files only at startup (client/pkg/transport/listener.go).
  */
 import { K3S, RKE2 } from '../../platform/rancher.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';

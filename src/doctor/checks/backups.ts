@@ -1,25 +1,25 @@
 /**
  * Checks the backups and their stores. A manual run lists the stores and tests them with a small object. The daemon
- * always knows the backup age, proofs and drills (daemon/findings.ts), so a scheduled run checks only the rest: bucket
+ * always knows the backup age, proofs and drills (daemon/status/cluster-findings.ts), so a scheduled run checks only the rest: bucket
  * settings and disks.
  */
-import { foreignHistoryReason } from '../../backup/generation.ts';
-import { inventoryOf, type BackupInventory } from '../../backup/survey.ts';
+import { foreignHistoryReason } from '../../backup/take/generation.ts';
+import { inventoryOf, type BackupInventory } from '../../backup/inventory/inventory.ts';
 import { type Catalog, isImported } from '../../catalog/types.ts';
 import type { StoreConfig } from '../../config/types.ts';
-import { formatAgo, formatDurationShort } from '../../config/units.ts';
+import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { unrepaired } from '../../etcd/recorded-difference.ts';
-import { describeNeeds } from '../../kubernetes/encryption/words.ts';
+import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
+import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
-import { evaluateBackups } from '../backups/judge.ts';
+import { evaluateBackups } from '../backups/evaluate.ts';
 import type { BucketFacts } from '../backups/old-versions.ts';
-import { inspectStoreSettings } from '../backups/settings.ts';
+import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
-import type { StoredBackups } from '../stored.ts';
+import type { StoredBackups } from '../stored-backups.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 
 export const backups: Check = {

@@ -1,14 +1,14 @@
 /** Checks when the certificates of a cluster expire: those of its members, their CAs, and etcd-warden's client certificate. */
-import { accessOf } from '../../etcd/access.ts';
-import { credentialsOf } from '../../etcd/credentials.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { gatherCertificates, type GatheredCertificates } from '../certificates/gather.ts';
-import { expiriesOf, evaluateCertificates, timeText } from '../certificates/judge.ts';
+import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
 import { portsOf } from '../certificates/ports.ts';
-import { cachedCertificates, cacheCertificates } from '../certificates/recall.ts';
+import { cachedCertificates, cacheCertificates } from '../certificates/cache.ts';
 import { reportOf } from '../report.ts';
 import type { Check, CheckReport } from '../types.ts';
 

@@ -2,14 +2,14 @@
  * Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU
  * or the network is too slow.
  */
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { sampleFailuresOf } from '../figures.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { sampleFailuresOf } from '../metrics-sample.ts';
 import { readCurrentTimings } from '../leadership/current-timings.ts';
-import type { ElectionCount } from '../leadership/elections.ts';
-import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/judge.ts';
+import type { ElectionCount } from '../leadership/leader-changes.ts';
+import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/evaluate.ts';
 import { stepsFor } from '../leadership/steps.ts';
 import { reportOf } from '../report.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';

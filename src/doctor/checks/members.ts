@@ -1,11 +1,11 @@
 /** Checks that all members are present and consistent with each other. */
-import { knownQuorum } from '../../etcd/quorum.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { votersOf } from '../../etcd/voters.ts';
-import { conditionsOf } from '../members/judge.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { votersOf } from '../../etcd/cluster/voters.ts';
+import { conditionsOf } from '../members/evaluate.ts';
 import { respondingText, isUnknown } from '../members/presence.ts';
-import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/patience.ts';
+import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';

@@ -1,16 +1,16 @@
 /** Compares each member's database size with its quota, and finds out what uses the space. */
 import type { Catalog } from '../../catalog/types.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { quotaForecastOf, type MaintenanceReport } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
 import { loadContents } from '../quota/contents.ts';
 import { quotaFacts } from '../quota/facts.ts';
-import { forecastText, fullest, IN_DANGER, isGuessed, evaluateQuota, usedText } from '../quota/judge.ts';
+import { forecastText, fullest, IN_DANGER, isGuessed, evaluateQuota, usedText } from '../quota/evaluate.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
-import { wardenCommand } from '../rolling/access.ts';
+import { wardenCommand } from '../rolling/command-builders.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
 
 export const quota: Check = { name: 'quota', run };
@@ -40,7 +40,7 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
   const { cluster, view, stored, context } = checkContext;
-  const { findLargestWriter, largestWriterText, summaryArgs } = await import('../../writers/largest.ts');
+  const { findLargestWriter, largestWriterText, summaryArgs } = await import('../../writers/largest-writer.ts');
   // Without a configuration file, the cluster name can only be taken from the backups.
   const name = context.config.file === undefined ? (await stored.read().catch(() => undefined))?.catalog.cluster : cluster.name;
   const writer = await findLargestWriter({ cluster, view, name, fromLiveKeys: live?.writer }, context);

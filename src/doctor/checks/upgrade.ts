@@ -2,11 +2,11 @@
  * Warns about risks of the next etcd upgrade, and about releases that lose data. With `--upgrade`, it checks one
  * upgrade in detail and lists its steps.
  */
-import { statusesOf } from '../../etcd/view.ts';
+import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { reportOf } from '../report.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
-import { checkUpgrade } from '../upgrade/by-hand.ts';
-import { evaluateRunningReleases, nameAndId, versionsText } from '../upgrade/judge-members.ts';
+import { checkUpgrade } from '../upgrade/preflight.ts';
+import { evaluateRunningReleases, nameAndId, versionsText } from '../upgrade/evaluate-members.ts';
 import { type BackupLists, compareNewestBackup } from '../upgrade/newest-backup.ts';
 import { mustUpdateFirst, parseTarget, releaseOf, recommendedRelease } from '../upgrade/releases.ts';
 

@@ -9,8 +9,8 @@
  * - A leader with 1% of a CPU had slow fsyncs too, but needed more than a second to collect its metrics.
  * - A leader whose messages were delayed by 2 s lost leadership, and counted no late heartbeat.
  */
-import { HEALTH_THRESHOLDS } from '../../telemetry/limits.ts';
-import { type ElectionCount, isYoung } from './elections.ts';
+import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
+import { type ElectionCount, isYoung } from './leader-changes.ts';
 import { quantile } from './histogram.ts';
 import { isSlow, mean, type Span } from './span.ts';
 

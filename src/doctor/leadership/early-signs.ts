@@ -1,9 +1,9 @@
 /** Detects member problems that will lead to leader elections, or already slow down writes. Pure. */
-import { HEALTH_THRESHOLDS } from '../../telemetry/limits.ts';
+import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
 import type { Finding } from '../types.ts';
 import { type Cause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type MemberStats } from './cause.ts';
 import { DEFAULT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
-import { busyText, fsyncText, lateText, linksText, namesOf } from './words.ts';
+import { busyText, fsyncText, lateText, linksText, namesOf } from './messages.ts';
 
 export interface LeadershipFinding extends Finding {
   /** The IDs of the members whose disk or CPU is at fault. */

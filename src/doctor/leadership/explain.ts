@@ -1,10 +1,10 @@
 /** Explains leader changes: their cost, the suspect, the evidence, and the causes that are ruled out. Pure. */
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
 import { type Cause, type Diagnosis, hasSlowDisk, isStarved, slowLinks, type MemberStats } from './cause.ts';
-import type { ElectionCount } from './elections.ts';
+import type { ElectionCount } from './leader-changes.ts';
 import { DEFAULT_TIMINGS, type Timings, timingsText } from './timings.ts';
-import { busyText, fsyncText, lateText, linksText, namesOf, networkText, times } from './words.ts';
+import { busyText, fsyncText, lateText, linksText, namesOf, networkText, times } from './messages.ts';
 
 export interface Incident {
   readonly elections: ElectionCount;

@@ -1,5 +1,5 @@
 /** What a member did between two metrics samples, or since it started. */
-import type { MetricsSample } from '../figures.ts';
+import type { MetricsSample } from '../metrics-sample.ts';
 import { above, type Histogram, minus, quantile } from './histogram.ts';
 
 export interface Span {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import type { CheckContext } from '../types.ts';
 import { stepsFor } from './steps.ts';

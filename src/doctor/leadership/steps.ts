@@ -1,12 +1,12 @@
 /** The first steps against leader changes, with commands for this cluster. */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { successorIn } from '../../etcd/voters.ts';
-import { command } from '../../quote.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { successorIn } from '../../etcd/cluster/voters.ts';
+import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { planRollout } from '../rolling.ts';
-import { etcdctlCommand, locationOf } from '../rolling/access.ts';
+import { etcdctlCommand, locationOf } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
 import type { Cause } from './cause.ts';
 import { DEFAULT_TIMINGS, roundsTo, type Timings } from './timings.ts';

@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { causeOf } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
-import { reasonOf } from './words.ts';
+import { reasonOf } from './election-reasons.ts';
 
 const SAMPLES = join(import.meta.dirname, '../../../test/fixtures/etcd-logs');
 const NOW = new Date('2026-12-22T00:00:00Z');

@@ -1,15 +1,15 @@
 /** Reads an etcd log for leader elections and fatal errors. */
 import type { Readable } from 'node:stream';
-import { interruption } from '../../etcd/call-errors.ts';
+import { interruption } from '../../etcd/client/call-errors.ts';
 import { usageError } from '../../errors.ts';
 import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
-import { openLog } from './bytes.ts';
+import { openLog } from './decode.ts';
 import { Elections, type ElectionSummary } from './elections.ts';
 import { type Entry, parseEntry } from '../../etcd/log/entry.ts';
 import { eventOf } from '../../etcd/log/events.ts';
 import { textFormat } from './formats.ts';
-import { findingsOf } from './judge.ts';
+import { findingsOf } from './evaluate.ts';
 import type { History } from './history.ts';
 import { Members } from './members.ts';
 import { Names } from './names.ts';

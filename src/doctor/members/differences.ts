@@ -1,7 +1,7 @@
 /** Detects differences between members that should be consistent. Pure. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
 export function versions({ view }: MembersObservation): Condition[] {

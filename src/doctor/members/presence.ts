@@ -1,9 +1,9 @@
 /** Detects members that are missing, superfluous or foreign. Pure. */
 import { hex } from '../../etcd/ids.ts';
-import { knownQuorum } from '../../etcd/quorum.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { majority, MAX_LAG, votersOf } from '../../etcd/voters.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { majority, MAX_LAG, votersOf } from '../../etcd/cluster/voters.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';

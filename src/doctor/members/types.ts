@@ -1,5 +1,5 @@
 import type { ClusterView } from '../../etcd/types.ts';
-import type { MetricsSample } from '../figures.ts';
+import type { MetricsSample } from '../metrics-sample.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { clusterOf } from '../../../test/support/planner.ts';
+import { clusterOf } from '../../../test/support/maintenance/planner.ts';
 import { maintenanceConfig } from '../../../test/support/daemon-fakes.ts';
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import { compactorOf, isMaintained } from './compactor.ts';

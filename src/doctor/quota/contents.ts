@@ -1,13 +1,13 @@
 /** Determines what uses the space in the database, from the key index of the newest backup. */
-import { loadIdentities } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import { isImported, type Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { integer, list, record, text } from '../../format/shape.ts';
+import { integer, list, record, text } from '../../format/json-readers.ts';
 import { openCopies } from '../../inspect/copies.ts';
 import { openKeyIndex } from '../../inspect/index/open.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
-import type { StoredBackups } from '../stored.ts';
+import type { StoredBackups } from '../stored-backups.ts';
 import type { CheckContext } from '../types.ts';
 import type { Contents } from './types.ts';
 

@@ -1,9 +1,9 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { isNearQuota, isRelievedByDefrag, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
-import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/way-out.ts';
-import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './room.ts';
+import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/recovery-commands.ts';
+import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './reclaimable-space.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
 
 type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'after'>;

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';
 import type { NewSetting } from '../../platform/settings.ts';
-import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
-import { detectHostSetup } from './machine.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { detectHostSetup } from './host-setup.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../test/fixtures');
 const QUOTA = { flag: 'quota-backend-bytes', value: '4294967296' };

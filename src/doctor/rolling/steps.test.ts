@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';
-import type { MemberHost } from '../../platform/table.ts';
+import type { MemberHost } from '../../platform/platform-table.ts';
 import { rollingSteps, type RollingPlan } from './steps.ts';
 
 const THREE = clusterViewOf([memberView(1n), memberView(2n), memberView(3n)]);

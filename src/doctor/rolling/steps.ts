@@ -4,13 +4,13 @@
  */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { type NewSetting, writtenSettings } from '../../platform/settings.ts';
-import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
-import { quote } from '../../quote.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { CheckContext } from '../types.ts';
-import { etcdctlCommand, locationOf, wardenCommand, type CommandTarget } from './access.ts';
+import { etcdctlCommand, locationOf, wardenCommand, type CommandTarget } from './command-builders.ts';
 
 export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {
   readonly host: MemberHost;

@@ -1,6 +1,6 @@
 /** Builds the flags that select the same stores without a configuration file. */
-import { flagName } from '../../config/option.ts';
-import { OPTIONS } from '../../config/options.ts';
+import { flagName } from '../../config/options/option.ts';
+import { OPTIONS } from '../../config/options/table.ts';
 import type { StoreConfig } from '../../config/types.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { memberView } from '../../../test/support/membership.ts';
+import { memberView } from '../../../test/support/etcd/membership.ts';
 import { certainOf, differencesOf, isSame, stillTrue } from './membership.ts';
 
 const stored = (id: bigint, isLearner = false) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [], isLearner });

@@ -4,7 +4,7 @@
  */
 import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { StoredMembership } from '../../mvcc/members.ts';
 
 /** This is plain JSON, because the daemon caches it. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { seedBackup } from '../../../test/support/backups.ts';
+import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
-import { memoryStore } from '../../../test/support/memory-store.ts';
-import { memberView, clusterViewOf } from '../../../test/support/membership.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { JobContext } from '../../context.ts';
 import { upgrade } from '../checks/upgrade.ts';

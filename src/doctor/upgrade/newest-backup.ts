@@ -2,7 +2,7 @@
  * Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
  * backup is older than the live list, so a list from before the backup shows whether a member has left since.
  */
-import { loadIdentities } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { type Backup, isImported } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
@@ -11,7 +11,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { openCopies } from '../../inspect/copies.ts';
 import type { CheckContext } from '../types.ts';
 import { certainOf, differencesOf, type Differences, isSame, type LiveMember, type NamedMember, stillTrue } from './membership.ts';
-import { readStoredList, type StoredList } from '../../etcd/stored-members.ts';
+import { readStoredList, type StoredList } from '../../etcd/cluster/stored-members.ts';
 
 export interface BackupLists extends Differences {
   readonly backup: string | undefined;

@@ -1,5 +1,5 @@
 /** The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here. */
-import { ETCD_BUGS } from '../../etcd-bugs.ts';
+import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
 import { usageError } from '../../errors.ts';
 
 export interface Target {

@@ -1,8 +1,8 @@
 /** The steps of an upgrade: a backup first, then one member at a time, the leader last. */
 import type { Member } from '../../etcd/types.ts';
-import { type MemberHost, PLATFORM_TABLE } from '../../platform/table.ts';
+import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
-import { locationOf, type CommandTarget, wardenCommand } from '../rolling/access.ts';
+import { locationOf, type CommandTarget, wardenCommand } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease, type Target } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';

@@ -1,12 +1,12 @@
 /** Reads the stored member list of each member in turn, from the start of a snapshot stream. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
-import { withClusterLock } from '../../etcd/cluster-lock.ts';
-import { openCoordination } from '../../etcd/coordination.ts';
-import { MemberClient } from '../../etcd/member.ts';
-import { streamStoredList } from '../../etcd/stored-members.ts';
+import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
+import { openCoordination } from '../../etcd/coordination/coordination.ts';
+import { MemberClient } from '../../etcd/client/member-client.ts';
+import { streamStoredList } from '../../etcd/cluster/stored-members.ts';
 import type { Member, MemberStatus } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { CheckContext } from '../types.ts';
 import { differencesOf, type Differences, isSame } from './membership.ts';
 import { releaseOf } from './releases.ts';

@@ -3,7 +3,7 @@
  * format). A truncated line still yields the fields that it has. Fields are parsed lazily, because most lines are
  * dropped based on their message alone.
  */
-import { type UnwrappedLine, unwrap } from './carriers.ts';
+import { type UnwrappedLine, unwrap } from './envelopes.ts';
 import { jsonField, timeOf, utf8 } from './values.ts';
 
 export interface Entry {

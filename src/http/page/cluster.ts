@@ -1,15 +1,15 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
 import { findingList } from './findings.ts';
-import { protectionOf } from './glance.ts';
+import { protectionOf } from './summary.ts';
 import { html, name, type Content, type Html } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
 import { timeline } from './timeline.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { count, percent, capitalize } from './words.ts';
+import { count, percent, capitalize } from './text.ts';
 
 export interface ClusterRenderOptions {
   readonly nowMs: number;

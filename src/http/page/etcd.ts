@@ -1,9 +1,9 @@
 /** Renders the members of a cluster, and their database size against the quota. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import { html, name, type Html } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
 import { exactly, formatSpan } from './times.ts';
-import { count, percent, capitalize } from './words.ts';
+import { count, percent, capitalize } from './text.ts';
 
 export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
   const responding = members.filter(({ role }) => role !== 'unreachable').length;

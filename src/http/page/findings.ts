@@ -3,7 +3,7 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { html, prose, type Html } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import { stepList } from './steps.ts';
-import { capitalize } from './words.ts';
+import { capitalize } from './text.ts';
 
 /** @param level the heading level */
 export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {

@@ -2,15 +2,15 @@
 import type { Verdict } from '../../doctor/types.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
-import { summarize, protectionOf } from './glance.ts';
+import { summarize, protectionOf } from './summary.ts';
 import { constant, html, name, type Html } from './html.ts';
 import { favicon, icon, SYMBOLS, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageModel } from './model.ts';
-import { clusterTable, type ClusterEntry } from './rows.ts';
+import { clusterTable, type ClusterEntry } from './cluster-table.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { count } from './words.ts';
+import { count } from './text.ts';
 
 /** The Content Security Policy contains their hashes, so these elements must contain exactly this text. */
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);

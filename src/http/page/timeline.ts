@@ -2,7 +2,7 @@
 import { html, type Html } from './html.ts';
 import type { PageDay } from './model.ts';
 import { formatDay } from './times.ts';
-import { count } from './words.ts';
+import { count } from './text.ts';
 
 const HEIGHT = 40;
 const COLUMN = 10;

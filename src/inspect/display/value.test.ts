@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { configMapValue, kubernetesValue, secretValue } from '../../../test/support/kubernetes.ts';
-import { encode } from '../../../test/support/wire.ts';
+import { configMapValue, kubernetesValue, secretValue } from '../../../test/support/kubernetes/kubernetes.ts';
+import { encode } from '../../../test/support/etcd/protobuf.ts';
 import * as objects from '../objects/reader.ts';
 import { isSecret, previewValue, showValue } from './value.ts';
 

@@ -1,6 +1,6 @@
 /** Formats values for a terminal and masks secrets. */
 import { isDeepStrictEqual } from 'node:util';
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { indentJson, parseJson } from './json.ts';
 import {

@@ -8,7 +8,7 @@ import type { IndexSubject } from './format.ts';
 import { scanInline, scanPages, type PageScanOptions } from './pages.ts';
 import type { KeyRange } from '../types.ts';
 import type { RecordFields } from './record-fields.ts';
-import { itemPage } from './run.ts';
+import { itemPage } from './sort-run.ts';
 import { ExternalSort } from './external-sort.ts';
 import { IndexWriter, type IndexCounts, type IndexSink } from './writer.ts';
 

@@ -1,8 +1,8 @@
 /** Sorts the records of a snapshot. Each full run is sorted in memory and written to disk, and all runs are merged at the end. */
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
-import { release } from '../../store/release.ts';
+import { release } from '../../store/release-buffer.ts';
 import type { RecordFields } from './record-fields.ts';
-import { addItem, compareItems, createRun, itemLength, type ItemLocation } from './run.ts';
+import { addItem, compareItems, createRun, itemLength, type ItemLocation } from './sort-run.ts';
 import { createSorter } from './sort.ts';
 import { indexInvalid } from './format.ts';
 

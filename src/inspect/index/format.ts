@@ -3,7 +3,7 @@
  * footer. A reader needs the footer, the list and one block. The list has about 40 bytes for each block of 64 KiB.
  */
 import { WardenError } from '../../errors.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import type { KeyRevision } from '../types.ts';
 import { readVarint, type VarintCursor } from './varint.ts';
 

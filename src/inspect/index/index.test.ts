@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { boltFile, inMemory, type BoltFile, type BoltFileOptions } from '../../../test/support/bolt-file.ts';
+import { boltFile, inMemory, type BoltFile, type BoltFileOptions } from '../../../test/support/database/bolt-file.ts';
 import { seeded } from '../../../test/support/random.ts';
-import { randomHistory, recordsOf, type Change } from '../../../test/support/records.ts';
+import { randomHistory, recordsOf, type Change } from '../../../test/support/database/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import type { KeyDirectory, KeyEntry, KeyRange } from '../types.ts';

@@ -2,7 +2,7 @@
 import { hashStored } from '../../archive/decode.ts';
 import { openObject, type OpenOptions } from '../../archive/open.ts';
 import { WardenError } from '../../errors.ts';
-import { indexKey } from '../../format/keys.ts';
+import { indexKey } from '../../format/object-keys.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../types.ts';
 import { indexInvalid, type IndexSubject } from './format.ts';

@@ -26,7 +26,7 @@ import { readPage, type Tree } from '../../boltdb/tree.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { Branches } from './branches.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
-import type { ItemLocation } from './run.ts';
+import type { ItemLocation } from './sort-run.ts';
 
 /** The bucket path, for error messages. */
 const PATH = ['key'];

@@ -2,7 +2,7 @@
  * Sorts the items of a run by key and revision, five times as fast as with `Buffer.compare`. It packs four symbols and the
  * number of the item into 64 bits, which V8 sorts natively. Equal items continue with the next four symbols.
  */
-import { compareItems, ITEM_KEY, REVISION_BYTES, type Run } from './run.ts';
+import { compareItems, ITEM_KEY, REVISION_BYTES, type Run } from './sort-run.ts';
 
 /** A word has four symbols of 9 bits (0 = end of the key, else the byte plus one) and 24 bits for the number of the item. */
 const SYMBOLS = 4;

@@ -13,7 +13,7 @@ import {
 } from './format.ts';
 import { historyBroken } from '../../mvcc/errors.ts';
 import { WardenError } from '../../errors.ts';
-import { ITEM_KEY, REVISION_BYTES } from './run.ts';
+import { ITEM_KEY, REVISION_BYTES } from './sort-run.ts';
 import { MAX_VARINT_LENGTH, writeVarint } from './varint.ts';
 
 /** The bytes are valid until `write` returns or its promise resolves. */

@@ -1,7 +1,7 @@
 /** Compares two versions of an object field by field. Ignores fields that change on every write. */
 import type { Json, StoredObject } from '../../kubernetes/types.ts';
 import { isObject } from '../../kubernetes/manifest-draft.ts';
-import { contentOf } from '../../kubernetes/sameness.ts';
+import { contentOf } from '../../kubernetes/comparable.ts';
 
 export interface ChangedField {
   /** The field path, such as `spec.template.spec.containers[web].image`. */

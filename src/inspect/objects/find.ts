@@ -1,9 +1,9 @@
 /** Finds the key of one Kubernetes object, and suggests where else a missing object could be. */
-import { closest } from '../../config/suggest.ts';
+import { closest } from '../../util/suggestions.ts';
 import { WardenError } from '../../errors.ts';
 import { keyOf, nearestResource, prefixOf, RESOURCES } from '../../kubernetes/resources.ts';
 import type { Resource } from '../../kubernetes/types.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import type { DiffSide } from '../diff.ts';
 import { displayKey, safeLine } from '../display/text.ts';
 import { onlyKey, prefixRange } from '../range.ts';

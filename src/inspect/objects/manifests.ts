@@ -8,8 +8,8 @@ import { yamlComment } from '../../kubernetes/yaml.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
 import { displayKey, safeLine } from '../display/text.ts';
-import type { ResourceRange } from './folders.ts';
-import { isSkippedOnApply, rankOf } from './order.ts';
+import type { ResourceRange } from './resource-ranges.ts';
+import { isSkippedOnApply, rankOf } from './apply-order.ts';
 
 export interface ManifestOptions {
   readonly asStored: boolean;

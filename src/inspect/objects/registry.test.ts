@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { configMapValue } from '../../../test/support/kubernetes.ts';
+import { configMapValue } from '../../../test/support/kubernetes/kubernetes.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isInRange } from '../range.ts';
 import { findObject } from './find.ts';
-import { findResourceRanges } from './folders.ts';
+import { findResourceRanges } from './resource-ranges.ts';
 import { detectRegistries } from './registry.ts';
 
 const { signal } = new AbortController();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { memoryDirectory, memoryKeys, type MemoryKeys } from '../../../test/support/memory-keys.ts';
+import { memoryDirectory, memoryKeys, type MemoryKeys } from '../../../test/support/etcd/memory-keys.ts';
 import { WardenError } from '../../errors.ts';
 import { executePut, type ExecuteRequest, type ExecuteResult } from './execute.ts';
 import { planPut } from './plan.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { sampleManifest } from '../../../test/support/manifests.ts';
+import { sampleManifest } from '../../../test/support/backups/manifests.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { clusterViewOf } from '../../../test/support/membership.ts';
+import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { Alarm, ClusterView } from '../../etcd/types.ts';
 import { clusterProblem, keysProblem, warningsOf } from './gate.ts';
 import type { Change, PutPlan } from './types.ts';

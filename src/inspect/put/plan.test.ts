@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { memoryDirectory, memoryKeys, type MemoryKeys, type MemoryRecord } from '../../../test/support/memory-keys.ts';
+import { memoryDirectory, memoryKeys, type MemoryKeys, type MemoryRecord } from '../../../test/support/etcd/memory-keys.ts';
 import { planPut, type PlanRequest } from './plan.ts';
 import type { PutPlan } from './types.ts';
 

@@ -1,10 +1,10 @@
 /** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
 import { WardenError } from '../../errors.ts';
-import type { KeysClient, LiveKey } from '../../etcd/keys.ts';
-import { keyText } from '../../etcd/keys.ts';
+import type { KeysClient, LiveKey } from '../../etcd/kv/keys-client.ts';
+import { keyText } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { isKubernetesKey } from '../display/kubernetes.ts';
-import { liveAt } from '../state.ts';
+import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import type { Change, PutPlan } from './types.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
-import type { MetricsReading } from './parse.ts';
+import type { MetricsReading } from './metrics-parser.ts';
 
 const QUIET: MetricsReading = {
   memberId: 'a1',

@@ -1,6 +1,6 @@
 /** Interprets consecutive readings of one member's /metrics. */
 import type { MemberGauges } from '../planner/types.ts';
-import type { MetricsReading } from './parse.ts';
+import type { MetricsReading } from './metrics-parser.ts';
 
 /** etcd always keeps one read transaction open. */
 const BASELINE_OPEN_READS = 1;

@@ -1,10 +1,10 @@
 /** Measures the live keys while NOSPACE is active: their total size, the largest prefixes, and the largest writer. */
-import { QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/live-data.ts';
+import { QUICK_SCAN_LIMITS, readLiveData } from '../../etcd/kv/live-data.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
 import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
-import { largestOfLiveKeys, LEVELS } from '../../writers/largest.ts';
-import { LiveKeyTally } from '../../writers/living.ts';
+import { largestOfLiveKeys, LEVELS } from '../../writers/largest-writer.ts';
+import { LiveKeyTally } from '../../writers/live-key-tally.ts';
 import type { ClusterState } from '../planner/types.ts';
 
 const SHOWN_PREFIXES = 4;

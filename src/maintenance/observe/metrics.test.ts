@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { metricsUrl, type MetricsReader, openMetrics } from './metrics.ts';
-import { metricsParser } from './parse.ts';
+import { metricsParser } from './metrics-parser.ts';
 
 /** An excerpt from the metrics of etcd 3.6.16. */
 const PAGE = `# HELP etcd_server_quota_backend_bytes Current backend storage quota size in bytes.

@@ -3,13 +3,13 @@ import { status as Code } from '@grpc/grpc-js';
 import { isIPv6 } from 'node:net';
 import type { MaintenanceConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { explainCall } from '../../etcd/call-errors.ts';
-import { credentialsOf } from '../../etcd/credentials.ts';
-import { parseEndpoint } from '../../etcd/endpoint.ts';
-import { type MetricsPage, type MetricsParser, fetchMetricsPage } from '../../etcd/metrics-page.ts';
-import { TlsMaterial } from '../../etcd/tls.ts';
+import { explainCall } from '../../etcd/client/call-errors.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
+import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import { type MetricsPage, type MetricsParser, fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
+import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { metricsParser, type MetricsReading } from './parse.ts';
+import { metricsParser, type MetricsReading } from './metrics-parser.ts';
 
 const TIMEOUT_MS = 5_000;
 

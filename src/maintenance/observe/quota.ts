@@ -1,6 +1,6 @@
 import type { MemberStatus } from '../../etcd/types.ts';
 import type { Quota } from '../planner/types.ts';
-import type { MetricsReading } from './parse.ts';
+import type { MetricsReading } from './metrics-parser.ts';
 
 /** DefaultQuotaBytes in etcd's server/storage/quota.go, unchanged from 3.4 to 3.7. */
 export const DEFAULT_QUOTA = 2 * 1024 ** 3;

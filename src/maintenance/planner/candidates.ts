@@ -1,9 +1,9 @@
 /** Determines which members should be defragmented, and what prevents that for each of them. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, refused, type ManualCommands, type Check } from './check.ts';
 import { forbiddenFor } from './gates-versions.ts';
 import { freeSpaceHint } from './live-data.ts';
-import { predictedPauseMs } from './rate.ts';
+import { predictedPauseMs } from './defrag-rate.ts';
 import {
   isAboutToRaiseNoSpace,
   freeBytes,

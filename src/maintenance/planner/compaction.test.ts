@@ -11,8 +11,8 @@ import {
   stepsOf,
   TIDY,
   verdictOf,
-} from '../../../test/support/planner.ts';
-import { NOW_MS } from '../../../test/support/plans.ts';
+} from '../../../test/support/maintenance/planner.ts';
+import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState, Policy } from './types.ts';
 

@@ -1,11 +1,11 @@
 /** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, refused, unlessRefused, type Check, type Decision } from './check.ts';
 import { awaitCompaction, compacting } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { newestRevisionWarnings } from './gates-versions.ts';
-import { sameRevision, backedUp } from './gates-without.ts';
-import { compactTo } from './keep.ts';
+import { sameRevision, backedUp } from './gates-degraded.ts';
+import { compactTo } from './compaction-target.ts';
 import { sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, Keep } from './types.ts';
 import { isCompacted, type View } from './view.ts';

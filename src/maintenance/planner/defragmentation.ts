@@ -6,11 +6,11 @@
  * the whole cluster. The leader therefore waits until all other members are done, transfers leadership to a healthy
  * voter, and is defragmented as a follower.
  */
-import { SLOW_READ_MS, successorAmong } from '../../etcd/voters.ts';
+import { SLOW_READ_MS, successorAmong } from '../../etcd/cluster/voters.ts';
 import { candidatesAmong, isReady, isSettled, type Candidate, type Reason } from './candidates.ts';
 import { isRefused, passed, refused, type Check, type Decision } from './check.ts';
 import { gatesFor } from './gates.ts';
-import { predictedPauseMs } from './rate.ts';
+import { predictedPauseMs } from './defrag-rate.ts';
 import { freeBytes } from './thresholds.ts';
 import type { Action, MemberState, Rule } from './types.ts';
 import { lagOf, namesOf, type View } from './view.ts';

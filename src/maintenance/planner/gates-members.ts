@@ -1,5 +1,5 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
-import { MAX_LAG } from '../../etcd/voters.ts';
+import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { checkOf, isRefused, passed, refused, asWarning, type Check, type Purpose } from './check.ts';
 import type { MemberGauges, MemberState } from './types.ts';
 import { isConfirmed, lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
@@ -47,7 +47,7 @@ export function taskGates(purpose: Purpose, view: View): readonly Check[] {
   if (purpose === 'disarm' || purpose === 'orphans') return defrag;
   const snapshots = gaugeRule(FOREIGN_SNAPSHOT, view);
   const hashes = gaugeRule(FOREIGN_HASH, view);
-  // A snapshot only delays the reuse of the space that a compaction frees. NOSPACE recovery waits for it to finish (cure.ts).
+  // A snapshot only delays the reuse of the space that a compaction frees. NOSPACE recovery waits for it to finish (nospace-recovery.ts).
   if (purpose === 'compaction') return [...defrag, ...[...snapshots, ...hashes].map(asWarning)];
   // NOSPACE recovery skips only the member that is being read (candidates.ts).
   const known = view.recovering ? snapshots.map(asWarning) : snapshots;

@@ -1,6 +1,6 @@
-/** Rules about known bugs in etcd versions. The table of bugs is in src/etcd-bugs.ts. */
-import { formatDurationShort } from '../../config/units.ts';
-import { type Affected, bugsOf, bugText, type EtcdBug } from '../../etcd-bugs.ts';
+/** Rules about known bugs in etcd versions. The table of bugs is in src/etcd/known-bugs.ts. */
+import { formatDurationShort } from '../../util/units.ts';
+import { type Affected, bugsOf, bugText, type EtcdBug } from '../../etcd/known-bugs.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import type { MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';

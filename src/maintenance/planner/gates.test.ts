@@ -14,8 +14,8 @@ import {
   rulesOf,
   TIDY,
   verdictOf,
-} from '../../../test/support/planner.ts';
-import { NOW_MS } from '../../../test/support/plans.ts';
+} from '../../../test/support/maintenance/planner.ts';
+import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberGauges, MemberState, RoundRequest } from './types.ts';
 

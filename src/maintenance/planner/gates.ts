@@ -2,11 +2,11 @@
  * Rules for the cluster as a whole. One refusal stops the step, but every rule is evaluated, so that --dry-run can show
  * all of them. The most important rules come first.
  */
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import { healthGates, taskGates } from './gates-members.ts';
 import { versionGates } from './gates-versions.ts';
-import { degradedGates } from './gates-without.ts';
+import { degradedGates } from './gates-degraded.ts';
 import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */

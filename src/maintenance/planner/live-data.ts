@@ -1,5 +1,5 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { refused, type ManualCommands, type Check } from './check.ts';
 import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';

@@ -13,8 +13,8 @@ import {
   stepsOf,
   TIDY,
   verdictOf,
-} from '../../../test/support/planner.ts';
-import { memberState, NOW_MS } from '../../../test/support/plans.ts';
+} from '../../../test/support/maintenance/planner.ts';
+import { memberState, NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState, PastDefrag, Policy } from './types.ts';
 

@@ -1,8 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { violatedInvariants } from '../../../test/support/planner-laws.ts';
-import { applyAction, policies, states, applyEvent, externalEvents, requests } from '../../../test/support/planner-worlds.ts';
-import { actionText } from '../../../test/support/planner.ts';
+import { violatedInvariants } from '../../../test/support/maintenance/planner-invariants.ts';
+import {
+  applyAction,
+  policies,
+  states,
+  applyEvent,
+  externalEvents,
+  requests,
+} from '../../../test/support/maintenance/planner-arbitraries.ts';
+import { actionText } from '../../../test/support/maintenance/planner.ts';
 import { plan } from './plan.ts';
 
 // By default, every run checks the same few cases. PLANNER_RUNS=100000 checks more, and different ones each time.

@@ -11,8 +11,8 @@ import {
   POLICY,
   ROUTINE,
   TIDY,
-} from '../../../test/support/planner.ts';
-import { NOW_MS } from '../../../test/support/plans.ts';
+} from '../../../test/support/maintenance/planner.ts';
+import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { plan } from './plan.ts';
 import { RULES, type ClusterState, type MemberState, type MaintenanceHistory, type Policy, type Rule, type RoundRequest } from './types.ts';
 

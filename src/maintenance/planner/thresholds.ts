@@ -1,5 +1,5 @@
 /** Determines whether a member is near its quota or has too much free space. */
-import { formatBytes } from '../../config/units.ts';
+import { formatBytes } from '../../util/units.ts';
 import type { AlarmState, MemberState, Policy } from './types.ts';
 import { byId, type View } from './view.ts';
 

@@ -149,7 +149,7 @@ export interface ClusterState {
         readonly estimatedBytes?: number | undefined;
         /** The largest prefixes, as text. If `whole` is false, their sizes are estimates. */
         readonly largest?: readonly { readonly prefix: string; readonly keys: number; readonly bytes: number }[];
-        /** The client that wrote the most since the keys were created; see `LargestWriter` in src/writers/largest.ts. */
+        /** The client that wrote the most since the keys were created; see `LargestWriter` in src/writers/largest-writer.ts. */
         readonly writer?:
           | { readonly writer: string | undefined; readonly place: string; readonly bytes: number; readonly totalBytes: number }
           | undefined;

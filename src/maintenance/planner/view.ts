@@ -1,6 +1,6 @@
 /** What all rules need to know about the cluster, computed once. */
-import { majority, MAX_LAG } from '../../etcd/voters.ts';
-import { command } from '../../quote.ts';
+import { majority, MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { command } from '../../util/quote.ts';
 import type { AlarmState, ClusterState, MemberState, Policy, RoundRequest } from './types.ts';
 
 export interface View {
@@ -50,7 +50,7 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
     noSpace,
     orphans,
     recovering,
-    // The daemon continues without a single member that is certainly not running (gates-without.ts).
+    // The daemon continues without a single member that is certainly not running (gates-degraded.ts).
     degraded:
       recovering &&
       (request.kind === 'defrag'

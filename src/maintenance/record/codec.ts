@@ -9,7 +9,7 @@
  * name and one file.
  */
 import { asError } from '../../errors.ts';
-import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/shape.ts';
+import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/json-readers.ts';
 import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
 
 /** Records with a higher schema version are never overwritten. */

@@ -2,7 +2,7 @@
  * Updates and merges maintenance records. Two daemons, and the two copies (in etcd and in a file), can each have
  * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
-import { ratesToStore } from '../planner/rate.ts';
+import { ratesToStore } from '../planner/defrag-rate.ts';
 import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
 import type { LastDone } from '../types.ts';
 

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { WardenError } from '../../errors.ts';
-import { keyText, type PutOutcome } from '../../etcd/keys.ts';
+import { keyText, type PutOutcome } from '../../etcd/kv/keys-client.ts';
 import { silentLogger, type Logger } from '../../telemetry/logger.ts';
-import { memoryKeys, type MemoryKeys } from '../../../test/support/memory-keys.ts';
+import { memoryKeys, type MemoryKeys } from '../../../test/support/etcd/memory-keys.ts';
 import { openRecord, type Change, type MaintenanceRecordStore } from './maintenance-record.ts';
 
 const T = Date.UTC(2026, 10, 22);

@@ -8,7 +8,7 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { KeysClient, keyText } from '../../etcd/keys.ts';
+import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { replaceSmallFile } from '../../store/local/small-file.ts';
 import type { Logger } from '../../telemetry/logger.ts';

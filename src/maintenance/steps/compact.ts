@@ -9,12 +9,12 @@
  * pages count only after up to three more commits. Without writes there are no commits. The last three revisions are
  * therefore compacted one at a time: each compaction is a commit on every member, and etcd allows it under NOSPACE.
  */
-import { formatBytes } from '../../config/units.ts';
-import { crashPoint } from '../../crash-points.ts';
+import { formatBytes } from '../../util/units.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, pause, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
+import { memberOf, nameOf, pause, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
 const SINGLE_STEP_REVISIONS = 3n;
 /** Used to compute the timeout. etcd sleeps 10 ms after every 1000 keys (--compaction-sleep-interval). */

@@ -3,16 +3,16 @@
  * The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
  * therefore ends only when the member has served a linearizable read, even if the call failed.
  */
-import { crashPoint } from '../../crash-points.ts';
-import { formatBytes, formatDurationShort } from '../../config/units.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
-import { seemsDead, waitUntilServing } from './back.ts';
-import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './setting.ts';
+import { seemsDead, waitUntilServing } from './wait-for-member.ts';
+import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 

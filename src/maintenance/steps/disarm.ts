@@ -2,11 +2,11 @@
  * Disarms NOSPACE for each member by its ID. ID 0 would disarm all alarms, and could also remove a new CORRUPT alarm. A
  * test write then verifies that etcd accepts writes again.
  */
-import { crashPoint } from '../../crash-points.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
-import { nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
+import { nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
 /** @throws WardenError `surprise` when etcd still rejects writes, or etcd's own error */
 export async function disarm(

@@ -1,10 +1,10 @@
 /** Transfers leadership before the leader is defragmented (see planner/defragmentation.ts). */
-import { crashPoint } from '../../crash-points.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
-import { transferLeadership } from '../../etcd/hand-over.ts';
+import { transferLeadership } from '../../etcd/client/leadership-transfer.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
-import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './setting.ts';
+import { memberOf, nameOf, unexpectedResult, withMember, type StepOutcome, type StepContext } from './step-context.ts';
 
 const HINT = 'the leader was not defragmented; check for an overloaded or partitioned member, and retry';
 

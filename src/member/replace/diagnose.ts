@@ -4,9 +4,9 @@ import { parseEntry } from '../../etcd/log/entry.ts';
 import { eventOf } from '../../etcd/log/events.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
 import type { Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../local-data/data-dir.ts';
-import { isHealthy } from '../../etcd/voters.ts';
+import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { StartConfig } from './manifest/start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 

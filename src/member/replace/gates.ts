@@ -1,17 +1,17 @@
 /** Checks the rules before a member is removed for replacement. */
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { labelOf, nameInOtherCase } from '../../etcd/view.ts';
+import { labelOf, nameInOtherCase } from '../../etcd/cluster/cluster-view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 import { isPossible } from '../gates.ts';
-import { pendingGates, quorumGate, quorumRecoveryHint } from '../gates-quorum.ts';
+import { pendingGates, quorumGate, quorumRecoveryHint } from '../quorum-gates.ts';
 import { joinSettings } from '../join.ts';
 import { gate, type MemberGate } from '../rules.ts';
-import { hasMajority, isHealthy, majority, votersOf } from '../../etcd/voters.ts';
+import { hasMajority, isHealthy, majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
 import { settingsProblems } from './manifest/start-config.ts';
-import { joinRoleOf } from './next.ts';
+import { joinRoleOf } from './next-step.ts';
 import { nameOf, subjectOf, type Subject } from './subject.ts';
 import type { ReplaceState } from './types.ts';
 

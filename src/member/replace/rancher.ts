@@ -1,6 +1,6 @@
 import type { Rancher } from '../../platform/rancher.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
-import { command } from '../../quote.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { moveCommand } from './step-text.ts';
 

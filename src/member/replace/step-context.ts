@@ -3,8 +3,8 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { MemberGate } from '../rules.ts';
-import type { ServiceManager } from './local/manager.ts';
-import type { ReplaceRecordStore } from './note.ts';
+import type { ServiceManager } from './local/service-manager.ts';
+import type { ReplaceRecordStore } from './record.ts';
 import type { ReplaceRecord, ReplaceState } from './types.ts';
 
 export interface ReplaceTiming {

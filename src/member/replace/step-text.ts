@@ -1,10 +1,10 @@
 /** Descriptions of the steps of a replacement. */
-import { etcdctl } from '../../etcd/etcdctl.ts';
+import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/view.ts';
-import { command } from '../../quote.ts';
-import { joinRoleOf, nextStep } from './next.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { command } from '../../util/quote.ts';
+import { joinRoleOf, nextStep } from './next-step.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
 

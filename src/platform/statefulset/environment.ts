@@ -1,7 +1,7 @@
 /** Resolves the environment variables of a container in one pod of a StatefulSet. */
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { unknown } from './unknown.ts';
+import { unknown } from './unknown-values.ts';
 
 export interface PodIdentity {
   readonly pod: string;

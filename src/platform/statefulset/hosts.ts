@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 
 export interface StatefulSetRef {
   /** Undefined if the addresses are short names, as in our chart. */

@@ -6,7 +6,7 @@ import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { givenSettings, valueOf } from '../settings.ts';
 import { type Variables, variablesOf, withReferences } from './environment.ts';
 import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
-import { unknown, unknownIn } from './unknown.ts';
+import { unknown, unknownIn } from './unknown-values.ts';
 
 export interface EtcdStatefulSet {
   /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { etcdArgsInScript } from './script.ts';
-import { unknownIn } from './unknown.ts';
+import { unknownIn } from './unknown-values.ts';
 
 const etcdArgs = (script: string, variables: Readonly<Record<string, string>> = {}): readonly string[] | undefined =>
   etcdArgsInScript(script, new Map([['HOSTNAME', 'kv-2'], ...Object.entries(variables)]));

@@ -5,7 +5,7 @@
  */
 import { basename } from 'node:path/posix';
 import type { Variables } from './environment.ts';
-import { unknown, unknownIn } from './unknown.ts';
+import { unknown, unknownIn } from './unknown-values.ts';
 
 /** These commands can mention etcd without running it. */
 const NON_LAUNCHING_COMMANDS = new Set([

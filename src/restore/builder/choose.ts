@@ -4,7 +4,7 @@
  */
 import { WardenError } from '../../errors.ts';
 import { refused } from '../errors.ts';
-import { findRestoreTool, restoreTool } from '../programs.ts';
+import { findRestoreTool, restoreTool } from '../etcd-binaries.ts';
 import type { Builder, BuilderChoice, Content, EtcdMinor } from '../types.ts';
 
 export interface BuilderOptions {

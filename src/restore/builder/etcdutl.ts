@@ -11,7 +11,7 @@ import { measureDatabase } from '../database/measure.ts';
 import { removeTree } from '../directory/leftovers.ts';
 import type { Staging } from '../directory/staging.ts';
 import { initialClusterOf } from '../identity.ts';
-import { minimalEnvironment } from '../programs.ts';
+import { minimalEnvironment } from '../etcd-binaries.ts';
 import type { BuildRequest, BuiltDatabase, DatabaseRead, DatabaseSink, NewCluster, RestoreContext, RestoreSource } from '../types.ts';
 import { toolLimitation } from './choose.ts';
 

@@ -3,21 +3,21 @@ import { randomInt } from 'node:crypto';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { buildAt, type HashEntry } from '../../changes/build.ts';
-import { readSegmentBlocks } from '../../changes/read.ts';
+import { buildAt, type HashEntry } from '../../changes/build-database.ts';
+import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
 import { createScratchDatabase } from '../../changes/scratch-database.ts';
-import { scratchDirectory } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { WardenError } from '../../errors.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Store } from '../../store/types.ts';
 import { createPlainScratch, type PlainScratch, readAhead } from '../database/rewrite.ts';
-import { sourceOfBackup, type SourceContext } from '../source.ts';
+import { sourceOfBackup, type SourceContext } from '../snapshot-source.ts';
 import type { InPlaceDatabase, InPlaceBuildResult, DatabaseRead } from '../types.ts';
 import { ChangesError } from './errors.ts';
-import { HistoryContinuityCheck } from './one-history.ts';
-import { resolveOverlaps } from './rivals.ts';
+import { HistoryContinuityCheck } from './history-continuity.ts';
+import { resolveOverlaps } from './overlapping-segments.ts';
 import type { RecoveryPoint } from './types.ts';
 
 export interface RecoveryPointInputs {

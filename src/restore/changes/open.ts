@@ -1,12 +1,12 @@
 /** Opens the keys at a point in time between two backups. */
-import { scratchDirectory } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { scanDirectory } from '../../inspect/scan.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
-import type { SourceContext } from '../source.ts';
+import type { SourceContext } from '../snapshot-source.ts';
 import { buildRecoveryPoint, isEncrypted, type RecoveryPointInputs } from './database.ts';
 import type { RecoveryPoint } from './types.ts';
-import { backupAt } from './source.ts';
+import { backupAt } from './point-in-time-source.ts';
 
 export interface OpenedRecoveryPoint {
   readonly snapshot: OpenedSnapshot;

@@ -1,5 +1,5 @@
 import type { Backup, Trust } from '../../catalog/types.ts';
-import type { StoredSegment } from '../../changes/stored.ts';
+import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 
 /** A point in time to restore: a backup, and the change log segments that lead from it to a later revision. */
 export interface RecoveryPoint {

@@ -5,16 +5,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { compareHashes, type HashedMember, hasOnlyTransientErrors } from '../../etcd/hashes.ts';
+import { compareHashes, type HashedMember, hasOnlyTransientErrors } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
-import { fetchMemberHash } from '../../etcd/member-hash.ts';
+import { fetchMemberHash } from '../../etcd/hashkv/member-hash.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { bugAffecting } from '../../etcd-bugs.ts';
+import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { RestoreContext } from '../types.ts';
-import { readExpirations } from './expired.ts';
+import { readExpirations } from './expired-keys.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
-import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } from './look.ts';
+import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } from './probe.ts';
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
 

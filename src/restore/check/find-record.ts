@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { probeCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { RestoreContext } from '../types.ts';
-import { throwIfPermanent } from './look.ts';
+import { throwIfPermanent } from './probe.ts';
 
 const POLL_INTERVAL_MS = 500;
 

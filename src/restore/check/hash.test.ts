@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { sampleRestore } from '../../../test/support/manifests.ts';
-import { healthyMember } from '../../../test/support/restored-members.ts';
+import { sampleRestore } from '../../../test/support/backups/manifests.ts';
+import { healthyMember } from '../../../test/support/restore/restored-members.ts';
 import { WardenError } from '../../errors.ts';
 import type { MemberHash } from '../../etcd/types.ts';
 import { type FetchMemberHash, compareHash } from './hash.ts';

@@ -7,10 +7,10 @@
  * after a revision bump. So revision 0 is requested as long as nothing has been written.
  */
 import { WardenError } from '../../errors.ts';
-import { compactedTo, type HashedMember, hashedMember } from '../../etcd/hashes.ts';
+import { compactedTo, type HashedMember, hashedMember } from '../../etcd/hashkv/hash-comparison.ts';
 import type { MemberHash } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { ObservedMember } from './look.ts';
+import type { ObservedMember } from './probe.ts';
 
 /** @throws WardenError the same errors as `fetchMemberHash` */
 export type FetchMemberHash = (observed: ObservedMember, revision: bigint) => Promise<MemberHash>;

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { sampleRestore } from '../../../test/support/manifests.ts';
-import { healthyMemberList, healthyProbe, healthyMember } from '../../../test/support/restored-members.ts';
+import { sampleRestore } from '../../../test/support/backups/manifests.ts';
+import { healthyMemberList, healthyProbe, healthyMember } from '../../../test/support/restore/restored-members.ts';
 import type { ListedMember, Stray } from '../../etcd/types.ts';
-import type { RestoredClusterProbe, ObservedMember } from './look.ts';
+import type { RestoredClusterProbe, ObservedMember } from './probe.ts';
 import { compareMembers } from './members.ts';
 
 const record = sampleRestore();

@@ -2,7 +2,7 @@
 import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import type { RestoredClusterProbe, ObservedMember } from './look.ts';
+import type { RestoredClusterProbe, ObservedMember } from './probe.ts';
 
 export interface Comparison {
   /** Differences that waiting cannot resolve. */

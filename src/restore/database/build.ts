@@ -8,7 +8,7 @@ import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '..
 import { clusterEdits, requireStartable } from './cluster.ts';
 import { createDatabaseFile, HOST_ORDER, type DatabaseFile } from './file.ts';
 import { computeStats } from './measure.ts';
-import { mustCompact, bumpedRevision } from './raise.ts';
+import { mustCompact, bumpedRevision } from './revision-bump.ts';
 import { rewrite } from './rewrite.ts';
 import { withVerified } from './verified.ts';
 

@@ -12,7 +12,7 @@ import { notEtcd } from '../../mvcc/errors.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
-import { isConfirmed } from '../confirmed.ts';
+import { isConfirmed } from '../confirmation.ts';
 import { memberJson } from '../directory/encoding.ts';
 import type { DatabaseRequest, EtcdMinor, NewCluster } from '../types.ts';
 

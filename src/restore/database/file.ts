@@ -7,7 +7,7 @@ import type { ByteOrder } from '../../boltdb/byte-order.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { EditSink } from '../../boltdb/write/edit.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { makePrivate } from '../../store/local/share.ts';
+import { makePrivate } from '../../store/local/network-share.ts';
 
 /** bbolt reads integers in the host's byte order, so the new database must use it. */
 export const HOST_ORDER: ByteOrder['name'] = endianness() === 'LE' ? 'little-endian' : 'big-endian';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { boltFile, inMemory } from '../../../test/support/bolt-file.ts';
-import { memoryScratch, naiveHashKv } from '../../../test/support/history.ts';
+import { boltFile, inMemory } from '../../../test/support/database/bolt-file.ts';
+import { memoryScratch, naiveHashKv } from '../../../test/support/database/history.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { createBoltWriter } from '../../boltdb/write/writer.ts';
-import { createIntegrityScan } from '../../mvcc/examination/examination.ts';
+import { createIntegrityScan } from '../../mvcc/integrity-scan/integrity-scan.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { copyRecords, selectionOf } from './records.ts';

@@ -3,19 +3,19 @@ import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { compareBytes, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../../boltdb/page.ts';
 import type { BoltWriter, BucketWriter } from '../../boltdb/write/writer.ts';
 import { createRunningSum } from '../../mvcc/crc32c/crc32c.ts';
-import type { ScannedLeaf, LeafGroup } from '../../mvcc/examination/types.ts';
+import type { ScannedLeaf, LeafGroup } from '../../mvcc/integrity-scan/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { keyOf, parseKeyValue } from '../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../mvcc/kubernetes.ts';
 import { readLeaseIds } from '../../mvcc/leases.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { mainOf } from '../../mvcc/revision.ts';
-import type { RawRecord } from '../../mvcc/source.ts';
+import type { RawRecord } from '../../mvcc/record-source.ts';
 import { liveRecords, requireRevision } from '../../mvcc/state.ts';
-import { release } from '../../store/release.ts';
+import { release } from '../../store/release-buffer.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
-import { mustCompact } from './raise.ts';
+import { mustCompact } from './revision-bump.ts';
 import type { Verified } from './verified.ts';
 
 export interface Selection {

@@ -9,13 +9,13 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { copyBucket } from '../../mvcc/copy-bucket.ts';
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
-import { release } from '../../store/release.ts';
+import { release } from '../../store/release-buffer.ts';
 import { refused } from '../errors.ts';
 import type { BuiltDatabase, DatabaseRequest, RestoreContext } from '../types.ts';
 import { clusterEdits, requireStartable } from './cluster.ts';
 import { HOST_ORDER, type DatabaseFile } from './file.ts';
 import { scanDatabaseFile, computeStats, type DatabaseStats } from './measure.ts';
-import { bumpedRevision } from './raise.ts';
+import { bumpedRevision } from './revision-bump.ts';
 import { copyRecords, countOrphans, selectionOf, type CopiedRecords } from './records.ts';
 import { type PlainFile, type Verified, withVerified } from './verified.ts';
 

@@ -6,12 +6,12 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { WardenError } from '../../errors.ts';
 import { isComparable } from '../../format/proof.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
-import { createIntegrityScan } from '../../mvcc/examination/examination.ts';
-import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/examination/types.ts';
+import { createIntegrityScan } from '../../mvcc/integrity-scan/integrity-scan.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
-import { buildAndRead } from './built.ts';
+import { buildAndRead } from './in-place.ts';
 import type { DatabaseRead, RestoreContext, RestoreSource } from '../types.ts';
 
 export interface PlainFile {

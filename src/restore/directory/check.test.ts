@@ -14,11 +14,11 @@ import {
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { copySelinuxLabel } from '../../store/local/label.ts';
+import { copySelinuxLabel } from '../../store/local/selinux-label.ts';
 import type { BuildTarget } from '../types.ts';
 import { checkTargets } from './check.ts';
 import { findLeftovers, removeLeftovers } from './leftovers.ts';
-import { resolveLocation, stagingName } from './place.ts';
+import { resolveLocation, stagingName } from './location.ts';
 
 let directory: string;
 beforeEach(() => {

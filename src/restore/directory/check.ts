@@ -8,12 +8,12 @@ import { isWithin } from '../../local-data/mounts.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
 import type { Owner } from '../../local-data/owner.ts';
 import { concurrentChangeError } from '../../local-data/renames.ts';
-import { readFreeBytes } from '../../store/local/room.ts';
+import { readFreeBytes } from '../../store/local/free-space.ts';
 import { refused, usageError } from '../errors.ts';
 import type { BuildTarget } from '../types.ts';
 import { findLeftovers } from './leftovers.ts';
 import { checkOwner, resolveOwner } from './owner.ts';
-import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './place.ts';
+import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './location.ts';
 import { WAL_FILE_BYTES } from './wal.ts';
 
 export interface CheckOptions {

@@ -2,8 +2,8 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { syncDirectory } from '../../store/local/folders.ts';
-import { makePrivate } from '../../store/local/share.ts';
+import { syncDirectory } from '../../store/local/directories.ts';
+import { makePrivate } from '../../store/local/network-share.ts';
 
 /**
  * Writes a new file with mode 0600.

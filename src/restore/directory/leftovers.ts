@@ -5,9 +5,9 @@
  */
 import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../../store/local/folders.ts';
-import { isAbandoned } from '../../store/temporary.ts';
-import { BLOCKER, stagingName, type Directory, type TargetLocation } from './place.ts';
+import { syncDirectory } from '../../store/local/directories.ts';
+import { isAbandoned } from '../../store/temporary-files.ts';
+import { BLOCKER, stagingName, type Directory, type TargetLocation } from './location.ts';
 
 /** The content of the file that prevents etcd from starting on an unfinished pair. */
 export interface Blocker {

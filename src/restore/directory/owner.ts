@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { isRoot, mayChownTo, currentOwner, type Owner } from '../../local-data/owner.ts';
 import { refused, usageError } from '../errors.ts';
-import type { Directory } from './place.ts';
+import type { Directory } from './location.ts';
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
 const LOOKUP_TIMEOUT_MS = 5_000;

@@ -16,16 +16,16 @@
 import { lstat, mkdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { crashPoint } from '../../crash-points.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { changeOwner, type Owner } from '../../local-data/owner.ts';
 import { Renames } from '../../local-data/renames.ts';
-import { syncDirectory } from '../../store/local/folders.ts';
-import { copySelinuxLabel } from '../../store/local/label.ts';
-import { temporaryName } from '../../store/temporary.ts';
+import { syncDirectory } from '../../store/local/directories.ts';
+import { copySelinuxLabel } from '../../store/local/selinux-label.ts';
+import { temporaryName } from '../../store/temporary-files.ts';
 import { writeNew } from './durable.ts';
 import type { Blocker } from './leftovers.ts';
 import { resolveOwner } from './owner.ts';
-import { BLOCKER, BUILDING, KEPT_SUFFIX, RECORD_SUFFIX, stagingName, type Directory, type TargetLocation } from './place.ts';
+import { BLOCKER, BUILDING, KEPT_SUFFIX, RECORD_SUFFIX, stagingName, type Directory, type TargetLocation } from './location.ts';
 import type { Staging } from './staging.ts';
 import { WAL_FILE_NAME } from './wal.ts';
 

@@ -2,12 +2,12 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { crashPoint } from '../../crash-points.ts';
-import { temporaryName } from '../../store/temporary.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { temporaryName } from '../../store/temporary-files.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { syncTree, writeNew } from './durable.ts';
 import { removeTree } from './leftovers.ts';
-import { stagingName, type TargetLocation } from './place.ts';
+import { stagingName, type TargetLocation } from './location.ts';
 import { encodeSnap, snapFileName } from './snap.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from './wal.ts';
 

@@ -4,10 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
-import { DELETE } from '../../etcd/codecs.ts';
-import { FailoverClient } from '../../etcd/coordination-client.ts';
-import { RANGE_PAGE } from '../../etcd/range-page.ts';
-import { readKey, writeKey } from '../../etcd/single-key.ts';
+import { DELETE } from '../../etcd/transport/codecs.ts';
+import { FailoverClient } from '../../etcd/kv/failover-client.ts';
+import { RANGE_PAGE } from '../../etcd/transport/range-page.ts';
+import { readKey, writeKey } from '../../etcd/kv/single-key.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/restore-record.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';

@@ -6,39 +6,39 @@
  * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
  * not run: this implies nothing about the backup, and the drill counts as not done.
  */
-import { loadIdentities } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import { openObject } from '../../archive/open.ts';
 import { writeCheck } from '../../catalog/facts.ts';
 import { findBackup } from '../../catalog/find.ts';
-import { wasRemoved } from '../../catalog/guard.ts';
+import { wasRemoved } from '../../catalog/removal/removal-guard.ts';
 import { loadCatalog } from '../../catalog/load.ts';
-import { factContext } from '../../catalog/signing.ts';
+import { factContext } from '../../catalog/signing/settings.ts';
 import { type Backup, clusterIdsOf } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { formatDuration } from '../../config/units.ts';
+import { formatDuration } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorCode } from '../../errors.ts';
-import { dataKey } from '../../format/keys.ts';
+import { dataKey } from '../../format/object-keys.ts';
 import type { DrillStats } from '../../format/types.ts';
-import { describeNeeds } from '../../kubernetes/encryption/words.ts';
+import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { provesDamage } from '../../verify/verify.ts';
-import { areTrusted, type ReadSegmentOptions } from '../../changes/read.ts';
-import { readStoredChanges } from '../../changes/stored.ts';
+import { areTrusted, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
+import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/types.ts';
-import { randomRecoveryPoint } from '../changes/random.ts';
-import { sourceOfRecoveryPoint } from '../changes/source.ts';
+import { randomRecoveryPoint } from '../changes/random-recovery-point.ts';
+import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { refused, usageError } from '../errors.ts';
-import { findEtcd, type EtcdBinary } from '../programs.ts';
-import { sourceOfBackup } from '../source.ts';
+import { findEtcd, type EtcdBinary } from '../etcd-binaries.ts';
+import { sourceOfBackup } from '../snapshot-source.ts';
 import type { EtcdMinor } from '../types.ts';
 import { chooseMinor } from '../versions.ts';
-import { sweepDrills } from './folder.ts';
-import { restoreAndVerify, type ScratchRestoreRequest } from './rehearse.ts';
+import { sweepDrills } from './scratch-directory.ts';
+import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 
 export interface DrillRequest {
   readonly cluster: string;

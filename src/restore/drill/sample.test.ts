@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { boltFile, inMemory } from '../../../test/support/bolt-file.ts';
+import { boltFile, inMemory } from '../../../test/support/database/bolt-file.ts';
 import { seeded } from '../../../test/support/random.ts';
-import { randomHistory, recordsOf, type Change } from '../../../test/support/records.ts';
+import { randomHistory, recordsOf, type Change } from '../../../test/support/database/records.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import { sampleRecords } from './sample.ts';
 

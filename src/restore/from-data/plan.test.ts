@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { plannedInput, plannedSource } from '../../../test/support/restore-plans.ts';
+import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PlannedSurvivor, SAVED_DATA, withSurvivor } from './plan.ts';

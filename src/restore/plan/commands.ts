@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import type { NewMember } from '../../etcd/types.ts';
 import { initialClusterOf } from '../identity.ts';
-import { quote } from '../../quote.ts';
+import { quote } from '../../util/quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import type { EtcdutlProcedure, PlanInput, PlanTarget } from './types.ts';
 

@@ -1,7 +1,7 @@
 /** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
 import { PARKED } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
-import { assignment, quote } from '../../quote.ts';
+import { assignment, quote } from '../../util/quote.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
 

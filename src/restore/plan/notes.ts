@@ -1,8 +1,8 @@
 /** Builds the warnings shown before the first step, and the list of what a snapshot does not contain. */
-import { formatBytes } from '../../config/units.ts';
-import { areLocal } from '../../etcd/peer-urls.ts';
-import { describeFaults, describeNeeds } from '../../kubernetes/encryption/words.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { formatBytes } from '../../util/units.ts';
+import { areLocal } from '../../etcd/cluster/peer-urls.ts';
+import { describeFaults, describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { knownClientUrls } from './members.ts';
 import { command } from './shell.ts';
 import type { PlanInput, RestorePlan } from './types.ts';

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore-plans.ts';
-import { PLATFORMS } from '../../platform/table.ts';
+import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { PLATFORMS } from '../../platform/platform-table.ts';
 import { planRestore } from './plan.ts';
 import type { PlanInput, PlanStep, RestorePlan } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** Creates a restore plan with all commands for every host. This module is pure: it reads nothing but its input. */
-import { PLATFORM_TABLE } from '../../platform/table.ts';
-import { DEFAULT_REVISION_BUMP } from '../database/raise.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { DEFAULT_REVISION_BUMP } from '../database/revision-bump.ts';
 import { initialClusterOf } from '../identity.ts';
 import { memberPlans } from './members.ts';
 import { gapMs, notInSnapshot, warnings } from './notes.ts';

@@ -8,8 +8,8 @@
  */
 import { beforeRestorePath, STAGING_DIR, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts } from './commands.ts';
 import type { Rancher } from '../../platform/rancher.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
-import { quote } from '../../quote.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { quote } from '../../util/quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import { step } from './step.ts';
 import { restartCaches } from './steps.ts';

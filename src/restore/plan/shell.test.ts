@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { quote } from '../../quote.ts';
+import { quote } from '../../util/quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 
 const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });

@@ -1,7 +1,7 @@
 /** Builds the commands of a plan, which operators paste into a POSIX shell. */
-import { quote } from '../../quote.ts';
+import { quote } from '../../util/quote.ts';
 
-export { command } from '../../quote.ts';
+export { command } from '../../util/quote.ts';
 
 /** Builds a command that runs a script on another host. The arguments in the script must already be quoted. */
 export function ssh(host: string, script: string): string {

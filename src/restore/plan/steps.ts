@@ -1,7 +1,7 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
 import { PARKED, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { STAGING_DIR, restoreArgv } from './commands.ts';
 import { configureSteps } from './configure.ts';

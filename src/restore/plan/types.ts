@@ -1,7 +1,7 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { Setting } from '../../platform/settings.ts';
-import type { Platform } from '../../platform/table.ts';
+import type { Platform } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
 import type { BuilderChoice, BuildRequest, BuildTarget, EtcdMinor } from '../types.ts';
 import type { PlannedJob } from './statefulset/types.ts';

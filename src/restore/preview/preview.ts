@@ -1,24 +1,24 @@
 /** Previews what a restore would undo, by comparing its data with the running cluster or with the database of a stopped member. */
 import { stat } from 'node:fs/promises';
 import type { Catalog } from '../../catalog/types.ts';
-import { readStoredChanges } from '../../changes/stored.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { identityKey, ownKeys } from '../../etcd/own-keys.ts';
-import { withTimeout } from '../../etcd/time-limit.ts';
+import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
+import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { type DiffCounts, type DiffSide, snapshotSide } from '../../inspect/diff.ts';
 import { checkSameEtcd } from '../../inspect/same-etcd.ts';
 import { OPENSHIFT_KUBERNETES, prefixOf, RESOURCES } from '../../kubernetes/resources.ts';
-import { PLATFORM_TABLE } from '../../platform/table.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { PreparedRestore } from '../prepare.ts';
-import { openRunningCluster, type RunningCluster } from './cluster.ts';
+import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
 import { compareData, initialProgress, prefixesFirst, type PreviewKey, type ComparisonProgress, restrictedTo } from './compare.ts';
-import { continuesHistory, openData, type OpenedData } from './data.ts';
-import { dataTimeMs, type NewerRestorePoint, newerRestorePoints } from './newer.ts';
+import { continuesHistory, openData, type OpenedData } from './open-data.ts';
+import { dataTimeMs, type NewerRestorePoint, newerRestorePoints } from './newer-restore-points.ts';
 import { EXTERNAL_RESOURCES, resourceName, Tally, type UndoneChanges } from './tally.ts';
 
 export interface PreviewInputs extends RecoveryPointInputs {

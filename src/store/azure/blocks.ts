@@ -3,8 +3,8 @@
  * after a week, and has no request to remove them earlier.
  */
 import { randomBytes } from 'node:crypto';
-import { crashPoint } from '../../crash-points.ts';
-import { uploadInParts } from '../parts.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { uploadInParts } from '../part-upload.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from '../types.ts';
 import type { Container } from './container.ts';
 import { refuseExisting } from './head.ts';

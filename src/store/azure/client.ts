@@ -7,9 +7,9 @@ import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { AnonymousCredential, ContainerClient, StorageSharedKeyCredential, type StoragePipelineOptions } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
-import { agentOptions, readCaFile, checkProxy } from '../agent.ts';
-import { resolveAccess, type AzureCredentials, type AzureAccess } from './login.ts';
-import { pipelineFor, versionFor } from './version.ts';
+import { agentOptions, readCaFile, checkProxy } from '../http-agent.ts';
+import { resolveAccess, type AzureCredentials, type AzureAccess } from './credentials.ts';
+import { pipelineFor, versionFor } from './api-version.ts';
 
 /** Secret files are re-read after this time, because they may have been rotated. */
 const SECRET_CACHE_TTL_MS = 30_000;

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { faultError } from '../faults.ts';
 import { diagnose } from './faults.ts';
 import { describeFault } from './hints.ts';
-import type { AzureCredentials } from './login.ts';
+import type { AzureCredentials } from './credentials.ts';
 
 const NOW = Date.parse('2026-12-21T12:00:00Z');
 const SAS: AzureCredentials = { kind: 'sas', sas: 'se=2027-01-01&sig=x', from: 'file /etc/sas' };

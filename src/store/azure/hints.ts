@@ -1,6 +1,6 @@
-import { sasPeriod } from '../../config/azure-secrets.ts';
+import { sasPeriod } from '../../config/formats/azure-secrets.ts';
 import type { Diagnosis, FaultText } from '../faults.ts';
-import type { AzureCredentials } from './login.ts';
+import type { AzureCredentials } from './credentials.ts';
 
 const BY_CODE: Readonly<Record<string, string>> = {
   AuthorizationFailure:

@@ -6,7 +6,7 @@ import { Agent as HttpAgent } from 'node:http';
 import type { Agent as HttpsAgent } from 'node:https';
 import { EnvironmentCredential, ManagedIdentityCredential, WorkloadIdentityCredential, type TokenCredential } from '@azure/identity';
 import { asError } from '../../errors.ts';
-import type { AzureCredentials } from './login.ts';
+import type { AzureCredentials } from './credentials.ts';
 
 /**
  * Microsoft's own authority hosts. Instance discovery does not know other hosts, such as those of Azure Stack, and must

@@ -6,7 +6,7 @@ import { finished } from 'node:stream/promises';
 import type { BlobDownloadResponseParsed, ContainerClient } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
-import { release } from '../release.ts';
+import { release } from '../release-buffer.ts';
 import type { CallOptions, Range } from '../types.ts';
 import { CallFault, timeoutError } from '../calls.ts';
 import type { Container } from './container.ts';

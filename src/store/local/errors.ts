@@ -1,8 +1,8 @@
 /** Translates operating system errors into errors that users understand. */
 import { dirname } from 'node:path';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
-import { StoreFull } from '../full.ts';
-import { readFreeBytes } from './room.ts';
+import { StoreFull } from '../store-full.ts';
+import { readFreeBytes } from './free-space.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
   ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },

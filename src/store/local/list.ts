@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { compareKeys, TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { ObjectInfo } from '../types.ts';
 import { isErrno } from './errors.ts';
-import { CLUSTER_TEMPORARY_DIRECTORY } from './temporary-folder.ts';
+import { CLUSTER_TEMPORARY_DIRECTORY } from './temporary-directory.ts';
 
 export interface ListWindow {
   readonly prefix: string;

@@ -1,7 +1,7 @@
 /** Finds directories that one user created in another user's store. The service cannot write to them, although root can. */
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 
 /** This depth covers the cluster directories and their check directories. */
 const DEPTH = 2;

@@ -6,7 +6,7 @@
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { NAME, parseKey } from '../../format/keys.ts';
+import { NAME, parseKey } from '../../format/object-keys.ts';
 import type { StoreNote } from '../types.ts';
 import { walk } from './list.ts';
 import {
@@ -17,9 +17,9 @@ import {
   type KnownDirectory,
   type StoreState,
   type StoreStateFile,
-} from './memory.ts';
+} from './store-state.ts';
 import { resolveRoot } from './root.ts';
-import { command } from '../../quote.ts';
+import { command } from '../../util/quote.ts';
 
 /** The maximum number of backups that a message lists. */
 const MAX_LISTED_BACKUPS = 5;

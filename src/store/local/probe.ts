@@ -1,10 +1,10 @@
-/** Probes whether a disk responds, in a separate process: see daemon/disks.ts. */
+/** Probes whether a disk responds, in a separate process: see daemon/jobs/disk-monitor.ts. */
 import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { JobContext } from '../../context.ts';
-import { temporaryName } from '../temporary.ts';
-import { listTemporaryDirectories } from './temporary-folder.ts';
+import { temporaryName } from '../temporary-files.ts';
+import { listTemporaryDirectories } from './temporary-directory.ts';
 
 /**
  * Writes and syncs an empty file on each disk of the store, because reads may be served from the page cache while the

@@ -7,10 +7,10 @@
  */
 import { link, lstat, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { crashPoint } from '../../crash-points.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { exists } from '../object-errors.ts';
 import { isErrno } from './errors.ts';
-import { createParentDirectories, resolveObjectPath, syncDirectory } from './folders.ts';
+import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';
 
 const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
 

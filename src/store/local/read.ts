@@ -3,7 +3,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { missing, tooShort } from '../object-errors.ts';
 import type { Range } from '../types.ts';
 import { isErrno } from './errors.ts';
-import { resolveObjectPath } from './folders.ts';
+import { resolveObjectPath } from './directories.ts';
 
 const BLOCK = 1 << 20;
 

@@ -2,10 +2,10 @@
 import { lstat, mkdir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { copyOwner } from '../../owner.ts';
+import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from './errors.ts';
-import { refuseLink, syncDirectory } from './folders.ts';
+import { refuseLink, syncDirectory } from './directories.ts';
 
 /** A store must not be inside any of these directories, except in /dev/shm. */
 const SYSTEM_DIRECTORIES = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];

@@ -1,9 +1,9 @@
 /** Reads and replaces small files outside the stores, such as those in the state directory. */
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { copyOwner, makeOwnedDirectory } from '../../owner.ts';
-import { Semaphore } from '../places.ts';
-import { withDiskTimeout } from './wait.ts';
+import { copyOwner, makeOwnedDirectory } from '../../util/owner.ts';
+import { Semaphore } from '../semaphore.ts';
+import { withDiskTimeout } from './disk-timeout.ts';
 
 /** These files are caches. The daemon continues without them if their disk hangs. */
 const IO_TIMEOUT_MS = 20_000;

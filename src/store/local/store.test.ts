@@ -20,11 +20,11 @@ import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { completeSpool } from '../../../test/integration/store/growing.ts';
+import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { createSpool } from '../../archive/spool.ts';
 import type { Store } from '../types.ts';
 import { localError } from './errors.ts';
-import { openStoreState } from './memory.ts';
+import { openStoreState } from './store-state.ts';
 import { acceptStore } from './presence.ts';
 import { findMixedOwners } from './owners.ts';
 import { resolveRoot } from './root.ts';
@@ -545,7 +545,7 @@ describe('the sweep of temporary files', () => {
   test('only our own files whose process has exited are removed', async () => {
     await put();
     const temporary = store.spoolDirectory!;
-    const { temporaryName } = await import('../temporary.ts');
+    const { temporaryName } = await import('../temporary-files.ts');
     const live = temporaryName();
     const [, pid, start, pidScope] = /^warden-(\d+)-(\d+)-([0-9a-f]+)-/.exec(live)!;
     const dead = `warden-${pid}-${Number(start) - 1}-${pidScope}-000000000000`; // the PID was reused
@@ -569,7 +569,7 @@ describe('the sweep of temporary files', () => {
 
   test.runIf(process.getuid?.() === 0)('a temporary file of another user stays', async () => {
     await put();
-    const { temporaryName } = await import('../temporary.ts');
+    const { temporaryName } = await import('../temporary-files.ts');
     const name = temporaryName().replace(/-\d+-/, '-1-');
     const { chownSync } = await import('node:fs');
     writeFileSync(join(store.spoolDirectory!, name), 'x');

@@ -5,23 +5,23 @@
 import { access, constants, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { LocalStoreConfig } from '../../config/types.ts';
-import { parseKey } from '../../format/keys.ts';
+import { parseKey } from '../../format/object-keys.ts';
 import { validKey, validPrefix, TEMPORARY_DIRECTORY } from '../keys.ts';
 import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
-import { sweepTemporaryFiles } from '../temporary.ts';
+import { sweepTemporaryFiles } from '../temporary-files.ts';
 import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
 import { diskFull, readNearestFreeBytes, isErrno, localError } from './errors.ts';
-import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './folders.ts';
-import { requireNoStuckProcess } from './given-up.ts';
+import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
+import { requireNoStuckProcess } from './stuck-processes.ts';
 import { statObject, walk } from './list.ts';
-import { openStoreState } from './memory.ts';
+import { openStoreState } from './store-state.ts';
 import { startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { startRoot } from './root.ts';
-import { probeLimitations } from './share.ts';
-import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-folder.ts';
-import { withDiskTimeout, registerDisk } from './wait.ts';
+import { probeLimitations } from './network-share.ts';
+import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-directory.ts';
+import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
 
 export interface LocalStoreTools {

@@ -3,18 +3,18 @@ import { constants } from 'node:fs';
 import { lstat, open, realpath, unlink, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { crashPoint } from '../../crash-points.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
-import { copyOwner } from '../../owner.ts';
+import { copyOwner } from '../../util/owner.ts';
 import { exists } from '../object-errors.ts';
 import { crcHex, type SpoolReader } from '../spool-reader.ts';
-import { temporaryName } from '../temporary.ts';
+import { temporaryName } from '../temporary-files.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
-import { orAbort, createRateLimiter } from '../waiting.ts';
-import { resolveObjectPath } from './folders.ts';
+import { orAbort, createRateLimiter } from '../../util/waiting.ts';
+import { resolveObjectPath } from './directories.ts';
 import { publish } from './publish.ts';
-import { makePrivate } from './share.ts';
-import { withDiskTimeout, SYNC_TIMEOUT_MS } from './wait.ts';
+import { makePrivate } from './network-share.ts';
+import { withDiskTimeout, SYNC_TIMEOUT_MS } from './disk-timeout.ts';
 
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */

@@ -6,7 +6,7 @@ import type { Diagnosis } from '../faults.ts';
 import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
 import { describeFault } from './hints.ts';
-import type { Features, Service } from './service.ts';
+import type { Features, Service } from './service-features.ts';
 
 /** @param signal replaces the signal of the attempt, which aborts at the deadline */
 export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(

@@ -12,8 +12,8 @@ import { join } from 'node:path';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { getProfileName, loadSharedConfigFiles } from '@smithy/core/config';
 import type { S3StoreConfig } from '../../config/types.ts';
-import { agentOptions, readCaFile, checkProxy } from '../agent.ts';
-import { serviceOf, type Service } from './service.ts';
+import { agentOptions, readCaFile, checkProxy } from '../http-agent.ts';
+import { serviceOf, type Service } from './service-features.ts';
 import { PlainAgent } from './sockets.ts';
 
 /** Credential files are re-read after this time, because they may have been rotated. */

@@ -3,7 +3,7 @@
  * time in every later stage: 2 CPU seconds for 400 MiB in 4 KiB chunks.
  */
 import { finished, type Readable } from 'node:stream';
-import { release } from '../release.ts';
+import { release } from '../release-buffer.ts';
 
 const BLOCK = 1 << 20;
 

@@ -4,7 +4,7 @@ import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { exists } from '../object-errors.ts';
 import type { CallOptions, ObjectInfo, StoredObject } from '../types.ts';
-import { wait } from '../waiting.ts';
+import { wait } from '../../util/waiting.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 

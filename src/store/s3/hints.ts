@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { Diagnosis, FaultText } from '../faults.ts';
-import { WRONG_STYLE } from './service.ts';
+import { WRONG_STYLE } from './service-features.ts';
 
 const KMS_HINT = 'for `encryption: sse-kms` this user also needs kms:GenerateDataKey and kms:Decrypt for the key';
 const SSE_C_HINT =

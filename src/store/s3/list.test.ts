@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Bucket } from './bucket.ts';
 import { listObjects } from './list.ts';
-import type { Service } from './service.ts';
+import type { Service } from './service-features.ts';
 
 const { signal } = new AbortController();
 const SERVICE: Service = { conditional: true, checksum: 'crc32', unsigned: true, pathStyle: true, learn: () => false };

@@ -8,7 +8,7 @@ import type { CallOptions, StoredObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { deleteQuietly } from './delete.ts';
 import { confirmObject, findObject, toBase64, type SentObject } from './head.ts';
-import type { Service } from './service.ts';
+import type { Service } from './service-features.ts';
 
 /**
  * Writes a small object, unless the key already exists. The body is a Buffer, because the SDK sends a stream in chunks

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { completeSpool } from '../../../test/integration/store/growing.ts';
+import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';

@@ -5,7 +5,7 @@
  */
 import { Agent, type ClientRequestArgs } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { release } from '../release.ts';
+import { release } from '../release-buffer.ts';
 
 /** Parts of the buffer that no read reaches use no memory. */
 const READ_BYTES = 1 << 20;

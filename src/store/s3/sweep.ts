@@ -1,6 +1,6 @@
 /** Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them. */
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
-import { parseKey } from '../../format/keys.ts';
+import { parseKey } from '../../format/object-keys.ts';
 import type { SweepOptions, SweepReport } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';

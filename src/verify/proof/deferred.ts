@@ -3,33 +3,33 @@
  * follower responded, or a member was lagging. This works until the cluster compacts the backup's revision. The proof
  * is stored as a check next to the backup.
  */
-import { loadIdentities } from '../../archive/identity.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import { createScratch } from '../../archive/scratch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
-import { memberLabel } from '../../catalog/most-voters.ts';
+import { memberLabel } from '../../catalog/majority.ts';
 import { writeCheck } from '../../catalog/facts.ts';
-import { currentGeneration } from '../../catalog/generations.ts';
+import { currentGeneration } from '../../catalog/history/generations.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
-import { factContext } from '../../catalog/signing.ts';
+import { factContext } from '../../catalog/signing/settings.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
-import { scratchDirectory } from '../../config/scratch-folder.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
-import { accessOf } from '../../etcd/access.ts';
-import { withClusterLock } from '../../etcd/cluster-lock.ts';
-import { openCoordination } from '../../etcd/coordination.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
+import { openCoordination } from '../../etcd/coordination/coordination.ts';
 import { hex } from '../../etcd/ids.ts';
-import { probeCluster } from '../../etcd/look.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { statusesOf } from '../../etcd/view.ts';
+import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Store } from '../../store/types.ts';
 import { scanCopy } from '../reread.ts';
-import { requestHashesByPlan, type HashRequestOptions } from './ask.ts';
+import { requestHashesByPlan, type HashRequestOptions } from './hash-requests.ts';
 import { provableBackups } from './history.ts';
 import { subjectOf } from './local.ts';
-import { prepareProofPlan } from './plan-now.ts';
+import { prepareProofPlan } from './prepare-plan.ts';
 import { evaluateProof, type Verdict } from './verdict.ts';
 
 export interface ProveResult {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Backup } from '../../catalog/types.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../../test/support/manifests.ts';
+import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../../test/support/backups/manifests.ts';
 import { expectedKeys, proofHistory, provableBackups } from './history.ts';
 
 const proof: Proof = { revision: '41', compactRevision: '12', hash: 7, members: ['m2'], tookMs: 40, bytes: 1_000 };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { boltFile } from '../../../test/support/bolt-file.ts';
+import { boltFile } from '../../../test/support/database/bolt-file.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
-import type { IntegrityScanResult } from '../../mvcc/examination/types.ts';
+import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';

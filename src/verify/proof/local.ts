@@ -2,7 +2,7 @@
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import type { IntegrityScanResult } from '../../mvcc/examination/types.ts';
+import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { readHead } from '../../mvcc/head.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { predictHashStallMs } from '../../etcd/member-hash.ts';
+import { predictHashStallMs } from '../../etcd/hashkv/member-hash.ts';
 import { observedSlowdown, planProof, type PastProof, type ProofPlanInput } from './policy.ts';
 
 const HOUR = 3_600_000;

@@ -5,9 +5,9 @@
  * write stall would exceed the limit.
  */
 import type { ProofConfig } from '../../config/types.ts';
-import { formatDurationShort } from '../../config/units.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
-import { predictHashStallMs } from '../../etcd/member-hash.ts';
+import { predictHashStallMs } from '../../etcd/hashkv/member-hash.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 
 /** The duration of a shorter hash mostly reflects network latency. */

@@ -3,14 +3,14 @@
  * recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
  * comparison confirms it. The data of a majority of the voters is taken as correct.
  */
-import { differenceNote } from '../../catalog/most-voters.ts';
+import { differenceNote } from '../../catalog/majority.ts';
 import { WardenError } from '../../errors.ts';
-import { compactedTo, compareHashes } from '../../etcd/hashes.ts';
+import { compactedTo, compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
-import { hashTimeoutMs } from '../../etcd/member-hash.ts';
-import { bugAffecting } from '../../etcd-bugs.ts';
+import { hashTimeoutMs } from '../../etcd/hashkv/member-hash.ts';
+import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
-import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './ask.ts';
+import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './hash-requests.ts';
 import type { ProofPlan } from './policy.ts';
 
 /** HashKV of the file at its own revision, for a member with this compact revision. */

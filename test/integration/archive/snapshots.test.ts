@@ -2,16 +2,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { writeSnapshotStream } from '../../../src/archive/intake.ts';
+import { writeSnapshotStream } from '../../../src/archive/snapshot-receiver.ts';
 import { openPath, openFinishedSpool } from '../../../src/archive/open.ts';
-import { createArchiveWriter, type ArchiveSummary, type FinishedSpool } from '../../../src/archive/sealer.ts';
+import { createArchiveWriter, type ArchiveSummary, type FinishedSpool } from '../../../src/archive/archive-writer.ts';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import { type Head, readHead } from '../../../src/mvcc/head.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { run, until } from '../../support/processes.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();

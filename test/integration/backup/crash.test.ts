@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { CRASH_POINTS, type CrashPoint } from '../../../src/crash-points.ts';
+import { CRASH_POINTS, type CrashPoint } from '../../../src/runtime/crash-points.ts';
 import { readCatalog } from '../../../src/catalog/read.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
-import { runJob } from '../../../src/daemon/jobs.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import type { VerifyLine } from '../../../src/verify/verify.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden } from '../../support/run-warden.ts';
 

@@ -2,12 +2,12 @@
 import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { runJob } from '../../../src/daemon/jobs.ts';
-import { runInProcess, type CliResult } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
+import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
-import { readManifest } from '../../support/recover.ts';
+import { readManifest } from '../../support/restore/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -3,18 +3,18 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProgressEvent } from '../../../src/context.ts';
-import { boltFile } from '../../support/bolt-file.ts';
-import { writeCertificates } from '../../support/certificates.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startFakeMember, type FakeMember, type SnapshotScript } from '../../support/fake-member.ts';
-import type { Member } from '../../support/member.ts';
+import { boltFile } from '../../support/database/bolt-file.ts';
+import { writeCertificates } from '../../support/network/certificates.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startFakeMember, type FakeMember, type SnapshotScript } from '../../support/etcd/fake-member.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
-import { readManifest, recoverFile, snapshotStatus, startRestored, type Published } from '../../support/recover.ts';
+import { readManifest, recoverFile, snapshotStatus, startRestored, type Published } from '../../support/restore/recover.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { decode, encode, messages } from '../../support/wire.ts';
+import { decode, encode, messages } from '../../support/etcd/protobuf.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -2,10 +2,10 @@
 /** Tests how often `backup --prune` lists a store. Listing a large bucket is slow and costs money. */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { holdBackup } from '../../../src/catalog/hold.ts';
+import { holdBackup } from '../../../src/catalog/removal/hold.ts';
 import { backUpTo, type BackupAndPruning } from '../../../src/backup/without-daemon.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { memoryStore, type MemoryStore } from '../../support/memory-store.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { memoryStore, type MemoryStore } from '../../support/stores/memory-store.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -5,13 +5,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Manifest } from '../../../src/format/types.ts';
 import type { BackupResult } from '../../../src/backup/backup.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { expireLease, LEADER, readLease, LOCK, shortenLease } from '../../support/leases.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { expireLease, LEADER, readLease, LOCK, shortenLease } from '../../support/etcd/leases.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden, startDaemon, startWarden, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode, messages, text } from '../../support/wire.ts';
+import { encode, messages, text } from '../../support/etcd/protobuf.ts';
 
 /** The database size that the fill below produces. Rates are derived from it so that a stream lasts as long as a test needs. */
 const DATABASE_MIB = 3;

@@ -3,21 +3,21 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { loadCatalog } from '../../../src/catalog/load.ts';
-import { runJob } from '../../../src/daemon/jobs.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import type { JobContext, ProgressEvent } from '../../../src/context.ts';
 import type { ProveResult } from '../../../src/verify/proof/deferred.ts';
-import { inventoryOf } from '../../../src/backup/survey.ts';
+import { inventoryOf } from '../../../src/backup/inventory/inventory.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
-import { startFakeMember, type FakeMember } from '../../support/fake-member.ts';
-import type { Member } from '../../support/member.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startFakeMember, type FakeMember } from '../../support/etcd/fake-member.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { product, type Product } from '../../support/product.ts';
-import { readManifest, recoverFile } from '../../support/recover.ts';
+import { readManifest, recoverFile } from '../../support/restore/recover.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -6,9 +6,9 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { runInProcess, type CliResult } from '../../support/called.ts';
-import { startPlainEtcd, type PlainEtcd } from '../../support/plain-etcd.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
+import { startPlainEtcd, type PlainEtcd } from '../../support/etcd/plain-etcd.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

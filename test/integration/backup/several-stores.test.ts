@@ -6,18 +6,18 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { readCatalog } from '../../../src/catalog/read.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
 import { WardenError } from '../../../src/errors.ts';
-import type { CopyLine } from '../../../src/backup/copy.ts';
-import type { PruneResult } from '../../../src/backup/prune.ts';
-import { runJob } from '../../../src/daemon/jobs.ts';
+import type { CopyLine } from '../../../src/backup/transfer/copy.ts';
+import type { PruneResult } from '../../../src/backup/cleanup/prune.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import type { VerifyLine } from '../../../src/verify/verify.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
 import { startWarden } from '../../support/run-warden.ts';
-import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/s3-fault-proxy.ts';
+import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const ALL_S3_OPERATIONS: readonly S3Operation[] = [

@@ -7,16 +7,16 @@ import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'v
 import { parse } from 'yaml';
 import { readCatalog } from '../../../src/catalog/read.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
-import { runJob } from '../../../src/daemon/jobs.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { timeOfId } from '../../../src/format/ids.ts';
-import { parseKey } from '../../../src/format/keys.ts';
+import { parseKey } from '../../../src/format/object-keys.ts';
 import { withStores } from '../../../src/store/stores.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product, type ProductOptions } from '../../support/product.ts';
 import { runWarden, startDaemon, startWarden, type WardenConfig } from '../../support/run-warden.ts';
-import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/s3-fault-proxy.ts';
+import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const ALL_S3_OPERATIONS: readonly S3Operation[] = [

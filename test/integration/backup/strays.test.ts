@@ -3,13 +3,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
-import { ALL, maintained } from '../../support/maintained.ts';
+import { type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { ALL, maintained } from '../../support/maintenance/maintenance.ts';
 import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { type Daemon, startDaemon } from '../../support/run-warden.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const KEYS = '/etcd-warden';

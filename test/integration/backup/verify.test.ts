@@ -6,14 +6,14 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { runJob, type JobRequest } from '../../../src/daemon/jobs.ts';
+import { runJob, type JobRequest } from '../../../src/daemon/jobs/registry.ts';
 import type { VerifyLine } from '../../../src/verify/verify.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { run, until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
-import { readManifest } from '../../support/recover.ts';
+import { readManifest } from '../../support/restore/recover.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

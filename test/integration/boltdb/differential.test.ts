@@ -9,9 +9,9 @@ import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { type CheckOptions, findDamage } from '../../../src/boltdb/check.ts';
 import type { Finding } from '../../../src/boltdb/errors.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { fileToDamage, PLANTED } from '../../support/bolt-damage.ts';
-import { boltFile, type BoltFileOptions } from '../../support/bolt-file.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { fileToDamage, PLANTED } from '../../support/database/bolt-damage.ts';
+import { boltFile, type BoltFileOptions } from '../../support/database/bolt-file.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -1,10 +1,10 @@
 // @programs etcd-3.6
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Checkpoints } from '../../../src/changes/checkpoints.ts';
-import { readEntries } from '../../../src/changes/frames.ts';
-import { withMember } from '../../../src/etcd/member.ts';
-import { predictHashStallMs } from '../../../src/etcd/member-hash.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { Checkpoints } from '../../../src/changes/recorder/checkpoints.ts';
+import { readEntries } from '../../../src/changes/segments/frames.ts';
+import { withMember } from '../../../src/etcd/client/member-client.ts';
+import { predictHashStallMs } from '../../../src/etcd/hashkv/member-hash.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { type Product, product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -5,9 +5,9 @@ import { afterAll, expect, test } from 'vitest';
 import type { Manifest } from '../../../src/format/types.ts';
 import { drill } from '../../../src/restore/drill/drill.ts';
 import { program } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { product } from '../../support/product.ts';
-import { recordChanges } from '../../support/recorded-changes.ts';
+import { recordChanges } from '../../support/backups/change-log.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('drill-changes');

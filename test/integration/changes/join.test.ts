@@ -2,15 +2,15 @@
 import { PutBucketVersioningCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encodeRecordStart } from '../../../src/changes/frames.ts';
-import { joinChanges } from '../../../src/changes/join-job.ts';
-import { checkDeletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
+import { encodeRecordStart } from '../../../src/changes/segments/frames.ts';
+import { joinChanges } from '../../../src/changes/join/join-job.ts';
+import { checkDeletedObjects } from '../../../src/doctor/backups/deleted-objects.ts';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
-import { startGateway } from '../../support/gateway.ts';
-import { LINEAGE_ONE } from '../../support/manifests.ts';
+import { startGateway } from '../../support/stores/s3-gateway.ts';
+import { LINEAGE_ONE } from '../../support/backups/manifests.ts';
 import { product } from '../../support/product.ts';
-import { writeSegment } from '../../support/recorded-changes.ts';
+import { writeSegment } from '../../support/backups/change-log.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SEGMENTS = 12;

@@ -5,12 +5,12 @@ import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import type { Manifest } from '../../../src/format/types.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { freePorts } from '../../support/ports.ts';
-import { recordChanges, type WrittenSegment } from '../../support/recorded-changes.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { freePorts } from '../../support/network/ports.ts';
+import { recordChanges, type WrittenSegment } from '../../support/backups/change-log.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const directory = temporaryDirectory('mixed');
 const store = join(directory, 'store');

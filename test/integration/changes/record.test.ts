@@ -2,19 +2,19 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from 'vitest';
-import type { Break } from '../../../src/changes/chain.ts';
-import { record } from '../../../src/changes/record.ts';
-import { coverage, listSegments, type RevisionRange } from '../../../src/changes/segments.ts';
+import type { Break } from '../../../src/changes/recorder/revision-chain.ts';
+import { record } from '../../../src/changes/recorder/recorder.ts';
+import { coverage, listSegments, type RevisionRange } from '../../../src/changes/segments/segments.ts';
 import { hex } from '../../../src/etcd/ids.ts';
-import { withMember } from '../../../src/etcd/member.ts';
+import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { builtHash, takeBase } from '../../support/built-moment.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { builtHash, takeBase } from '../../support/backups/point-in-time-hash.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('record');

@@ -5,13 +5,13 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
-import { withMember } from '../../../src/etcd/member.ts';
+import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Manifest } from '../../../src/format/types.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { freePorts } from '../../support/ports.ts';
-import { recordChanges, type WrittenSegment } from '../../support/recorded-changes.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { freePorts } from '../../support/network/ports.ts';
+import { recordChanges, type WrittenSegment } from '../../support/backups/change-log.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { initialClusterOf, newSites, startRestored } from '../../support/restored.ts';
+import { initialClusterOf, newSites, startRestored } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('restore-changes');

@@ -1,9 +1,9 @@
 // @programs etcd-3.6 versitygw
 import { expect, test } from 'vitest';
 import { isEveryVariantTested } from '../../../tools/programs.ts';
-import { compareRevisions, collectHashes, untilRecorded } from '../../../tools/soak/moments.ts';
-import { runLane } from '../../../tools/soak/mishaps.ts';
-import { createTestbed } from '../../../tools/soak/world.ts';
+import { compareRevisions, collectHashes, untilRecorded } from '../../../tools/soak/revision-hashes.ts';
+import { runLane } from '../../../tools/soak/faults.ts';
+import { createTestbed } from '../../../tools/soak/testbed.ts';
 import { seeded } from '../../support/random.ts';
 
 const SEED = 4;

@@ -2,9 +2,9 @@
 /** Every command gives the same diagnosis for wrong endpoints. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runInProcess } from '../../support/called.ts';
-import { writeCertificates } from '../../support/certificates.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { writeCertificates } from '../../support/network/certificates.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let a: Cluster;

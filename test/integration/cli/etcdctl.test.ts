@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { dirname } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { docsMarkdown } from '../../../src/config/docs.ts';
+import { docsMarkdown } from '../../../src/config/options/docs.ts';
 import { ETCD_MINORS, minorsUnderTest, program } from '../../../tools/programs.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -7,12 +7,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { runCli } from '../../../src/cli/run.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { zipFile } from '../../support/zip-file.ts';
+import { zipFile } from '../../support/backups/zip-file.ts';
 
 let directory: string;
 let store: string;

@@ -3,21 +3,21 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/cli/verbs.ts';
+import { COMMANDS } from '../../../src/cli/commands.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { seedBackup } from '../../support/backups.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { LINEAGE_TWO } from '../../support/manifests.ts';
+import { seedBackup } from '../../support/backups/backups.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { LINEAGE_TWO } from '../../support/backups/manifests.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
-import { startReceiver } from '../../support/receiver.ts';
-import { recordChanges } from '../../support/recorded-changes.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
+import { recordChanges } from '../../support/backups/change-log.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
-import { seedDirectory } from '../../support/seeded-folder.ts';
-import { OPENSSH_KEY } from '../../support/signing-keys.ts';
-import { sidecarManifest } from '../../support/statefulsets.ts';
+import { seedDirectory } from '../../support/backups/seeded-directory.ts';
+import { OPENSSH_KEY } from '../../support/backups/signing-keys.ts';
+import { sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Documented {

@@ -3,15 +3,15 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
-import { openCoordination } from '../../../src/etcd/coordination.ts';
-import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
-import { startGrpcProxy } from '../../support/grpc-proxy.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { startGrpcProxy } from '../../support/network/grpc-proxy.ts';
 import { until } from '../../support/processes.ts';
 import { recordedOutput, type RecordedOutput } from '../../support/recorded-output.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const MIB = 1024 * 1024;

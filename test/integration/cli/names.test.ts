@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Finding } from '../../../src/doctor/types.ts';
 import { renderPage } from '../../../src/http/page/page.ts';
-import { messageFor } from '../../../src/notify/messages.ts';
+import { messageFor } from '../../../src/notify/payloads.ts';
 import type { Notice } from '../../../src/notify/types.ts';
-import { runInProcess } from '../../support/called.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { clusterOf, modelOf } from '../../support/page-models.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

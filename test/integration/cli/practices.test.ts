@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startReceiver } from '../../support/receiver.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { BREAKS, initialClusterOf, joinFlags } from '../../support/replacing.ts';
+import { BREAKS, initialClusterOf, joinFlags } from '../../support/etcd/member-replacement.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Example {

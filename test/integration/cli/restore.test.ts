@@ -10,16 +10,16 @@ import type { Acceptance, Manifest, RestoreRecord } from '../../../src/format/ty
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { boltFile } from '../../support/bolt-file.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway } from '../../support/gateway.ts';
+import { boltFile } from '../../support/database/bolt-file.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { initialClusterOf, newSites, startRestored, type Site } from '../../support/restored.ts';
+import { initialClusterOf, newSites, startRestored, type Site } from '../../support/restore/restored-cluster.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const MINOR = '3.6';
 

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { seedBackup } from '../../support/backups.ts';
+import { seedBackup } from '../../support/backups/backups.ts';
 import { runWarden, startWarden, WARDEN } from '../../support/run-warden.ts';
-import { seedDirectory } from '../../support/seeded-folder.ts';
+import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { guardProcess, removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let directory: string;

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { initialClusterOf, newSites } from '../../support/restored.ts';
+import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('two-clusters');

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { runJob } from '../../../src/daemon/jobs.ts';
-import { serveJob } from '../../../src/daemon/serve-job.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
+import { serveJob } from '../../../src/daemon/jobs/serve-job.ts';
 import { WardenError } from '../../../src/errors.ts';
 
 serveJob(async (job, context) => {

@@ -4,13 +4,13 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { runInChild, type ChildOptions } from '../../../src/daemon/child.ts';
+import { runInChild, type ChildOptions } from '../../../src/daemon/jobs/child-process.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
-import { NO_CLUSTER, type JobRequest } from '../../../src/daemon/jobs.ts';
-import { type HostedJobOptions, SharedProcess } from '../../../src/daemon/shared-process.ts';
+import { NO_CLUSTER, type JobRequest } from '../../../src/daemon/jobs/registry.ts';
+import { type HostedJobOptions, SharedProcess } from '../../../src/daemon/jobs/shared-process.ts';
 import { version } from '../../../src/version.ts';
 import { recordingLogger } from '../../support/daemon-fakes.ts';
-import { canFreeze, mountDisk } from '../../support/frozen-disk.ts';
+import { canFreeze, mountDisk } from '../../support/stores/hung-disk.ts';
 import { until } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

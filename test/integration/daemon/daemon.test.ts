@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { expireLease, LEADER, LOCK } from '../../support/leases.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { expireLease, LEADER, LOCK } from '../../support/etcd/leases.ts';
 import { freePorts, processesWith, until } from '../../support/processes.ts';
 import { runWarden, startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { temporaryDirectory, removeDirectory } from '../../support/watchdog.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FINDINGS } from '../../../src/telemetry/findings/findings.ts';
-import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { runWarden, startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { processesWith, until } from '../../support/processes.ts';
 import { startDaemon, type WardenConfig } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

@@ -2,7 +2,7 @@
 /** The daemon automatically keeps a real cluster within its quota. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import {
   exhaustByHistory,
   expectSafeDefrags,
@@ -10,8 +10,8 @@ import {
   makeGarbage,
   watchDefrags,
   type DefragWatch,
-} from '../../support/maintained.ts';
-import { expireLease, LEADER } from '../../support/leases.ts';
+} from '../../support/maintenance/maintenance.ts';
+import { expireLease, LEADER } from '../../support/etcd/leases.ts';
 import { until } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { temporaryDirectory, removeDirectory } from '../../support/watchdog.ts';

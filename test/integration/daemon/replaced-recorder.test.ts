@@ -2,13 +2,13 @@
 import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { coverage, listSegments, type RevisionRange } from '../../../src/changes/segments.ts';
-import { withMember } from '../../../src/etcd/member.ts';
+import { coverage, listSegments, type RevisionRange } from '../../../src/changes/segments/segments.ts';
+import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { isEveryVariantTested } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
-import { recordsOnly } from '../../support/recorded-changes.ts';
+import { recordsOnly } from '../../support/backups/change-log.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

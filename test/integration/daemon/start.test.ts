@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../support/ports.ts';
+import { freePorts } from '../../support/network/ports.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { variants } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden, startDaemon, WARDEN } from '../../support/run-warden.ts';

@@ -3,7 +3,7 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { startPlainEtcd, type PlainEtcd } from '../../support/plain-etcd.ts';
+import { startPlainEtcd, type PlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { runWarden, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

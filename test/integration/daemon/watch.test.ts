@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { program } from '../../../tools/programs.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
-import { backupIn, copyAs, type FoundBackup } from '../../support/many-clusters.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
+import { backupIn, copyAs, type FoundBackup } from '../../support/backups/many-clusters.ts';
 import { run, until } from '../../support/processes.ts';
-import { startReceiver } from '../../support/receiver.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

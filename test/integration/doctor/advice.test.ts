@@ -6,7 +6,7 @@ import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts
 import { majorityGone } from '../../support/advice/disasters/majority-gone.ts';
 import { memberDown } from '../../support/advice/disasters/member-down.ts';
 import { foreignData } from '../../support/advice/disasters/foreign-data.ts';
-import { runScenario } from '../../support/advice/play.ts';
+import { runScenario } from '../../support/advice/scenario.ts';
 import { seeded } from '../../support/random.ts';
 
 const SEED = 3;

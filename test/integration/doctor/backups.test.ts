@@ -2,12 +2,12 @@
 import { PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { runDoctor } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { DoctorState, CheckContext } from '../../../src/doctor/types.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { product, type Product } from '../../support/product.ts';
-import { startS3FaultProxy, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
+import { startS3FaultProxy, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const BUCKETS = ['plain', 'versioned', 'locked'] as const;

@@ -2,12 +2,12 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { checkConfiguredCertificates } from '../../../src/doctor/checks/certificates.ts';
-import { runDoctor } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { writeCertificates, type TestCertificates } from '../../support/certificates.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
+import { writeCertificates, type TestCertificates } from '../../support/network/certificates.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { freePorts, startProcess, until, type Running } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

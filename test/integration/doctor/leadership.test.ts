@@ -1,12 +1,12 @@
 // @programs etcd
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runDoctor } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Writer } from '../../support/load.ts';
-import type { Member } from '../../support/member.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Writer } from '../../support/etcd/load.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { removeDirectory } from '../../support/watchdog.ts';

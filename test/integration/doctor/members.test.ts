@@ -2,10 +2,10 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runDoctor } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { DoctorState } from '../../../src/doctor/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts, startProcess, until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

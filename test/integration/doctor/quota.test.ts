@@ -4,14 +4,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readTrustedCatalog } from '../../../src/catalog/load.ts';
-import { runDoctor } from '../../../src/doctor/examine.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, Finding, DoctorState } from '../../../src/doctor/types.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
-import { recordChanges } from '../../support/recorded-changes.ts';
+import { recordChanges } from '../../support/backups/change-log.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MIB = 1024 * 1024;

@@ -2,10 +2,10 @@
 /** Tests a member whose data was silently corrupted. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runInProcess, type CliResult } from '../../support/called.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
-import { changeValue } from '../../support/replacing.ts';
+import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { changeValue } from '../../support/etcd/member-replacement.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface AdviceJson {

@@ -1,14 +1,14 @@
 // @programs etcd etcd-3.6
 /** The only endpoint is a load balancer that routes each new connection to the next member. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { chooseMembers } from '../../../src/etcd/choose.ts';
-import { probeCluster } from '../../../src/etcd/look.ts';
-import { statusesOf } from '../../../src/etcd/view.ts';
+import { chooseMembers } from '../../../src/etcd/cluster/snapshot-candidates.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { statusesOf } from '../../../src/etcd/cluster/cluster-view.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
-import { type EtcdGateway, startEtcdGateway } from '../../support/etcd-gateway.ts';
-import { startFakeMember } from '../../support/fake-member.ts';
-import { ALL, maintained } from '../../support/maintained.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { type EtcdGateway, startEtcdGateway } from '../../support/etcd/etcd-gateway.ts';
+import { startFakeMember } from '../../support/etcd/fake-member.ts';
+import { ALL, maintained } from '../../support/maintenance/maintenance.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SNAPSHOT = 'etcdserverpb.Maintenance/Snapshot';

@@ -1,12 +1,12 @@
 import { status as Code } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
-import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
+import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/etcd/fake-member.ts';
 import { until } from '../../support/processes.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { FailoverClient } from '../../../src/etcd/coordination-client.ts';
-import { openCoordination } from '../../../src/etcd/coordination.ts';
-import { readKey } from '../../../src/etcd/single-key.ts';
-import { openMaintenanceClient } from '../../../src/etcd/upkeep.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
+import { FailoverClient } from '../../../src/etcd/kv/failover-client.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { readKey } from '../../../src/etcd/kv/single-key.ts';
+import { openMaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 
 const REAL = 0xaan;

@@ -2,12 +2,12 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, type TestContext } from 'vitest';
-import { type Coordination, type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination.ts';
+import { type Coordination, type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { run, startProcess, until } from '../../support/processes.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const PREFIX = '/etcd-warden';

@@ -1,11 +1,11 @@
 /** Tests requests during an election. The members are fakes, because real elections are too short to hit reliably. */
 import { status as Code } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
-import { openMaintenanceClient } from '../../../src/etcd/upkeep.ts';
-import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
-import { encode } from '../../support/wire.ts';
+import { openMaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';
+import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/etcd/fake-member.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const ALARM = 'etcdserverpb.Maintenance/Alarm';
 const RANGE = 'etcdserverpb.KV/Range';

@@ -1,10 +1,10 @@
 import { status as Code } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
-import { compareHashes, type HashComparison } from '../../../src/etcd/hashes.ts';
-import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/fake-member.ts';
-import { memberOf, clusterViewOf } from '../../support/membership.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
-import { encode, integer } from '../../support/wire.ts';
+import { compareHashes, type HashComparison } from '../../../src/etcd/hashkv/hash-comparison.ts';
+import { type FakeMember, GrpcFailure, startFakeMember } from '../../support/etcd/fake-member.ts';
+import { memberOf, clusterViewOf } from '../../support/etcd/membership.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
+import { encode, integer } from '../../support/etcd/protobuf.ts';
 
 /** Tests members whose hashes, revisions and compact revisions change between two responses. */
 const HASH_KV = 'etcdserverpb.Maintenance/HashKV';

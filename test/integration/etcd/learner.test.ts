@@ -1,11 +1,11 @@
 // @programs etcd-3.5 etcd-3.6
 /** The only endpoint that the operator specifies is a learner. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { probeCluster } from '../../../src/etcd/look.ts';
-import { knownQuorum } from '../../../src/etcd/quorum.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { knownQuorum } from '../../../src/etcd/cluster/quorum.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
 
 describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoint', (minor) => {
   let cluster: Cluster;

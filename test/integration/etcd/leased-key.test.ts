@@ -1,9 +1,9 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
-import { startFakeMember } from '../../support/fake-member.ts';
-import { FailoverClient } from '../../../src/etcd/coordination-client.ts';
-import { LeasedKey } from '../../../src/etcd/leased-key.ts';
-import { encode, integer } from '../../support/wire.ts';
+import { startFakeMember } from '../../support/etcd/fake-member.ts';
+import { FailoverClient } from '../../../src/etcd/kv/failover-client.ts';
+import { LeasedKey } from '../../../src/etcd/coordination/leased-key.ts';
+import { encode, integer } from '../../support/etcd/protobuf.ts';
 
 const HOLDER = { holder: 'us', purpose: 'test', since: '' };
 

@@ -2,7 +2,7 @@
  * A child process of coordination.test.ts that acquires the lock, prints the outcome, and holds the lock until it is
  * killed. Arguments: ENDPOINT TTL_SECONDS.
  */
-import { openCoordination } from '../../../src/etcd/coordination.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 
 const [endpoint = '', ttl = '3'] = process.argv.slice(2);
 const coordination = openCoordination(

@@ -1,9 +1,9 @@
 // @programs etcd etcd-3.6
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { probeCluster } from '../../../src/etcd/look.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { drain } from './drain.ts';
 

@@ -1,14 +1,14 @@
 // @programs etcd-3.5 etcd-3.6
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { chooseMembers } from '../../../src/etcd/choose.ts';
-import { notesOf } from '../../../src/etcd/view.ts';
-import { probeCluster } from '../../../src/etcd/look.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
-import { startFakeMember } from '../../support/fake-member.ts';
+import { chooseMembers } from '../../../src/etcd/cluster/snapshot-candidates.ts';
+import { notesOf } from '../../../src/etcd/cluster/cluster-view.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startFakeMember } from '../../support/etcd/fake-member.ts';
 import { until } from '../../support/processes.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { encode } from '../../support/wire.ts';
+import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 import { drain } from './drain.ts';
 
 const MIB = 1024 * 1024;

@@ -3,12 +3,12 @@ import { generateKeyPairSync } from 'node:crypto';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { openCoordination } from '../../../src/etcd/coordination.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
-import { createCa, type TestCertificates, writeCertificates } from '../../support/certificates.ts';
-import { type Cluster, startCluster } from '../../support/cluster.ts';
-import { type FakeMember, startFakeMember } from '../../support/fake-member.ts';
+import { createCa, type TestCertificates, writeCertificates } from '../../support/network/certificates.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { type FakeMember, startFakeMember } from '../../support/etcd/fake-member.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 

@@ -3,7 +3,7 @@ import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { createCa } from '../../support/certificates.ts';
+import { createCa } from '../../support/network/certificates.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

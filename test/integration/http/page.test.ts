@@ -7,7 +7,7 @@ import { acceptedHosts, probeRoutes } from '../../../src/http/routes.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { accessibilityProblems, horizontalOverflow, startBrowser } from '../../support/browser.ts';
 import { calm, clusterOf, large, modelOf, NOW, troubled } from '../../support/page-models.ts';
-import { freePorts } from '../../support/ports.ts';
+import { freePorts } from '../../support/network/ports.ts';
 
 const REFRESH_MS = 10_000;
 /** A browser is slow on a busy host. */

@@ -10,17 +10,17 @@ import { check } from '../../../src/boltdb/check.ts';
 import type { RandomAccess } from '../../../src/boltdb/random-access.ts';
 import { runCli } from '../../../src/cli/run.ts';
 import { WardenError } from '../../../src/errors.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { readHead } from '../../../src/mvcc/head.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startFakeMember } from '../../support/fake-member.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startFakeMember } from '../../support/etcd/fake-member.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import { seeded } from '../../support/random.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 interface CliResult {
   readonly code: number;

@@ -9,18 +9,18 @@ import { openKeyIndex } from '../../../src/inspect/index/open.ts';
 import { openSnapshot } from '../../../src/inspect/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../../src/inspect/types.ts';
 import { loadCatalog } from '../../../src/catalog/load.ts';
-import { loadIdentities } from '../../../src/archive/identity.ts';
-import { runJob } from '../../../src/daemon/jobs.ts';
+import { loadIdentities } from '../../../src/archive/age/identity.ts';
+import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { openStores } from '../../../src/store/stores.ts';
 import { parseKeyValue } from '../../../src/mvcc/key-value.ts';
 import { parseRevision } from '../../../src/mvcc/revision.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { product, type Product } from '../../support/product.ts';
-import { startS3FaultProxy, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
+import { startS3FaultProxy, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();
@@ -215,7 +215,7 @@ describe('the key index', () => {
     const subject = subjectIn('removed');
     const { id } = await subject.backup();
     const stores = await storesOf(subject);
-    const { removeBackup } = await import('../../../src/catalog/remove.ts');
+    const { removeBackup } = await import('../../../src/catalog/removal/remove.ts');
     for (const store of stores) {
       const { removed } = await removeBackup(store, { cluster: 'main', id, stores, newer: undefined, signal });
       expect(removed).toContain(`main/${id}.index.zst`);

@@ -9,12 +9,12 @@ import { decodeStored } from '../../../src/kubernetes/decode.ts';
 import { keyOf, RESOURCES } from '../../../src/kubernetes/resources.ts';
 import type { StoredObject } from '../../../src/kubernetes/types.ts';
 import { yamlOf } from '../../../src/kubernetes/yaml.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { configMapValue, secretValue } from '../../support/kubernetes.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { configMapValue, secretValue } from '../../support/kubernetes/kubernetes.ts';
 import { product } from '../../support/product.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 /** One value of each kind, as an API server stores it. */
 const SAMPLES = join(import.meta.dirname, '../../../../shared/kubernetes-samples');

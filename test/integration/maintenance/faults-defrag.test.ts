@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { RoundResult } from '../../../src/maintenance/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import {
   ALL,
   offsetClock,
@@ -20,8 +20,8 @@ import {
   duringDefrag,
   type DefragWatch,
   type Maintained,
-} from '../../support/maintained.ts';
-import type { Member } from '../../support/member.ts';
+} from '../../support/maintenance/maintenance.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const MOVE_LEADER = 'etcdserverpb.Maintenance/MoveLeader';

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { RoundResult } from '../../../src/maintenance/types.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import {
   ALL,
   offsetClock,
@@ -18,7 +18,7 @@ import {
   ROUTINE,
   acceptsPuts,
   watchDefrags,
-} from '../../support/maintained.ts';
+} from '../../support/maintenance/maintenance.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

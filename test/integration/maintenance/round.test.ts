@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openCoordination } from '../../../src/etcd/coordination.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 import { maintain, previewMaintenance } from '../../../src/maintenance/maintain.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { STABLE_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
-import { ALL, expectHealthy, expectOutcome, maintained, makeGarbage, ROUTINE } from '../../support/maintained.ts';
+import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { ALL, expectHealthy, expectOutcome, maintained, makeGarbage, ROUTINE } from '../../support/maintenance/maintenance.ts';
 
 describe.each(minorsUnderTest())('etcd %s with three members', (minor) => {
   let cluster: Cluster;

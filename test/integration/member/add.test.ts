@@ -1,9 +1,9 @@
 // @programs etcd
 import { expect, test, type TestContext } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { runInProcess } from '../../support/called.ts';
-import { STABLE_LEADER, startCluster, type Cluster, type ClusterOptions } from '../../support/cluster.ts';
-import { prepareJoiningMember, type JoiningMember } from '../../support/newcomer.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { STABLE_LEADER, startCluster, type Cluster, type ClusterOptions } from '../../support/etcd/cluster.ts';
+import { prepareJoiningMember, type JoiningMember } from '../../support/etcd/joining-member.ts';
 import { until } from '../../support/processes.ts';
 import { startWarden } from '../../support/run-warden.ts';
 

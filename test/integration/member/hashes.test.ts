@@ -1,11 +1,11 @@
 // @programs etcd-3.6
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { compareHashes } from '../../../src/etcd/hashes.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { changeValue } from '../../support/replacing.ts';
-import { probeCluster } from '../../../src/etcd/look.ts';
+import { compareHashes } from '../../../src/etcd/hashkv/hash-comparison.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { changeValue } from '../../support/etcd/member-replacement.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import type { ClusterView } from '../../../src/etcd/types.ts';
-import { evaluateMemberData } from '../../../src/etcd/wrong-data.ts';
+import { evaluateMemberData } from '../../../src/etcd/hashkv/data-verdict.ts';
 
 const HASH_KV = 'etcdserverpb.Maintenance/HashKV';
 const context = { signal: new AbortController().signal, progress: () => {} };

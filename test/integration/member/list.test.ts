@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { startProcess, until } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
-import { probeCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import type { ClusterView } from '../../../src/etcd/types.ts';
 
 const SIGNAL = new AbortController().signal;

@@ -1,7 +1,7 @@
 /** Prints what prevents a member from being replaced on this host. obstacles.test.ts runs this in a separate mount namespace. */
 import { findFreshStartObstacle } from '../../../src/local-data/data-dir.ts';
 import { findObstacles } from '../../../src/member/replace/local/obstacles.ts';
-import { staticPodManager } from '../../../src/member/replace/local/static-pod.ts';
+import { staticPodManager } from '../../../src/member/replace/local/static-pod-manager.ts';
 
 const [dataDir = '', manifest = '', walDir] = process.argv.slice(2);
 const location = { dataDir, walDir };

@@ -1,11 +1,11 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
 import { expect, test, type TestContext } from 'vitest';
-import { runInProcess, type CliResult } from '../../support/called.ts';
-import { startCluster, type Cluster, type ClusterOptions } from '../../support/cluster.ts';
-import { prepareJoiningMember, type JoiningMember } from '../../support/newcomer.ts';
+import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster, type ClusterOptions } from '../../support/etcd/cluster.ts';
+import { prepareJoiningMember, type JoiningMember } from '../../support/etcd/joining-member.ts';
 import { until } from '../../support/processes.ts';
 import { startWarden, type RunningWarden } from '../../support/run-warden.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 type CleanupContext = Pick<TestContext, 'onTestFinished'>;
 

@@ -1,13 +1,13 @@
 // @programs etcd-3.4 etcd-3.6 etcd-3.7
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openCoordination } from '../../../src/etcd/coordination.ts';
-import { addMember } from '../../../src/member/change.ts';
-import { transferLeadershipFrom } from '../../../src/member/handover.ts';
-import { runInProcess, type CliResult } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { Member } from '../../support/member.ts';
+import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { addMember } from '../../../src/member/requests.ts';
+import { transferLeadershipFrom } from '../../../src/member/leadership-transfer.ts';
+import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
-import { probeCluster } from '../../../src/etcd/look.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 
 interface Listed {
   readonly id: string;

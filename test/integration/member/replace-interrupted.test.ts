@@ -3,12 +3,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { REPLACE_CRASH_POINTS } from '../../../src/crash-points.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startWriter } from '../../support/load.ts';
+import { REPLACE_CRASH_POINTS } from '../../../src/runtime/crash-points.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startWriter } from '../../support/etcd/load.ts';
 import { product, type Product } from '../../support/product.ts';
 import { fakeSystemd, type FakeSystemd, type FakeUnit } from '../../support/fake-systemd.ts';
-import { BREAKS, expectReplaced, oldData, openReplacement, runReplacement } from '../../support/replacing.ts';
+import { BREAKS, expectReplaced, oldData, openReplacement, runReplacement } from '../../support/etcd/member-replacement.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
 describe('a replacement', () => {

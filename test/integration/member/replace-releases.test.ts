@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSy
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startCluster, type Cluster, type ClusterOptions } from '../../support/cluster.ts';
+import { startCluster, type Cluster, type ClusterOptions } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
 import {
@@ -15,7 +15,7 @@ import {
   joinFlags,
   oldData,
   runReplacement,
-} from '../../support/replacing.ts';
+} from '../../support/etcd/member-replacement.ts';
 
 let directory: string;
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Symptom } from '../../../src/member/replace/types.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { fakeSystemd, type FakeSystemd } from '../../support/fake-systemd.ts';
-import { BREAKS, expectReplaced, oldData, openReplacement, runReplacement } from '../../support/replacing.ts';
+import { BREAKS, expectReplaced, oldData, openReplacement, runReplacement } from '../../support/etcd/member-replacement.ts';
 
 /** Triggers a raft snapshot after a few writes. */
 const FLAGS = ['--snapshot-count=50'];

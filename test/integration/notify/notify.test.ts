@@ -4,9 +4,9 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, until } from '../../support/processes.ts';
-import { startReceiver } from '../../support/receiver.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { runWarden, startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -3,10 +3,10 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { product, type Product } from '../../support/product.ts';
-import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restored.ts';
+import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restore/restored-cluster.ts';
 import { runWarden, startDaemon, type WardenResult } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

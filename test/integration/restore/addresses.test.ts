@@ -13,9 +13,9 @@ import { parseInitialCluster } from '../../../src/restore/identity.ts';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program, variants, type EtcdMinor } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
-import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
+import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -8,7 +8,7 @@ import { errorDetails } from '../../../src/errors.ts';
 import { buildMembers } from '../../../src/restore/build.ts';
 import type { BuildRequest } from '../../../src/restore/types.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
-import { restoreContext, snapshotSource, FULL_CONTENT } from '../../support/database-source.ts';
+import { restoreContext, snapshotSource, FULL_CONTENT } from '../../support/restore/database-source.ts';
 
 export interface BuildSpec extends Partial<Pick<BuildRequest, 'minor' | 'builder' | 'etcdutl' | 'replace' | 'owner' | 'content'>> {
   /** Path of the snapshot. */

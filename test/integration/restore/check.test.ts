@@ -3,20 +3,20 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
-import { MemberClient } from '../../../src/etcd/member.ts';
+import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../../src/format/types.ts';
 import { checkRestored, type RestoredCheck } from '../../../src/restore/check/check.ts';
 import { findRestoreRecord } from '../../../src/restore/check/find-record.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
-import { writeCertificates } from '../../support/certificates.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { retryDuringElections } from '../../support/elections.ts';
-import { sampleRestore } from '../../support/manifests.ts';
+import { writeCertificates } from '../../support/network/certificates.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { retryDuringElections } from '../../support/etcd/election-retry.ts';
+import { sampleRestore } from '../../support/backups/manifests.ts';
 import { run, until } from '../../support/processes.ts';
-import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restored.ts';
+import { initialClusterOf, newSites, startRestored, type RestoredCluster, type Site } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const { signal } = new AbortController();
 

@@ -10,10 +10,10 @@ import { minorsUnderTest, type EtcdMinor } from '../../../tools/programs.ts';
 import type { MemberHash } from '../../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../../src/format/types.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
-import { startCluster, type ClusterOptions } from '../../support/cluster.ts';
+import { startCluster, type ClusterOptions } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
-import { hashAt, rebuild } from '../../support/rebuild.ts';
-import { newSites, startRestored, type RestoredCluster, type Site } from '../../support/restored.ts';
+import { hashAt, rebuild } from '../../support/restore/rebuild.ts';
+import { newSites, startRestored, type RestoredCluster, type Site } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();

@@ -12,12 +12,12 @@ import { measureDatabase } from '../../../src/restore/database/measure.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import type { BuiltDatabase, Content, EtcdMinor } from '../../../src/restore/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { buildDataDir, restoreContext, snapshotSource, FULL_CONTENT } from '../../support/database-source.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { buildDataDir, restoreContext, snapshotSource, FULL_CONTENT } from '../../support/restore/database-source.ts';
 import { run } from '../../support/processes.ts';
-import { initialClusterOf, newSites, type RestoredCluster, startRestored } from '../../support/restored.ts';
+import { initialClusterOf, newSites, type RestoredCluster, startRestored } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { encode } from '../../support/wire.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 
 const directory = temporaryDirectory('restore-database');
 afterAll(() => removeDirectory(directory));

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import { program } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
-import { initialClusterOf, newSites } from '../../support/restored.ts';
+import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('other-tool');

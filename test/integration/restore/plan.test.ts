@@ -6,9 +6,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { planRestore } from '../../../src/restore/plan/plan.ts';
 import type { PlanStep, RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
-import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
+import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -11,9 +11,9 @@ import { parse } from 'yaml';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
-import { writeCertificates } from '../../support/certificates.ts';
+import { writeCertificates } from '../../support/network/certificates.ts';
 import { freePorts, run, startProcess, until, type Running } from '../../support/processes.ts';
-import { plannedInput, plannedSource } from '../../support/restore-plans.ts';
+import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

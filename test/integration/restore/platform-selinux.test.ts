@@ -8,7 +8,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import type { BuildSpec, BuildReport } from './build-child.ts';
 import type { LabelSpec } from './label-child.ts';

@@ -8,14 +8,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
 import { isEveryVariantTested, program } from '../../../tools/programs.ts';
-import type { Apiserver } from '../../support/kube-apiserver.ts';
-import { CHART } from '../../support/kube-chart.ts';
+import type { Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
+import { CHART } from '../../support/kubernetes/kube-chart.ts';
 import { podOfSet, type StatefulSet } from '../../support/pods/controllers.ts';
 import { NODE_IP } from '../../support/pods/network.ts';
 import { startNode, type PodNode } from '../../support/pods/node.ts';
 import type { PodSpec } from '../../support/pods/types.ts';
 import { run, until } from '../../support/processes.ts';
-import { customManifest, plannedInPods, podsIn, sidecarManifest } from '../../support/statefulsets.ts';
+import { customManifest, plannedInPods, podsIn, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Manifest {

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { follow, planFor, shellWith } from '../../support/followed-plan.ts';
-import { missingWrites, startRecordingWriter } from '../../support/noted-writer.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { follow, planFor, shellWith } from '../../support/restore/follow-plan.ts';
+import { missingWrites, startRecordingWriter } from '../../support/etcd/recording-writer.ts';
 import { until } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

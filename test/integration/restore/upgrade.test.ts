@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { checkRestored } from '../../../src/restore/check/check.ts';
 import type { Builder } from '../../../src/restore/types.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { hashAt, rebuild } from '../../support/rebuild.ts';
-import { newSites, startRestored, type RestoredCluster } from '../../support/restored.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { hashAt, rebuild } from '../../support/restore/rebuild.ts';
+import { newSites, startRestored, type RestoredCluster } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();

@@ -5,9 +5,9 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { chooseMinor } from '../../../src/restore/versions.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
 import { ETCD_MINORS, minorsUnderTest, type EtcdMinor } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { rebuild } from '../../support/rebuild.ts';
-import { newSites, startRestored } from '../../support/restored.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { rebuild } from '../../support/restore/rebuild.ts';
+import { newSites, startRestored } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const { signal } = new AbortController();

@@ -7,7 +7,7 @@ import { encodeSnap, snapFileName } from '../../../src/restore/directory/snap.ts
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/directory/wal.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/identity.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { run } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -10,10 +10,10 @@ import type { AzureStoreConfig, Secret } from '../../../src/config/types.ts';
 import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startAzurite, type Azurite } from '../../support/azurite.ts';
-import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
-import { startEntra, type Entra } from '../../support/entra.ts';
-import '../../support/only-loopback.ts';
+import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
+import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/network/certificates.ts';
+import { startEntra, type Entra } from '../../support/stores/entra.ts';
+import '../../support/network/only-loopback.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
 const CONTAINER = 'logins';
@@ -162,7 +162,7 @@ describe('an identity', () => {
     const env = {
       AZURE_POD_IDENTITY_AUTHORITY_HOST: entra.identityEndpoint,
       SSL_CERT_FILE: certificates.tls.caFile,
-      NODE_OPTIONS: `--import=${join(import.meta.dirname, '../../support/only-loopback.ts')}`,
+      NODE_OPTIONS: `--import=${join(import.meta.dirname, '../../support/network/only-loopback.ts')}`,
     };
     const { code, stdout, stderr } = await runWarden(
       [

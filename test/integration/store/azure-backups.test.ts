@@ -3,9 +3,9 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startAzurite, type Azurite } from '../../support/azurite.ts';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
+import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let directory: string;

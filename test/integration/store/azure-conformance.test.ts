@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
 import { openAzureStore } from '../../../src/store/azure/store.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startAzurite, type Azurite } from '../../support/azurite.ts';
+import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
 import { describeStore, type StoreUnderTest } from './conformance.ts';
 
 let azurite: Azurite;

@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { CrashPoint } from '../../../src/crash-points.ts';
+import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
 import { newId } from '../../../src/format/ids.ts';
-import { dataKey } from '../../../src/format/keys.ts';
+import { dataKey } from '../../../src/format/object-keys.ts';
 import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startAzurite, type Azurite } from '../../support/azurite.ts';
+import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
 import { runInProcess, contentOf, type StoreOperation } from './child.ts';
 import { crashAt } from './run-child.ts';
 

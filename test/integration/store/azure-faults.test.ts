@@ -9,10 +9,10 @@ import { openAzureStore } from '../../../src/store/azure/store.ts';
 import type { Tuning } from '../../../src/store/tuning.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startAzurite, type Azurite } from '../../support/azurite.ts';
+import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
 import { seeded } from '../../support/random.ts';
-import { startS3FaultProxy, type FaultAction, type FaultRule, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { createSpool, completeSpool } from './growing.ts';
+import { startS3FaultProxy, type FaultAction, type FaultRule, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
+import { createSpool, completeSpool } from './test-spool.ts';
 
 const CONTAINER = 'faults';
 const BLOCK = 256 * 1024;

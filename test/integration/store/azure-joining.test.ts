@@ -1,8 +1,8 @@
 import { ContainerSASPermissions, generateBlobSASQueryParameters, StorageSharedKeyCredential } from '@azure/storage-blob';
 import { expect, test } from 'vitest';
-import { checkDeletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
+import { checkDeletedObjects } from '../../../src/doctor/backups/deleted-objects.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startAzurite } from '../../support/azurite.ts';
+import { startAzurite } from '../../support/stores/azurite.ts';
 
 test('small change log segments can be joined in a container without versioning, but not in one that cannot be queried', async () => {
   await using azurite = await startAzurite();

@@ -8,10 +8,10 @@ import { dirname, join } from 'node:path';
 import type { StoreConfig } from '../../../src/config/types.ts';
 import { WardenError } from '../../../src/errors.ts';
 import { openStore } from '../../../src/store/stores.ts';
-import { temporaryName } from '../../../src/store/temporary.ts';
+import { temporaryName } from '../../../src/store/temporary-files.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { seeded } from '../../support/random.ts';
-import { completeSpool } from './growing.ts';
+import { completeSpool } from './test-spool.ts';
 
 /** No state is kept between operations. */
 const NO_STATE = '/dev/null/state';

@@ -6,10 +6,10 @@ import { basename, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { compareKeys } from '../../../src/store/keys.ts';
-import { temporaryName } from '../../../src/store/temporary.ts';
+import { temporaryName } from '../../../src/store/temporary-files.ts';
 import type { ObjectInfo, Store } from '../../../src/store/types.ts';
 import { seeded } from '../../support/random.ts';
-import { createSpool, completeSpool } from './growing.ts';
+import { createSpool, completeSpool } from './test-spool.ts';
 
 export interface StoreUnderTest {
   readonly store: Store;

@@ -3,7 +3,7 @@ import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll } from 'vitest';
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { describeStore, type StoreUnderTest } from './conformance.ts';
 
 let gateway: Gateway;

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { CrashPoint } from '../../../src/crash-points.ts';
+import type { CrashPoint } from '../../../src/runtime/crash-points.ts';
 import { newId } from '../../../src/format/ids.ts';
-import { dataKey } from '../../../src/format/keys.ts';
+import { dataKey } from '../../../src/format/object-keys.ts';
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { runInProcess, contentOf, type StoreOperation } from './child.ts';
 import { crashAt } from './run-child.ts';
 

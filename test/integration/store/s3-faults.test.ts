@@ -16,10 +16,10 @@ import type { Tuning } from '../../../src/store/tuning.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { variants } from '../../../tools/programs.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { seeded } from '../../support/random.ts';
-import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/s3-fault-proxy.ts';
-import { createSpool, completeSpool } from './growing.ts';
+import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Operation } from '../../support/stores/s3-fault-proxy.ts';
+import { createSpool, completeSpool } from './test-spool.ts';
 
 const BUCKET = 'faults';
 const PART = 5 * 1024 * 1024;

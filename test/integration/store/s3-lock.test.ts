@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 
 const BUCKET = 'locked';
 const { signal } = new AbortController();

@@ -9,11 +9,11 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
-import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/certificates.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
+import { createCa, writeCertificates, type IssueOptions, type TestCertificates } from '../../support/network/certificates.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { seeded } from '../../support/random.ts';
 import { runWarden, type WardenResult } from '../../support/run-warden.ts';
-import { completeSpool } from './growing.ts';
+import { completeSpool } from './test-spool.ts';
 
 const { signal } = new AbortController();
 const NAMES = ['127.0.0.1', 'localhost'];

@@ -6,11 +6,11 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runInProcess } from '../../support/called.ts';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
-import { startS3FaultProxy } from '../../support/s3-fault-proxy.ts';
-import { DOMAIN, keepVersions, SERVICES } from '../../support/s3-services.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
+import { startS3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
+import { DOMAIN, keepVersions, SERVICES } from '../../support/stores/s3-services.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const KEEP_ONE = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0, keepYearly: 0 };

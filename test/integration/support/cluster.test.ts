@@ -4,11 +4,11 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
-import { createCa, writeCertificates } from '../../support/certificates.ts';
-import { startCluster } from '../../support/cluster.ts';
-import { encode } from '../../support/wire.ts';
+import { createCa, writeCertificates } from '../../support/network/certificates.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
 import { until } from '../../support/processes.ts';
-import { connect } from '../../support/rpc.ts';
+import { connect } from '../../support/etcd/rpc.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('cluster-test');
@@ -129,7 +129,7 @@ describe('the test cluster', () => {
 
   test('nothing is left behind when the test process is killed', async () => {
     const script = `
-      import { startCluster } from '${join(import.meta.dirname, '../../support/cluster.ts')}';
+      import { startCluster } from '${join(import.meta.dirname, '../../support/etcd/cluster.ts')}';
       const { members } = await startCluster({ minor: '3.6' });
       process.stdout.write(JSON.stringify({ pid: members[0].pid, dataDir: members[0].dataDir }) + '\\n');
     `;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { retryDuringElections } from '../../support/elections.ts';
+import { retryDuringElections } from '../../support/etcd/election-retry.ts';
 
 /** Returns a fake member that gives each reply once and then repeats the last one. Any reply but `well` is thrown as an error. */
 function replyingWith(...replies: readonly string[]): { ask: () => Promise<string>; asked: () => number } {

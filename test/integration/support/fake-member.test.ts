@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { Client, credentials, status as Code, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { GrpcFailure, startFakeMember, type FakeMember, type SnapshotScript } from '../../support/fake-member.ts';
+import { GrpcFailure, startFakeMember, type FakeMember, type SnapshotScript } from '../../support/etcd/fake-member.ts';
 import { run } from '../../support/processes.ts';
 import { seeded } from '../../support/random.ts';
-import { connect } from '../../support/rpc.ts';
+import { connect } from '../../support/etcd/rpc.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { bytes, decode, integer, text } from '../../support/wire.ts';
+import { bytes, decode, integer, text } from '../../support/etcd/protobuf.ts';
 
 const directory = temporaryDirectory('fake-member');
 // etcdctl detects the trailer by the file length: a multiple of 512, plus 32.

@@ -1,12 +1,12 @@
 // @programs etcd-3.6
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { startCluster, type Cluster } from '../../support/cluster.ts';
-import type { GrpcProxy } from '../../support/grpc-proxy.ts';
-import type { Member } from '../../support/member.ts';
+import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
+import type { GrpcProxy } from '../../support/network/grpc-proxy.ts';
+import type { Member } from '../../support/etcd/member.ts';
 import { until } from '../../support/processes.ts';
-import { connect, type Rpc } from '../../support/rpc.ts';
-import { encode, integer } from '../../support/wire.ts';
+import { connect, type Rpc } from '../../support/etcd/rpc.ts';
+import { encode, integer } from '../../support/etcd/protobuf.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const STATUS = 'etcdserverpb.Maintenance/Status';

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { evaluateJob, podOfSet, type StatefulSet } from '../../support/pods/controllers.ts';
 import { resolveEnvironment, expand } from '../../support/pods/environment.ts';
 import { kubectlScript } from '../../support/pods/kubectl.ts';
-import { namesOf } from '../../support/pods/names.ts';
+import { namesOf } from '../../support/pods/dns-names.ts';
 import type { Objects, Pod, Service } from '../../support/pods/types.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 

@@ -2,12 +2,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../support/ports.ts';
+import { freePorts } from '../../support/network/ports.ts';
 import { guardProcess } from '../../support/watchdog.ts';
 
 test('each port is allocated only once across concurrent requests, in this process and in others', async () => {
   const script = `
-    import { freePorts } from '${join(import.meta.dirname, '../../support/ports.ts')}';
+    import { freePorts } from '${join(import.meta.dirname, '../../support/network/ports.ts')}';
     process.stdout.write(JSON.stringify(await freePorts(1_000)) + '\\n');
     process.stdin.on('end', () => process.exit()).resume();
   `;

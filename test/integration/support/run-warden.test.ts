@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { afterAll, describe, expect, test } from 'vitest';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { runWarden, startDaemon, startWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';

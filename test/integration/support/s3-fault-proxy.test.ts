@@ -10,8 +10,8 @@ import {
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { startGateway, type Gateway } from '../../support/gateway.ts';
-import { startS3FaultProxy, type S3FaultProxy } from '../../support/s3-fault-proxy.ts';
+import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
+import { startS3FaultProxy, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 
 const BUCKET = 'faults';
 let gateway: Gateway;

@@ -1,7 +1,7 @@
 /** A client that keeps writing during a disaster and records which writes etcd acknowledged. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Cluster } from '../cluster.ts';
-import { encode, integer, messages } from '../wire.ts';
+import type { Cluster } from '../etcd/cluster.ts';
+import { encode, integer, messages } from '../etcd/protobuf.ts';
 
 export const WRITTEN = '/written/';
 

@@ -1,4 +1,4 @@
-import type { Member } from '../member.ts';
+import type { Member } from '../etcd/member.ts';
 import type { Random } from '../random.ts';
 import type { World } from './world.ts';
 

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
-import { decide, replacementOperator, needsOperator, type PrintedStep } from './person.ts';
-import { errorText } from './text.ts';
+import { decide, replacementOperator, needsOperator, type PrintedStep } from './operator.ts';
+import { errorText } from './error-text.ts';
 import type { World } from './world.ts';
 
 const MAX_TURNS = 20;

@@ -1,8 +1,8 @@
 /** Invariants that all advice must satisfy, whatever the disaster. Each function returns one sentence per violation. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../processes.ts';
-import { errorText } from './text.ts';
-import type { PrintedStep } from './person.ts';
+import { errorText } from './error-text.ts';
+import type { PrintedStep } from './operator.ts';
 import { WRITTEN } from './client.ts';
 import { KEPT, type World } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** Follows a printed restore plan, like an operator who has new hosts with the old addresses. */
 import { join } from 'node:path';
-import { type PrintedPlan, shellWith } from '../followed-plan.ts';
+import { type PrintedPlan, shellWith } from '../restore/follow-plan.ts';
 import type { World } from './world.ts';
 
 /** The driver's clients are the only ones, and old directories are kept for a few days. */

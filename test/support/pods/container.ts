@@ -1,7 +1,7 @@
 /** Prepares containers. Each runs as the user that the pod specifies, in a root directory with only what the image and the pod provide. */
 import { chmodSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { command as shellLine, quote } from '../../../src/quote.ts';
+import { command as shellLine, quote } from '../../../src/util/quote.ts';
 import { resolveEnvironment, expand } from './environment.ts';
 import { CHROOT, type Image } from './images.ts';
 import { IS_ROOT, type Sandbox } from './network.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
-import { addLibraries, addNode } from '../image-content.ts';
+import { addLibraries, addNode } from '../kubernetes/image-content.ts';
 import { WARDEN } from '../run-warden.ts';
 
 export interface Image {

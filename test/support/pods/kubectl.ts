@@ -2,7 +2,7 @@
  * A `kubectl` wrapper for tests. The real kubectl handles everything except `exec` and `logs`, which need a kubelet and
  * instead read the files that the test writes for each pod.
  */
-import { quote } from '../../../src/quote.ts';
+import { quote } from '../../../src/util/quote.ts';
 
 /**
  * In `shown`, each pod has a directory with `default` (a container name), `CONTAINER.log` and `CONTAINER.exec` (a

@@ -1,8 +1,8 @@
 /** Runs the pods that the API server lists and reports their status to it. */
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { command } from '../../../src/quote.ts';
-import { namesOf } from './names.ts';
+import { command } from '../../../src/util/quote.ts';
+import { namesOf } from './dns-names.ts';
 import type { Namespace } from './namespace.ts';
 import { startPod, type Node, type RunningPod } from './pod.ts';
 import type { Objects, Pod, Service } from './types.ts';

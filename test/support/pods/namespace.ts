@@ -1,5 +1,5 @@
 /** One namespace of an API server, as controllers and the kubelet use it. */
-import type { ApiResponse, Apiserver } from '../kube-apiserver.ts';
+import type { ApiResponse, Apiserver } from '../kubernetes/kube-apiserver.ts';
 import type { Objects, Pod, Service } from './types.ts';
 
 const PATHS = {

@@ -5,9 +5,9 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { command } from '../../../src/quote.ts';
+import { command } from '../../../src/util/quote.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
-import type { Apiserver } from '../kube-apiserver.ts';
+import type { Apiserver } from '../kubernetes/kube-apiserver.ts';
 import { run, startProcess, type Running } from '../processes.ts';
 import { WARDEN } from '../run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../watchdog.ts';

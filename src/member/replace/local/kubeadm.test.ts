@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { settingsProblems } from '../manifest/start-config.ts';
-import { staticPodManager } from './static-pod.ts';
+import { staticPodManager } from './static-pod-manager.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../../test/fixtures');
 const { signal } = new AbortController();

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { probePeers } from '../look.ts';
-import { staticPodManager } from './static-pod.ts';
-import { unitManager } from './unit.ts';
+import { probePeers } from '../probe.ts';
+import { staticPodManager } from './static-pod-manager.ts';
+import { unitManager } from './systemd-manager.ts';
 
 const { signal } = new AbortController();
 let directory: string;

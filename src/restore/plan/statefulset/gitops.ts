@@ -7,7 +7,7 @@
  */
 import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
-import { command } from '../../../quote.ts';
+import { command } from '../../../util/quote.ts';
 
 export interface GitOps {
   readonly controller: 'Argo CD' | 'Flux';

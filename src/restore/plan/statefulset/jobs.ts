@@ -3,10 +3,10 @@ import { dirname } from 'node:path/posix';
 import { isObject, listOf, partOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { type EtcdStatefulSet, podOf } from '../../../platform/statefulset/read.ts';
-import { unknownIn } from '../../../platform/statefulset/unknown.ts';
+import { unknownIn } from '../../../platform/statefulset/unknown-values.ts';
 import { restoreArgv } from '../commands.ts';
 import type { PlanInput } from '../types.ts';
-import { SECRETS_MOUNT_PATH, jobOf } from './job.ts';
+import { SECRETS_MOUNT_PATH, jobOf } from './job-manifest.ts';
 import type { PlannedJob, PodMember, StatefulSetInput } from './types.ts';
 
 const NODE = '/nodejs/bin/node';

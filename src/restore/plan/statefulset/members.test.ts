@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { bitnamiManifest, customManifest, podsIn, sidecarManifest } from '../../../../test/support/statefulsets.ts';
+import { bitnamiManifest, customManifest, podsIn, sidecarManifest } from '../../../../test/support/kubernetes/statefulsets.ts';
 import { refuseUnstartable } from './gates.ts';
 
 const facts = (text: string, given: Parameters<typeof podsIn>[2] = {}): unknown =>

@@ -2,8 +2,8 @@
 import { isAbsolute, join } from 'node:path/posix';
 import { textOf } from '../../../kubernetes/manifest-draft.ts';
 import { type PodVolumeMount, type EtcdPod, type EtcdStatefulSet, podOf, requireSetting } from '../../../platform/statefulset/read.ts';
-import { unknownIn } from '../../../platform/statefulset/unknown.ts';
-import { command } from '../../../quote.ts';
+import { unknownIn } from '../../../platform/statefulset/unknown-values.ts';
+import { command } from '../../../util/quote.ts';
 import { refused, usageError } from '../../errors.ts';
 import { formatInitialCluster, type InitialCluster, parseInitialCluster } from '../../identity.ts';
 import { PLACEHOLDER } from '../../targets.ts';

@@ -1,5 +1,5 @@
 /** Builds the parts of a plan that are specific to a StatefulSet. This module is pure. */
-import { command } from '../../../quote.ts';
+import { command } from '../../../util/quote.ts';
 import { memberPlans } from '../members.ts';
 import type { PlanInput, PlanParts, PlannedRevisionBump } from '../types.ts';
 import { type JobPlan, jobsOf, restoreArguments } from './jobs.ts';

@@ -8,11 +8,11 @@ import { step } from '../step.ts';
 import { restartCaches } from '../steps.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
-import { JOB_LABEL, restoreSecretName } from './job.ts';
+import { JOB_LABEL, restoreSecretName } from './job-manifest.ts';
 import { cleanUpJob, type JobPlan, restoreJob } from './jobs.ts';
-import { createCommands, nameOfJob, waitCommand } from './manifest-text.ts';
+import { createCommands, nameOfJob, waitCommand } from './job-commands.ts';
 import type { PlannedJob, StatefulSetInput } from './types.ts';
-import { inlineSecretNames } from './warden.ts';
+import { inlineSecretNames } from './warden-container.ts';
 
 const KUBECTL_HOST = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];

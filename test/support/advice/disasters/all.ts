@@ -8,10 +8,10 @@ import { fullOfKeys } from './full-of-keys.ts';
 import { learnerEndpoint } from './learner-endpoint.ts';
 import { majorityGone } from './majority-gone.ts';
 import { memberDown } from './member-down.ts';
-import { memberHung } from './member-frozen.ts';
-import { divergedMember } from './other-values.ts';
+import { memberHung } from './member-hung.ts';
+import { divergedMember } from './diverged-member.ts';
 import { quorumLost } from './quorum-lost.ts';
-import { flappingLeader } from './restless-leader.ts';
+import { flappingLeader } from './flapping-leader.ts';
 import { wrongEndpoint } from './wrong-endpoint.ts';
 
 /** Disasters are combined in this order, because a cluster without quorum cannot be filled. */

@@ -1,4 +1,4 @@
-import { BREAKS } from '../../replacing.ts';
+import { BREAKS } from '../../etcd/member-replacement.ts';
 import { type Disaster, victim } from '../disaster.ts';
 
 export const foreignData: Disaster = {

@@ -1,4 +1,4 @@
-import { freePorts } from '../../ports.ts';
+import { freePorts } from '../../network/ports.ts';
 import type { Disaster } from '../disaster.ts';
 
 export const wrongEndpoint: Disaster = {

@@ -1,0 +1,92 @@
+/**
+ * Random access to the plain bytes of a seekable zstd file: only the frames that hold them are
+ * fetched and decoded.
+ */
+import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { WardenError } from '../../errors.ts';
+import { checkedAccess } from '../file-access.ts';
+import { frameChecksumOf, type ReadRecord } from './read-record.ts';
+import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
+import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
+
+/** The size of the cache of decoded frames. Tree lookups return to the upper pages repeatedly. */
+const CACHE_BYTES = 8 * 2 ** 20;
+
+/** This is large enough to fetch the seek table of an 8 GiB database in one request. */
+const TAIL_READ_LENGTH = 2 ** 16 + 2 ** 10;
+
+/** Reads the seek table at the end of `inner`. @throws WardenError `not-seekable` */
+export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): Promise<Frame[]> {
+  const tail = await inner.read(Math.max(0, inner.size - TAIL_READ_LENGTH), Math.min(inner.size, TAIL_READ_LENGTH), signal);
+  const length = seekTableLength(tail.subarray(Math.max(0, tail.length - FOOTER_LENGTH)));
+  if (length > inner.size)
+    throw new WardenError('not-seekable', `the seek table declares a length of ${length} bytes, but the file has only ${inner.size}`);
+  const table = length <= tail.length ? tail.subarray(tail.length - length) : await inner.read(inner.size - length, length, signal);
+  return parseSeekTable(table, inner.size - length);
+}
+
+/**
+ * @param checks the frame checksums from an earlier pass over the same frames
+ * @throws WardenError `verification-failed` on reads, including when a frame does not match its checksum
+ */
+export function frameAccess(inner: RandomAccess, frames: readonly Frame[], checks?: ReadRecord['checks']): RandomAccess {
+  const index = indexFrames(frames);
+  const cache = new Map<number, Buffer>(); // least recently used first
+  let cached = 0;
+
+  function getCached(frame: number): Buffer | undefined {
+    const plain = cache.get(frame);
+    if (plain !== undefined && cache.delete(frame)) cache.set(frame, plain); // now the most recently used
+    return plain;
+  }
+
+  function addToCache(frame: number, plain: Buffer): void {
+    if (cache.has(frame)) return;
+    cache.set(frame, plain);
+    cached += plain.length;
+    for (const [oldest, bytes] of cache) {
+      if (cached <= CACHE_BYTES || cache.size === 1) break;
+      cache.delete(oldest);
+      cached -= bytes.length;
+    }
+  }
+
+  async function load(first: number, last: number, signal?: AbortSignal): Promise<Buffer[]> {
+    const start = index.storedOffsets[first]!;
+    const stored = await inner.read(start, index.storedOffsets[last + 1]! - start, signal);
+    const decoded: Buffer[] = [];
+    for (let frame = first; frame <= last; frame += 1) {
+      const { storedLength, plainLength } = frames[frame]!;
+      if (plainLength > MAX_FRAME_LENGTH) throw tooLarge(`frame ${frame}`);
+      const at = index.storedOffsets[frame]! - start;
+      const bytes = stored.subarray(at, at + storedLength);
+      if (checks !== undefined && frameChecksumOf(bytes) !== checks[frame])
+        throw new WardenError('verification-failed', `frame ${frame} has changed since it was first read`);
+      const plain = await decodeFrame(bytes, `frame ${frame}`);
+      if (plain.length !== plainLength)
+        throw new WardenError(
+          'verification-failed',
+          `frame ${frame} contains ${plain.length} bytes, but the seek table lists ${plainLength}`,
+        );
+      decoded.push(plain);
+    }
+    return decoded;
+  }
+
+  return checkedAccess('the decompressed file', index.plainLength, async (offset, length, signal) => {
+    const first = frameAt(index, offset);
+    const last = frameAt(index, offset + length - 1);
+    const plains = Array.from({ length: last - first + 1 }, (_, i) => getCached(first + i));
+    const missing = plains.indexOf(undefined);
+    if (missing !== -1) {
+      const loaded = await load(first + missing, first + plains.lastIndexOf(undefined), signal);
+      for (const [i, plain] of loaded.entries()) {
+        plains[missing + i] = plain;
+        addToCache(first + missing + i, plain);
+      }
+    }
+    const from = offset - index.plainOffsets[first]!;
+    const plain = plains.length === 1 ? plains[0]! : Buffer.concat(plains as Buffer[]);
+    return plain.subarray(from, from + length);
+  });
+}

@@ -1,0 +1,126 @@
+/** Decodes a zstd file sequentially. Any .zst file is accepted, with or without a seek table. */
+import { WardenError } from '../../errors.ts';
+import type { ByteQueue } from '../byte-queue.ts';
+import {
+  BLOCK_HEADER_LENGTH,
+  CHECKSUM_LENGTH,
+  MAX_FRAME_HEADER_LENGTH,
+  parseBlockHeader,
+  parseFrameHeader,
+  skippableLength,
+} from './frame-header.ts';
+import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
+import { frameChecksumOf, type ReadRecord, withoutChecksum } from './read-record.ts';
+import { type Frame, parseSeekTable, SEEK_TABLE_MAGIC } from './seek-table.ts';
+
+/**
+ * The stored length of the largest frame that we decode. Incompressible data grows by 3 bytes per
+ * block of 128 KiB.
+ */
+const MAX_STORED_LENGTH = MAX_FRAME_LENGTH + 2 ** 20;
+
+/** Our seek table for a 1 TiB database takes 8 MiB. No other tool is known to write larger skippable frames. */
+const MAX_SKIPPABLE_LENGTH = 64 * 2 ** 20;
+
+/** The number of frames that are decoded ahead, to keep the thread pool busy. Large frames from other tools are decoded one at a time. */
+const DECODE_AHEAD_FRAMES = 6;
+
+/**
+ * Yields the plain bytes in file order. A seek table at the end must match the frames; otherwise a bad table would go
+ * unnoticed until a later random read.
+ * @param notes receives the frames. If it is given, frame checksums are not verified: the caller verifies a hash of all
+ *   stored bytes.
+ * @throws WardenError `verification-failed` naming the first damaged frame
+ */
+export async function* decodeFrames(queue: ByteQueue, notes?: ReadRecord): AsyncGenerator<Buffer> {
+  const frames: Frame[] = notes?.frames ?? [];
+  const decoding: Promise<Buffer>[] = [];
+  const decoder = createFrameDecoder(DECODE_AHEAD_FRAMES);
+  try {
+    while (await queue.fill(1)) {
+      await queue.fill(MAX_FRAME_HEADER_LENGTH);
+      const skippable = skippableLength(queue.peek(8));
+      if (skippable !== undefined) {
+        yield* drain(decoding, frames, 0);
+        await skip(queue, skippable, frames);
+        continue;
+      }
+      const label = `frame ${frames.length}`;
+      let stored: Buffer;
+      try {
+        stored = await takeFrame(queue, label);
+      } catch (error) {
+        yield* drain(decoding, frames, 0); // an earlier frame may be damaged too, and the error must name the first one
+        throw error;
+      }
+      frames.push({ storedLength: stored.length, plainLength: -1 });
+      notes?.checks.push(frameChecksumOf(stored));
+      const plain = decoder.decode(notes === undefined ? stored : withoutChecksum(stored), label);
+      plain.catch(() => undefined); // awaited by drain
+      decoding.push(plain);
+      yield* drain(decoding, frames, stored.length > 2 * FRAME_LENGTH ? 0 : DECODE_AHEAD_FRAMES);
+    }
+    yield* drain(decoding, frames, 0);
+  } finally {
+    await Promise.allSettled(decoding);
+    decoder.close();
+  }
+}
+
+/** Yields decoded frames in order until at most `keep` are still being decoded. */
+async function* drain(decoding: Promise<Buffer>[], frames: Frame[], keep: number): AsyncGenerator<Buffer> {
+  while (decoding.length > keep) {
+    const plain = await decoding[0]!;
+    const index = frames.length - decoding.length;
+    frames[index] = { storedLength: frames[index]!.storedLength, plainLength: plain.length };
+    void decoding.shift();
+    yield plain;
+  }
+}
+
+async function takeFrame(queue: ByteQueue, label: string): Promise<Buffer> {
+  const header = parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH));
+  if (header === undefined) throw verificationFailed(`${label} is damaged: it does not start with a zstd frame header`);
+  if (Math.max(header.contentLength ?? 0, header.windowLength) > MAX_FRAME_LENGTH) throw tooLarge(label);
+  let length = header.headerLength;
+  for (let last = false; !last;) {
+    if (!(await queue.fill(length + BLOCK_HEADER_LENGTH))) throw verificationFailed(`the file ends inside ${label}`);
+    const block = parseBlockHeader(queue.peek(length + BLOCK_HEADER_LENGTH), length);
+    if (block === undefined) throw verificationFailed(`${label} is damaged: one of its blocks has the reserved type`);
+    length += BLOCK_HEADER_LENGTH + block.storedLength;
+    if (length > MAX_STORED_LENGTH) throw tooLarge(label);
+    last = block.last;
+  }
+  if (header.checksum) length += CHECKSUM_LENGTH;
+  if (!(await queue.fill(length))) throw verificationFailed(`the file ends inside ${label}`);
+  return queue.take(length);
+}
+
+async function skip(queue: ByteQueue, contentLength: number, frames: readonly Frame[]): Promise<void> {
+  if (contentLength > MAX_SKIPPABLE_LENGTH)
+    throw verificationFailed(`after frame ${frames.length - 1}, a skippable frame of ${contentLength} bytes is too large`);
+  if (!(await queue.fill(8 + contentLength))) throw verificationFailed('the file ends inside its seek table');
+  const table = queue.take(8 + contentLength);
+  if (table.readUInt32LE(0) !== SEEK_TABLE_MAGIC) return;
+  let listed: readonly Frame[];
+  try {
+    listed = parseSeekTable(
+      table,
+      frames.reduce((sum, frame) => sum + frame.storedLength, 0),
+    );
+  } catch (error) {
+    throw new WardenError('verification-failed', `all frames are intact, but ${(error as Error).message}`, { cause: error });
+  }
+  const differing = frames.findIndex(
+    (frame, i) => frame.storedLength !== listed[i]?.storedLength || frame.plainLength !== listed[i].plainLength,
+  );
+  if (differing !== -1 || listed.length !== frames.length) {
+    throw verificationFailed(
+      `all frames are intact, but the seek table lists different lengths for frame ${differing === -1 ? frames.length : differing}`,
+    );
+  }
+}
+
+function verificationFailed(message: string): WardenError {
+  return new WardenError('verification-failed', message);
+}

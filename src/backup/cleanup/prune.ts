@@ -1,0 +1,161 @@
+/** Removes the backups that no retention rule keeps, store by store, and then the change log segments that are no longer needed. */
+import type { CatalogCache } from '../../catalog/cache.ts';
+import { isPublished, type RemovalRequest } from '../../catalog/removal/removal-guard.ts';
+import { readTrustedCatalog } from '../../catalog/load.ts';
+import { removeBackup } from '../../catalog/removal/remove.ts';
+import { retentionView } from '../../catalog/retention-view.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { type ClusterChanges, readClusterChanges, unlistedChanges, withChangesStores } from '../../changes/cluster-changes.ts';
+import { type KeptChanges, neededBackups, obsoleteSegments } from '../../changes/retention.ts';
+import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
+import type { RetentionConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { asError } from '../../errors.ts';
+import { applyRetention } from '../../retention/apply.ts';
+import type { RetentionVerdict } from '../../retention/types.ts';
+import type { StoreNote, Store } from '../../store/types.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { pruneFilesOnlyStores } from '../files/prune.ts';
+
+export interface PruneLine extends RetentionVerdict {
+  readonly store: string;
+  /** `locked`: the store rejects the removal, for example because of an object lock. */
+  readonly outcome: 'kept' | 'would-remove' | 'removed' | 'locked' | 'failed';
+  readonly detail?: string;
+}
+
+export interface PruneResult {
+  readonly cluster: string;
+  readonly dryRun: boolean;
+  readonly lines: readonly PruneLine[];
+  /** Stores that could not be listed. Their holds are unknown, so no backup was removed. */
+  readonly skipped: readonly { readonly store: string; readonly message: string }[];
+  readonly remarks: readonly StoreNote[];
+  /** Change log segments that no point in the recovery window needs, one entry per store. Absent if there are none. */
+  readonly changes?: readonly ChangesLine[];
+}
+
+export interface PruneOptions {
+  readonly dryRun: boolean;
+  readonly cache?: CatalogCache;
+  /**
+   * A listing from before a backup, plus that backup, to use instead of a fresh listing. Backups that other processes
+   * have added since are not touched.
+   */
+  readonly catalog?: Catalog | undefined;
+}
+
+export async function pruneCluster(
+  stores: readonly Store[],
+  cluster: string,
+  policy: RetentionConfig,
+  { dryRun, cache, catalog: earlier }: PruneOptions,
+  context: JobContext,
+): Promise<PruneResult> {
+  const { now } = context;
+  const catalog = earlier ?? (await readTrustedCatalog(stores, cluster, context, { cache }));
+  const changes = await readClusterChanges(stores, catalog, context);
+  const skipped = [...catalog.unreachable, ...unlistedChanges(changes)].map(({ store, error }) => ({ store, message: error.message }));
+  const at = now();
+  const lines: PruneLine[] = [];
+  crashPoint('before-retention');
+  for (const store of stores) {
+    if (skipped.some((entry) => entry.store === store.name)) continue;
+    for (const { newer, ...verdict } of verdictsOn(catalog, store.name, policy, at, changes)) {
+      const line = { ...verdict, store: store.name };
+      if (verdict.action === 'keep') lines.push({ ...line, outcome: 'kept' });
+      else if (dryRun || skipped.length > 0) lines.push({ ...line, outcome: 'would-remove' });
+      else lines.push(await remove(line, store, { cluster, stores, newer }, context));
+    }
+  }
+  if (!dryRun && skipped.length === 0) {
+    const isGone = (id: string): boolean => lines.every((line) => line.id !== id || line.outcome === 'removed');
+    const gone = lines.filter(({ id }) => isGone(id)).map(({ id }) => id);
+    await pruneFilesOnlyStores(stores, catalog, new Set(gone), context);
+  }
+  const removed = changes && (await pruneChanges(stores, catalog, changes, { dryRun: dryRun || skipped.length > 0, now: at }, context));
+  return {
+    cluster,
+    dryRun,
+    lines,
+    skipped,
+    remarks: stores.flatMap(({ remarks }) => remarks ?? []),
+    ...(removed === undefined || removed.length === 0 ? {} : { changes: removed }),
+  };
+}
+
+/** @param changes the change log, if there is one, because it needs base backups too */
+export function verdictsOn(catalog: Catalog, store: string, policy: RetentionConfig, now: Date, changes?: KeptChanges): RetentionVerdict[] {
+  const nowMs = now.getTime();
+  const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { isLasting: true });
+  return applyRetention({ ...retentionView(catalog, store, needed), policy, nowMs });
+}
+
+async function pruneChanges(
+  stores: readonly Store[],
+  catalog: Catalog,
+  changes: ClusterChanges,
+  { dryRun, now }: { readonly dryRun: boolean; readonly now: Date },
+  context: JobContext,
+): Promise<ChangesLine[]> {
+  const names = stores.map(({ name }) => name);
+  const { signal, logger, progress } = context;
+  const found = obsoleteSegments(catalog, names, changes, now.getTime());
+  const gone = await findLineagesWithoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
+  const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
+  if (obsolete.length === 0) return [];
+  progress({ step: 'prune', message: 'removing old change log segments' });
+  const lines = await withChangesStores(stores, catalog.cluster, context, (all) => removeSegments(obsolete, all, { signal, dryRun }));
+  for (const line of lines) {
+    if (line.outcome === 'failed') logger.error({ ...line, error: line.detail }, 'failed to remove old change log segments');
+    else if (!dryRun) logger.info({ ...line }, 'old change log segments removed');
+  }
+  return lines;
+}
+
+/** Finds the lineages whose newest verified backup was removed since the listing. Their change log may be all that is left of them. */
+async function findLineagesWithoutBackup(
+  lineages: ReadonlySet<string>,
+  stores: readonly Store[],
+  { cluster, backups }: Catalog,
+  signal: AbortSignal,
+): Promise<ReadonlySet<string>> {
+  const gone = new Set<string>();
+  for (const lineage of lineages) {
+    const newest = backups.findLast(({ manifest, copies }) => manifest.lineage === lineage && copies.some(({ verified }) => verified));
+    if (newest === undefined) continue;
+    const holders = stores.filter(({ name }) => newest.copies.some(({ store, verified }) => store === name && verified));
+    const found = await Promise.all(holders.map((store) => isPublished(store, cluster, newest.id, signal)));
+    if (!found.includes(true)) gone.add(lineage);
+  }
+  return gone;
+}
+
+async function remove(
+  line: Omit<PruneLine, 'outcome'>,
+  store: Store,
+  request: Omit<RemovalRequest, 'id' | 'signal'>,
+  { signal, logger, progress }: JobContext,
+): Promise<PruneLine> {
+  const { id, reasons } = line;
+  const fields = { id, store: store.name };
+  progress({ step: 'prune', message: `removing ${id}`, subject: store.name });
+  try {
+    const { outcome, kept, reason } = await removeBackup(store, { ...request, id, signal });
+    if (outcome === 'spared') return { ...line, action: 'keep', reasons: [reason ?? ''], outcome: 'kept' };
+    if (outcome === 'kept') {
+      const until = kept[0]?.until?.toISOString();
+      const detail = `the store keeps it${until === undefined ? '' : ` until ${until}`}: ${kept[0]?.reason ?? 'object lock'}`;
+      logger.info({ ...fields, until }, 'the store keeps the backup');
+      return { ...line, outcome: 'locked', detail };
+    }
+    logger.info({ ...fields, reasons }, LOG_MESSAGES.backupRemoved);
+    return { ...line, outcome: 'removed' };
+  } catch (thrown) {
+    signal.throwIfAborted();
+    const error = asError(thrown);
+    logger.error({ ...fields, err: error }, 'failed to remove the backup');
+    return { ...line, outcome: 'failed', detail: error.message };
+  }
+}

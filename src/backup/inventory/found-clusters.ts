@@ -1,0 +1,45 @@
+/** The clusters that a scan of the stores has found, and what the scan may have missed. */
+import type { Config } from '../../config/types.ts';
+import type { BackupInventory } from './inventory.ts';
+
+export interface OtherCluster {
+  readonly name: string;
+  /** Stays the same as long as a new inventory would give the same result. */
+  readonly mark: string;
+  /** Undefined if nothing has changed since the last scan. */
+  readonly survey?: BackupInventory;
+  /** An operator has marked the cluster as permanently retired, and it has not written since. */
+  readonly dismissed?: boolean;
+}
+
+export type InventoriedCluster = OtherCluster & { readonly survey: BackupInventory };
+
+export function hasInventory(cluster: OtherCluster): cluster is InventoriedCluster {
+  return cluster.survey !== undefined;
+}
+
+export interface OtherClustersResult {
+  readonly clusters: readonly OtherCluster[];
+  /** Why a store could not be listed completely. */
+  readonly failed: Readonly<Record<string, string>>;
+  /** Stores without any backup. Their addresses may be mistyped. */
+  readonly empty: readonly string[];
+  /** There was too much to read in one scan. The next scan continues. */
+  readonly isCut: boolean;
+}
+
+/** Returns the reasons why a scan of the stores may have missed clusters. */
+export function gapsOf({ clusters, failed, empty, isCut }: OtherClustersResult, stores: Config['stores']): string[] {
+  const gaps = Object.entries(failed).map(([store, reason]) => `store ${store} cannot be listed: ${reason}`);
+  for (const store of empty) {
+    const cause = stores[store]?.type === 'local' ? 'its disk is not mounted, or its path is mistyped' : 'its address is mistyped';
+    gaps.push(`store ${store} has no backups: perhaps ${cause}`);
+  }
+  if (isCut && !madeProgress(clusters)) gaps.push('the stores could not be listed completely within the timeout for one scan');
+  return gaps;
+}
+
+/** A truncated scan can be resumed only if it has read something. */
+export function madeProgress(clusters: OtherClustersResult['clusters']): boolean {
+  return clusters.some(hasInventory);
+}

@@ -1,0 +1,197 @@
+/** Takes the inventory of a cluster's backups for the daemon. Runs as a job, because the daemon itself opens no store. */
+import { pendingCopiesFor } from '../transfer/copy.ts';
+import { currentGeneration } from '../../catalog/history/generations.ts';
+import { unsignedBackups } from '../../catalog/find.ts';
+import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
+import { maxAgeFor } from '../../catalog/backup-interval.ts';
+import { isImported, isProved, type Backup, type Catalog } from '../../catalog/types.ts';
+import { type ClusterChanges, readClusterChanges } from '../../changes/cluster-changes.ts';
+import { recoveryWindow, type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
+import { runGaps } from '../../config/formats/cron.ts';
+import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { errorDetails } from '../../errors.ts';
+import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
+import type { Store } from '../../store/types.ts';
+import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
+import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
+import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';
+import { timelineOf, type TimelineDay } from './timeline.ts';
+
+/** Times are in ms since the epoch. */
+export interface BackupInventory {
+  /** The age at which the newest backup becomes too old. Undefined for a cluster that is not configured. */
+  readonly maxAgeMs?: number;
+  readonly backups: { readonly complete: number; readonly partial: number; readonly damaged: number };
+  /** The newest backup that is not damaged. It covers the schedule slots before it. */
+  readonly newest: InventoryBackup | undefined;
+  /** The newest backup that is verified on all of its stores. */
+  readonly newestComplete: InventoryBackup | undefined;
+  /** The ID of the newest backup that stored an encryption configuration with all keys that its data needed. */
+  readonly readable?: string | undefined;
+  /** The IDs of backups whose time contradicts the content of other backups. */
+  readonly doubted?: readonly string[];
+  /** The oldest verified backup: how far back a restore can go. */
+  readonly oldestMs: number | undefined;
+  /** The start of the period in which no gap between backups exceeded `maxAge`. Retention may have removed older backups. */
+  readonly unbrokenMs: number | undefined;
+  /** The last 90 days, oldest first. */
+  readonly days: readonly TimelineDay[];
+  readonly stores: readonly StoreInventory[];
+  readonly verification: VerificationSummary;
+  /** One entry for each store. */
+  readonly drills: readonly DrillSummary[];
+  /** The point-in-time recovery window. Absent without a change log. */
+  readonly window?: RecoveryWindowJson;
+  /** The newest generation, if an operator must still accept it. */
+  readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
+  /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
+  readonly unsigned?: readonly string[];
+  readonly proof: {
+    readonly newestProvedMs: number | undefined;
+    /** Backups that a member may still confirm, and why they have no proof yet. */
+    readonly wanting: readonly { readonly id: string; readonly code: string }[];
+    /** Set while members have different data. */
+    readonly disagreement: Manifest['disagreement'] | undefined;
+  };
+}
+
+export interface StoreInventory {
+  readonly store: string;
+  readonly newestVerifiedMs: number | undefined;
+  /** The number of backups whose data is present, and their stored size. */
+  readonly backups?: number;
+  readonly bytes?: number;
+  /** Number of backups that the store should hold but does not. */
+  readonly missing: number;
+  /** Set if the store could not be listed. */
+  readonly error?: { readonly code: string; readonly message: string; readonly hint?: string } | undefined;
+}
+
+export interface InventoryBackup {
+  readonly id: string;
+  readonly timeMs: number;
+  readonly revision: string;
+  readonly plainBytes: number;
+  readonly storedBytes: number;
+  readonly suspect: string | undefined;
+  readonly kubernetes?: KubernetesNeeds | undefined;
+}
+
+/** @param graceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores */
+export async function takeInventory(
+  stores: readonly Store[],
+  cluster: ClusterConfig,
+  context: Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>,
+  graceMs?: number,
+): Promise<BackupInventory> {
+  const { config, now } = context;
+  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
+    cache: catalogCache(config),
+    timeoutMs: graceMs === undefined ? undefined : () => graceMs,
+  });
+  const changes = cluster.changes.keepMs === undefined ? undefined : await readClusterChanges(stores, catalog, context);
+  const names = stores.map(({ name }) => name);
+  const { retention: policy, backup } = cluster;
+  const verification = verificationPolicy(cluster, now());
+  const maxAgeMs = maxAgeFor(backup, catalog.backups);
+  return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes });
+}
+
+export function verificationPolicy({ verify }: ClusterConfig, now: Date): VerificationPolicy | undefined {
+  const { cron } = verify.schedule;
+  return cron === undefined ? undefined : { everyMs: verify.everyMs, intervalMs: runGaps(cron, now).longestMs };
+}
+
+interface InventoryOptions {
+  readonly policy: RetentionConfig;
+  /** Undefined for a cluster that is not configured. */
+  readonly maxAgeMs?: number;
+  /** Undefined without a schedule. */
+  readonly verification?: VerificationPolicy | undefined;
+  readonly now: Date;
+  /** Undefined without a change log. */
+  readonly changes?: Pick<ClusterChanges, 'segments'> | undefined;
+}
+
+export function inventoryOf(
+  catalog: Catalog,
+  stores: readonly string[],
+  { policy, maxAgeMs, verification, now, changes }: InventoryOptions,
+): BackupInventory {
+  const { backups, generations, unreachable } = catalog;
+  // An imported backup does not replace a scheduled one.
+  const own = backups.filter((backup) => !isImported(backup));
+  const count = (state: Backup['state']): number => backups.filter((backup) => backup.state === state).length;
+  const newest = own.findLast(({ state }) => state !== 'damaged');
+  const newestComplete = own.findLast(
+    (backup) =>
+      backup.state === 'complete' &&
+      backup.copies.some(({ verified }) => verified) &&
+      // A store may have a different name in this configuration.
+      backup.manifest.stores.every((name) => backup.unasked.includes(name) || isVerified(backup, name)),
+  );
+  const generation = currentGeneration(generations);
+  const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
+  const unsigned = unsignedBackups(catalog);
+  const window = changes && recoveryWindow(catalog, changes.segments);
+  return {
+    ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
+    backups: { complete: count('complete'), partial: count('partial'), damaged: count('damaged') },
+    newest: newest && inventoryBackupOf(newest),
+    newestComplete: newestComplete && inventoryBackupOf(newestComplete),
+    readable: newestReadable(own),
+    doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
+    // Imported backups count here, as in `status`, because they can be restored too.
+    oldestMs: backups.find(
+      ({ suspect, copies, undated }) => suspect === undefined && undated !== true && copies.some(({ verified }) => verified),
+    )?.asOfMs,
+    unbrokenMs: maxAgeMs === undefined ? undefined : unbrokenMs(own, maxAgeMs),
+    days: timelineOf(backups, now.getTime()),
+    stores: stores.map((store) => {
+      const error = unreachable.find((entry) => entry.store === store)?.error;
+      const held = backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.data === 'present'));
+      return {
+        store,
+        backups: held.length,
+        bytes: held.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0),
+        newestVerifiedMs: own.findLast((backup) => isVerified(backup, store))?.timeMs,
+        missing: error === undefined ? pendingCopiesFor(catalog, store, policy, now).length : 0,
+        ...(error === undefined ? {} : { error: errorDetails(error) }),
+      };
+    }),
+    verification: summarizeVerification(catalog, stores, verification, now.getTime()),
+    drills: stores.map((store) => drillsOn(catalog, store)),
+    proof: {
+      newestProvedMs: own.findLast(isProved)?.timeMs,
+      wanting: provableBackups(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
+      disagreement,
+    },
+    ...(window === undefined ? {} : { window: windowJson(window) }),
+    ...(unsigned.length === 0 ? {} : { unsigned }),
+    unaccepted:
+      generation === undefined || generation.accepted ? undefined : { lineage: generation.lineage, clusterId: generation.clusterId },
+  };
+}
+
+function unbrokenMs(backups: readonly Backup[], maxAgeMs: number): number | undefined {
+  const complete = backups.filter(({ state }) => state === 'complete').map(({ timeMs }) => timeMs);
+  const gap = complete.findLastIndex((timeMs, index) => index > 0 && timeMs - complete[index - 1]! > maxAgeMs);
+  return complete[Math.max(0, gap)];
+}
+
+function isVerified({ copies }: Backup, store: string): boolean {
+  return copies.some((copy) => copy.store === store && copy.verified);
+}
+
+export function newestReadable(backups: readonly Backup[]): string | undefined {
+  return backups.findLast(({ manifest: { kubernetes } }) => {
+    const { configuration, keys = [] } = kubernetes ?? {};
+    return configuration?.stored === 'yes' && keys.every(({ fault }) => fault === undefined);
+  })?.id;
+}
+
+function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, kubernetes }, suspect }: Backup): InventoryBackup {
+  const needs = kubernetes === undefined ? {} : { kubernetes };
+  return { id, timeMs, revision, plainBytes: plain.bytes, storedBytes: stored.bytes, suspect, ...needs };
+}

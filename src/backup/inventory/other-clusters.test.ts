@@ -1,0 +1,116 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { keyOfManifest, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
+import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
+import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { OtherClustersResult } from './found-clusters.ts';
+import { scanStores, type OtherClustersRequest } from './other-clusters.ts';
+
+const NOW = '2026-11-22T12:00:00.000Z';
+const LOCAL = { type: 'local', name: 'local', path: '/x' } as const;
+
+describe('clusters that are not configured', () => {
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'others-'))));
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+  const scan = (stores: readonly MemoryStore[], part: Partial<OtherClustersRequest & { watched: ClusterConfig }> = {}, at = NOW) => {
+    const { configured = [], known = {}, watched } = part;
+    return scanStores(
+      stores,
+      { configured, known },
+      {
+        config: { ...daemonConfig(directory), watched, stores: Object.fromEntries(stores.map(({ name }) => [name, LOCAL])) },
+        logger: recordingLogger().logger,
+        signal: new AbortController().signal,
+        progress: () => undefined,
+        now: () => new Date(at),
+      },
+    );
+  };
+
+  test('are inventoried in the stores that contain them', async () => {
+    const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
+    seedBackup([disk], { cluster: 'prod' });
+    // Another host took this backup, and also calls its own disk `disk`.
+    seedBackup([bucket], { cluster: 'former', stores: ['disk', 'bucket'] });
+    const { clusters } = await scan([disk, bucket], { configured: ['prod'] });
+    expect(clusters.map(({ name }) => name)).toEqual(['former']);
+    expect(clusters[0]!.survey).toMatchObject({
+      backups: { complete: 1, partial: 0 },
+      stores: [{ store: 'bucket', backups: 1, bytes: 5, missing: 0 }],
+      verification: { due: [] },
+    });
+  });
+
+  test('are found although another store cannot be listed', async () => {
+    const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
+    disk.fail('list', new Error('no such host'));
+    seedBackup([bucket], { cluster: 'former' });
+    expect(await scan([disk, bucket])).toMatchObject({ clusters: [{ name: 'former' }], failed: { disk: 'no such host' } });
+  });
+
+  test('cost one listing and no other request while nothing changes, however many there are', async () => {
+    const bucket = memoryStore('bucket');
+    for (let index = 0; index < 120; index += 1) seedBackup([bucket], { cluster: `team-${index}` });
+    const marksOf = ({ clusters }: OtherClustersResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
+    const known = marksOf(await scan([bucket]));
+    expect(Object.keys(known)).toHaveLength(120);
+    bucket.calls.length = 0;
+    const again = await scan([bucket], { known });
+    expect(bucket.calls).toEqual(['list ']);
+    expect(again.clusters.filter(({ survey }) => survey !== undefined)).toEqual([]);
+    seedBackup([bucket], { cluster: 'team-7', time: '2026-11-22T11:59:00.000Z' });
+    expect((await scan([bucket], { known })).clusters.filter(({ survey }) => survey !== undefined)).toMatchObject([{ name: 'team-7' }]);
+    expect(bucket.calls.slice(1)).toEqual(['list ', expect.stringMatching(/^get team-7\/.*json$/)]);
+  });
+
+  test('that lost all backups are still reported, unless a store could not be listed', async () => {
+    const bucket = memoryStore('bucket');
+    expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toMatchObject([
+      { name: 'gone', survey: { backups: { complete: 0 } } },
+    ]);
+    bucket.fail('list', new Error('403'));
+    expect((await scan([bucket], { known: { gone: 'x' } })).clusters).toEqual([]);
+  });
+
+  test('are not expected in a store with configured clusters, but a store without any backup is reported as empty', async () => {
+    const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
+    seedBackup([disk], { cluster: 'prod' });
+    expect(await scan([disk, bucket], { configured: ['prod'] })).toMatchObject({ clusters: [], failed: {}, empty: ['bucket'] });
+  });
+
+  test('do not hide an empty store behind check results that exist only on this host', async () => {
+    const [disk, changes] = [memoryStore('disk'), memoryStore('changes')];
+    const { id } = seedBackup([disk], { cluster: 'prod' });
+    seedCheck([disk], { id, kind: 'drill', store: 'disk', outcome: 'ok' });
+    changes.objects.set('prod/changes/1', { body: Buffer.alloc(0), modified: new Date(NOW) });
+    const { clusters, empty } = await scan([disk, changes]);
+    expect(empty).toEqual([]);
+    // The disk is not mounted now.
+    for (const key of disk.objects.keys()) if (!key.includes('/checks/')) disk.objects.delete(key);
+    const known = Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
+    expect(await scan([disk, changes], { known })).toMatchObject({ clusters: [{ survey: { backups: { complete: 0 } } }], empty: ['disk'] });
+  });
+
+  test('whose first backup is still in progress are omitted', async () => {
+    const bucket = memoryStore('bucket');
+    const manifest = seedBackup([bucket], { cluster: 'young' });
+    bucket.objects.delete(keyOfManifest(manifest));
+    expect((await scan([bucket])).clusters).toEqual([]);
+  });
+
+  test('get a maximum age from their backup interval when they are watched', async () => {
+    const bucket = memoryStore('bucket');
+    let parent: string | undefined;
+    for (const day of ['18', '19', '20', '21'])
+      parent = seedBackup([bucket], { cluster: 'daily', time: `2026-11-${day}T02:00:00.000Z`, parent }).id;
+    const watched = { ...clusterConfig(), backup: { ...clusterConfig().backup, isAgeKnown: false } };
+    const { clusters } = await scan([bucket], { watched });
+    // Two days, plus the time for the backup itself.
+    expect(clusters[0]!.survey!.maxAgeMs).toBe(48.25 * 3_600_000);
+  });
+});

@@ -1,0 +1,200 @@
+/**
+ * Takes an inventory of the clusters that are in the configured stores but not in the configuration: former clusters,
+ * and clusters backed up by other hosts. One pass over each store finds all of them, and only those whose objects have
+ * changed are re-read.
+ */
+import { createHash } from 'node:crypto';
+import { assembleCatalog } from '../../catalog/assemble.ts';
+import { listClustersInLockstep, type StoredCluster } from '../../catalog/clusters.ts';
+import { dismissalOf } from '../../catalog/dismissal.ts';
+import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
+import { maxAgeFor } from '../../catalog/backup-interval.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, errorDetails } from '../../errors.ts';
+import { parseKey } from '../../format/object-keys.ts';
+import { openStores } from '../../store/stores.ts';
+import type { ObjectInfo, Store } from '../../store/types.ts';
+import { inventoryOf, verificationPolicy } from './inventory.ts';
+import { madeProgress, type OtherCluster, type OtherClustersResult } from './found-clusters.ts';
+
+export interface OtherClustersRequest {
+  /** The configured clusters, which have their own inventories. */
+  readonly configured: readonly string[];
+  /** The `mark` of each cluster that an earlier scan found. */
+  readonly known: Readonly<Record<string, string>>;
+}
+
+/** How long a store may be unresponsive during the listing. */
+const LISTING_IDLE_TIMEOUT_MS = 30_000;
+const SCAN_TIMEOUT_MS = 10 * 60_000;
+/** The daemon receives a result as a single message, so its size is limited. */
+const MAX_INVENTORIES_PER_RESULT = 500;
+/** Clusters are read concurrently to hide the latency of a bucket. */
+const READ_CONCURRENCY = 4;
+const DAY_MS = 86_400_000;
+
+const KEEP_ALL: RetentionConfig = {
+  keepLast: 0,
+  keepHourly: 0,
+  keepDaily: 0,
+  keepWeekly: 0,
+  keepMonthly: 0,
+  keepYearly: 0,
+  keepWithinMs: 0,
+  timeZone: 'UTC',
+  maxRemovals: 0,
+};
+
+/** @throws only when the signal aborts */
+export async function scanOtherClusters(request: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
+  const { config, logger } = context;
+  const failed: Record<string, string> = {};
+  const opened = Object.keys(config.stores).map((name) =>
+    openStores(config, [name], logger).catch((error: unknown) => {
+      failed[name] = asError(error).message;
+      return [];
+    }),
+  );
+  const stores = (await Promise.all(opened)).flat();
+  try {
+    const result = await scanStores(stores, request, context);
+    return { ...result, failed: { ...failed, ...result.failed } };
+  } finally {
+    await Promise.allSettled(stores.map((store) => store.close()));
+  }
+}
+
+/**
+ * Scans all clusters, for callers that need no limit on the result size. `isCut` then means that even the names could
+ * not be listed in time.
+ */
+export async function scanAllOtherClusters({ configured, known }: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
+  const all = new Map<string, OtherCluster>();
+  for (;;) {
+    const marks = Object.fromEntries(Array.from(all, ([name, { mark }]) => [name, mark]));
+    const { clusters, ...rest } = await scanOtherClusters({ configured, known: { ...known, ...marks } }, context);
+    // An unchanged cluster keeps its inventory from the previous scan.
+    for (const cluster of clusters) all.set(cluster.name, { ...all.get(cluster.name), ...cluster });
+    if (!rest.isCut || !madeProgress(clusters)) return { ...rest, clusters: [...all.values()] };
+  }
+}
+
+export async function scanStores(
+  stores: readonly Store[],
+  { configured, known }: OtherClustersRequest,
+  context: JobContext,
+): Promise<OtherClustersResult> {
+  const { config, signal, progress, now } = context;
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(SCAN_TIMEOUT_MS)]);
+  const own = new Set(configured);
+  const clusters: OtherCluster[] = [];
+  const failed: Record<string, string> = {};
+  const seen = new Set<string>();
+  const used = new Set<string>();
+  let inventoryCount = 0;
+  progress({ step: 'list', message: 'listing the clusters in the stores' });
+  const pass = listClustersInLockstep(stores, {
+    signal: deadline,
+    idleTimeoutMs: LISTING_IDLE_TIMEOUT_MS,
+    failed: ({ name }, error) => (failed[name] = reasonOf(error)),
+  });
+
+  async function work(): Promise<void> {
+    while (inventoryCount < MAX_INVENTORIES_PER_RESULT) {
+      const { value: held, done } = await pass.next();
+      if (done === true) return;
+      const { name, listed } = held;
+      for (const [store, objects] of listed) if (!hasOnlyFacts(objects)) used.add(store.name);
+      if (own.has(name)) continue;
+      const mark = markOf(held, now());
+      seen.add(name);
+      if (known[name] === mark) {
+        clusters.push({ name, mark });
+        continue;
+      }
+      progress({ step: 'read', message: `listing the backups of ${name}`, subject: name });
+      const options = { cache: catalogCache(config), listed };
+      // Another host may use the same names for its own stores, so only stores that contain the cluster count.
+      const clusterStores = [...listed.keys()];
+      const catalog = await readTrustedCatalog(clusterStores, name, { config, signal: deadline }, options);
+      await discardOrphanedResults(clusterStores, catalog);
+      // The first backup of a cluster may still be in progress.
+      if (catalog.backups.length === 0 && known[name] === undefined) continue;
+      inventoryCount += 1;
+      clusters.push({ name, mark, ...otherClusterInventoryOf(catalog, clusterStores, context) });
+    }
+  }
+
+  let isCut = false;
+  try {
+    await Promise.all(Array.from({ length: READ_CONCURRENCY }, work));
+  } catch (error) {
+    signal.throwIfAborted();
+    if (!deadline.aborted) throw error;
+    isCut = true;
+  } finally {
+    await pass.return(undefined).catch(() => {});
+  }
+  isCut ||= inventoryCount >= MAX_INVENTORIES_PER_RESULT;
+  // All backups of a cluster may have been deleted by mistake. A store that was not listed may still have them.
+  const isComplete = !isCut && stores.length === Object.keys(config.stores).length && Object.keys(failed).length === 0;
+  for (const name of isComplete ? Object.keys(known) : [])
+    if (!seen.has(name) && !own.has(name))
+      clusters.push({ name, mark: '', ...otherClusterInventoryOf(assembleCatalog(name, [], []), [], context) });
+  const empty = stores.map(({ name }) => name).filter((name) => !isCut && !used.has(name) && !Object.hasOwn(failed, name));
+  return { clusters, failed, empty, isCut };
+}
+
+/** Check results and dismissals that exist only on this host must not hide an empty bucket or an unmounted disk. */
+function hasOnlyFacts(objects: readonly ObjectInfo[]): boolean {
+  // The listing does not include the change log.
+  return objects.length > 0 && objects.every(({ key }) => ['check', 'acceptance'].includes(parseKey(key)?.type ?? ''));
+}
+
+function reasonOf(error: Error): string {
+  const { message, hint } = errorDetails(error);
+  return hint === undefined ? message : `${message}; ${hint}`;
+}
+
+/** The mark also changes daily, because parts of an inventory depend on the time, such as which backups are due for verification. */
+function markOf({ listed }: StoredCluster, now: Date): string {
+  const hash = createHash('sha256').update(String(Math.floor(now.getTime() / DAY_MS)));
+  for (const [store, objects] of listed) {
+    hash.update(`\n${store.name}`);
+    for (const { key, size, modified } of objects) hash.update(`\n${key} ${size} ${modified.getTime()}`);
+  }
+  return hash.digest('base64url').slice(0, 22);
+}
+
+/** Discards check results that exist only on this host, for backups that their owner has removed. */
+async function discardOrphanedResults(stores: readonly Store[], { leftovers }: Catalog): Promise<void> {
+  for (const { store: name, key } of leftovers) await stores.find((store) => store.name === name)?.forget?.(key);
+}
+
+function otherClusterInventoryOf(
+  catalog: Catalog,
+  stores: readonly Store[],
+  { config: { watched }, now }: JobContext,
+): Omit<OtherCluster, 'name' | 'mark'> {
+  const names = stores.map(({ name }) => name);
+  const inventory = inventoryOf(catalog, names, {
+    policy: KEEP_ALL,
+    now: now(),
+    ...(watched === undefined ? {} : watchPolicyFor(watched, catalog, now())),
+  });
+  return {
+    survey: {
+      ...inventory,
+      // Only the cluster's own daemon knows which copies its retention keeps, and can query its members.
+      stores: inventory.stores.map((store) => ({ ...store, missing: 0 })),
+      proof: { ...inventory.proof, wanting: [] },
+    },
+    ...(dismissalOf(catalog) === undefined ? {} : { dismissed: true }),
+  };
+}
+
+function watchPolicyFor(watched: ClusterConfig, { backups }: Catalog, now: Date) {
+  return { maxAgeMs: maxAgeFor(watched.backup, backups), verification: verificationPolicy(watched, now) };
+}

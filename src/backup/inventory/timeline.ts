@@ -1,0 +1,51 @@
+/** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
+import { isImported, isProved, type Backup } from '../../catalog/types.ts';
+
+/** One day in UTC. Days without a backup or drill are omitted. */
+export interface TimelineDay {
+  /** In ms since the epoch. */
+  readonly startMs: number;
+  readonly backups: number;
+  /** The number of backups that are partial or damaged. */
+  readonly faulty: number;
+  readonly proved: number;
+  /** The worst drill of the day. */
+  readonly drill: 'ok' | 'failed' | undefined;
+}
+
+export const DAY_MS = 24 * 60 * 60_000;
+export const TIMELINE_DAYS = 90;
+
+export function startOfDay(ms: number): number {
+  return Math.floor(ms / DAY_MS) * DAY_MS;
+}
+
+/** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
+export function timelineOf(backups: readonly Backup[], nowMs: number): TimelineDay[] {
+  const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
+  const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
+  // Imported backups were taken by other tools.
+  const own = backups.filter((backup) => !isImported(backup));
+  const byDay = Map.groupBy(
+    own.filter(({ timeMs }) => isShown(timeMs)),
+    ({ timeMs }) => startOfDay(timeMs),
+  );
+  const drills = new Map<number, 'ok' | 'failed'>();
+  for (const { time, outcome } of own.flatMap((backup) => backup.drills)) {
+    const atMs = Date.parse(time);
+    if (!isShown(atMs) || (outcome !== 'ok' && outcome !== 'failed')) continue;
+    if (outcome === 'failed' || !drills.has(startOfDay(atMs))) drills.set(startOfDay(atMs), outcome);
+  }
+  return [...new Set([...byDay.keys(), ...drills.keys()])]
+    .sort((a, b) => a - b)
+    .map((startMs) => {
+      const taken = byDay.get(startMs) ?? [];
+      return {
+        startMs,
+        backups: taken.length,
+        faulty: taken.filter(({ state }) => state !== 'complete').length,
+        proved: taken.filter(isProved).length,
+        drill: drills.get(startMs),
+      };
+    });
+}

@@ -1,0 +1,233 @@
+/**
+ * Checks during a backup whether a new control plane could read it: tries the API server's encryption keys on the
+ * encrypted values, and compares stored certificates and keys with the data. Decrypted values never leave the memory of
+ * this process. A failure here never fails the backup.
+ */
+import { hostname } from 'node:os';
+import { collectGarbage } from '../../archive/free-memory.ts';
+import { createScratch } from '../../archive/scratch.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { toUtf8 } from '../../config/load/file-access.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError } from '../../errors.ts';
+import { MAX_COMPARED_FILES, MAX_NEEDED_KEYS } from '../../format/manifest.ts';
+import type { ComparedFile, KubernetesNeeds } from '../../format/types.ts';
+import { isSignedBy, publicKeysIn, sharesCa } from '../../kubernetes/control-plane-files.ts';
+import { decodeStored } from '../../kubernetes/decode.ts';
+import { type EncryptionConfiguration, encrypts, parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
+import { KeyTrial } from '../../kubernetes/encryption/key-trial.ts';
+import { describeFaults, mergeNeededKeys } from '../../kubernetes/encryption/needed-keys.ts';
+import { isObject } from '../../kubernetes/json.ts';
+import { visitLiveKeys } from '../../mvcc/integrity-scan/visit-live-keys.ts';
+import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { release } from '../../store/release-buffer.ts';
+import type { AttemptResult } from '../take/attempt.ts';
+import { FilesReader } from '../files/read.ts';
+import type { ControlPlaneFiles } from './control-plane.ts';
+
+export interface RequirementsOptions {
+  readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'encryption'>;
+  /** Undefined without `backup.files`. */
+  readonly files: ControlPlaneFiles | undefined;
+  readonly scratchDirectory: string;
+  readonly context: JobContext;
+  readonly warn: (code: string, message: string) => void;
+}
+
+interface FoundConfiguration {
+  readonly where?: NonNullable<KubernetesNeeds['configuration']>;
+  readonly configuration?: EncryptionConfiguration;
+  readonly untried?: string;
+}
+
+const CONFIGURATION_LIMITS = { bytes: 2 ** 20, entries: 10, ms: 10_000 };
+/** This ConfigMap exists in every namespace and holds the CA that Pods trust. */
+const ROOT_CA = Buffer.from('/kube-root-ca.crt');
+const TOKEN = Buffer.from('kubernetes.io/service-account-token');
+/** Only the newest tokens are checked, because the signing key of older ones may be gone. */
+const MAX_CHECKED_TOKENS = 5;
+/** Decompressed frames live long enough to need a full garbage collection, which takes about 15 ms. */
+const GC_THRESHOLD_BYTES = 24 * 2 ** 20;
+/** Limits the problems listed in a warning. `show` lists all of them. */
+const MAX_LISTED_PROBLEMS = 3;
+
+/** @returns undefined if there is nothing to report. Throws only when the signal aborts */
+export async function findRequirements(
+  attempt: Pick<AttemptResult, 'scanResult' | 'file'>,
+  options: RequirementsOptions,
+): Promise<KubernetesNeeds | undefined> {
+  const { scanResult } = attempt;
+  const { cluster, context, warn } = options;
+  if ('failure' in scanResult || !cluster.kubernetes.checkKeys || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
+  try {
+    const needs = await checkRequirements(scanResult, attempt.file, options);
+    const faults = needs === undefined ? [] : describeFaults(needs);
+    const more = faults.length > MAX_LISTED_PROBLEMS ? `; and ${faults.length - MAX_LISTED_PROBLEMS} more` : '';
+    if (faults.length > 0)
+      warn(
+        'encryption-key-missing',
+        `a restored API server could not read all data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
+      );
+    for (const { path, what, outcome } of needs?.files ?? [])
+      if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
+    if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
+    return needs;
+  } catch (error) {
+    context.signal.throwIfAborted();
+    const untried = asError(error).message;
+    warn('encryption-keys-untried', `the encryption keys were not tested: ${untried}`);
+    return { untried };
+  }
+}
+
+const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
+  ca: 'the cluster has a different CA',
+  'service-account-key': "a different key signed the cluster's service account tokens",
+};
+
+async function checkRequirements(
+  examined: IntegrityScanResult,
+  file: AttemptResult['file'],
+  options: RequirementsOptions,
+): Promise<KubernetesNeeds | undefined> {
+  const { cluster, files, scratchDirectory, context } = options;
+  const { signal } = context;
+  const { where, configuration, untried } = await findConfiguration(options);
+  // A problem with a file that the user configured explicitly is always reported.
+  const unread = untried === undefined || cluster.kubernetes.encryptionConfig === undefined ? undefined : { untried };
+  const hasFiles = files !== undefined && files.caCertificates.length + files.accountKeys.length > 0;
+  if (!examined.encryptedAtRest && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
+  context.progress({ step: 'check', message: "testing the API server's encryption keys" });
+  const trial = new KeyTrial(configuration);
+  const comparison = new FileComparison(files);
+  let garbage = 0;
+  const free = (bytes: number): void => {
+    garbage += bytes;
+    if (garbage < GC_THRESHOLD_BYTES) return;
+    garbage = 0;
+    collectGarbage();
+  };
+  collectGarbage();
+  await visitLiveKeys(
+    examined,
+    await openBolt(file, signal),
+    {
+      read: async (offset, length) => Buffer.from(await file.read(offset, length, signal)),
+      done: (bytes) => {
+        // Reading these bytes also allocated decompressed frames.
+        free(2 * bytes.length);
+        release(bytes);
+      },
+      scratch: createScratch(scratchDirectory, { encrypted: true }),
+      signal,
+    },
+    (key, value) => {
+      const plain = trial.take(key, value);
+      if (plain !== undefined && plain !== value) free(2 * plain.length);
+      comparison.add(key, plain);
+    },
+  );
+  const keys = mergeNeededKeys(trial.end(), MAX_NEEDED_KEYS);
+  const compared = comparison.end();
+  // Values encrypted with KMS need no key from the configuration file.
+  const isUntried = configuration === undefined && keys.some(({ provider }) => !provider.startsWith('kms'));
+  if (keys.length === 0 && compared.length === 0) return unread;
+  return {
+    ...(where === undefined || keys.length === 0 ? {} : { configuration: where }),
+    ...(isUntried ? { untried: untried ?? 'the encryption configuration of the API server is not known' } : {}),
+    ...(keys.length === 0 ? {} : { keys }),
+    ...(compared.length === 0 ? {} : { files: compared }),
+  };
+}
+
+async function findConfiguration({ cluster, files, context }: RequirementsOptions): Promise<FoundConfiguration> {
+  const path = cluster.kubernetes.encryptionConfig;
+  const found = path === undefined ? (files?.configurations() ?? []) : await readConfigured(path, context.signal);
+  if (typeof found === 'string') return { untried: found };
+  const [first, other] = found;
+  if (first === undefined) return {};
+  if (other !== undefined && found.some(({ text }) => text !== first.text))
+    return {
+      untried: `${first.path} and ${other.path} are both encryption configurations: set the one that the API server uses in kubernetes.encryptionConfig`,
+    };
+  try {
+    const configuration = parseConfiguration(first.text);
+    const stored = files?.isStored(first.path) === true ? 'yes' : 'no';
+    return { where: { host: hostname(), path: path ?? first.path, stored }, configuration };
+  } catch (error) {
+    return { untried: `${first.path} is not a valid encryption configuration: ${asError(error).message}` };
+  }
+}
+
+/**
+ * Reads with a timeout, because a hung file system must not block the backup.
+ * @returns the file, or the reason why it cannot be read
+ */
+async function readConfigured(
+  path: string,
+  signal: AbortSignal,
+): Promise<readonly { readonly path: string; readonly text: string }[] | string> {
+  const found: { path: string; text: string }[] = [];
+  const reader = new FilesReader(signal, CONFIGURATION_LIMITS, (real, content) =>
+    found.push({ path: real, text: toUtf8(content).toString() }),
+  );
+  for await (const _ of reader.read([path]));
+  if (found.length === 1) return found;
+  const reason = reader.problems[0]?.reason ?? 'it is not a regular file';
+  return `${path} cannot be read: ${reason}`;
+}
+
+/** Compares the control plane files with what the cluster has published. */
+class FileComparison {
+  readonly #files: ControlPlaneFiles | undefined;
+  #rootCa: Buffer | undefined;
+  readonly #tokens: Buffer[] = [];
+
+  constructor(files: ControlPlaneFiles | undefined) {
+    this.#files = files;
+  }
+
+  /** @param plain undefined for a value that was not decrypted */
+  add(key: Buffer, plain: Buffer | undefined): void {
+    if (plain === undefined || this.#files === undefined) return;
+    if (this.#files.caCertificates.length > 0 && endsWith(key, ROOT_CA)) this.#rootCa = Buffer.from(plain);
+    if (this.#files.accountKeys.length === 0 || !key.includes('/secrets/') || !plain.includes(TOKEN)) return;
+    this.#tokens.push(Buffer.from(plain));
+    if (this.#tokens.length > MAX_CHECKED_TOKENS) this.#tokens.shift();
+  }
+
+  end(): readonly ComparedFile[] {
+    const { caCertificates = [], accountKeys = [] } = this.#files ?? {};
+    const published = this.#rootCa === undefined ? undefined : dataOf(this.#rootCa)['ca.crt'];
+    const tokens = this.#tokens.flatMap((secret) => {
+      const token = dataOf(secret)['token'];
+      return token === undefined ? [] : Buffer.from(token, 'base64').toString();
+    });
+    const compared = [
+      ...caCertificates.map(({ path, text }) => ({ path, what: 'ca' as const, isSame: sharesCa(text, published ?? '') })),
+      ...accountKeys.map(({ path, text }) => {
+        const keys = publicKeysIn(text);
+        const matches = keys.length === 0 ? [] : tokens.flatMap((token) => isSignedBy(token, keys) ?? []);
+        return { path, what: 'service-account-key' as const, isSame: matches.length === 0 ? undefined : matches.includes(true) };
+      }),
+    ];
+    return compared
+      .flatMap(({ path, what, isSame }) =>
+        isSame === undefined ? [] : [{ path, what, outcome: isSame ? ('same' as const) : ('other' as const) }],
+      )
+      .slice(0, MAX_COMPARED_FILES);
+  }
+}
+
+/** Returns the `data` field of a ConfigMap or Secret. */
+function dataOf(plain: Buffer): Readonly<Record<string, string | undefined>> {
+  const stored = decodeStored(plain);
+  const data = stored === undefined || stored.sealed !== undefined ? undefined : stored.data['data'];
+  if (!isObject(data)) return {};
+  return Object.fromEntries(Object.entries(data).map(([name, value]) => [name, typeof value === 'string' ? value : undefined]));
+}
+
+function endsWith(bytes: Buffer, end: Buffer): boolean {
+  return bytes.length >= end.length && bytes.subarray(bytes.length - end.length).equals(end);
+}

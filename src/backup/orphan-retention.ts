@@ -1,0 +1,24 @@
+import { currentGeneration } from '../catalog/history/generations.ts';
+import { retentionView } from '../catalog/retention-view.ts';
+import type { Catalog } from '../catalog/types.ts';
+import type { RetentionConfig } from '../config/types.ts';
+import { timeOfId } from '../format/ids.ts';
+import { wouldKeep } from '../retention/apply.ts';
+
+/**
+ * Returns a predicate for whether retention would keep a backup with the time of a given ID on any of the stores. The
+ * backup's manifest may have been deleted by mistake, or be on a disk that was replaced. Its remaining objects must
+ * then not be removed earlier than the backup itself would be.
+ */
+export function keptByRetention(
+  catalog: Catalog,
+  stores: readonly string[],
+  policy: RetentionConfig,
+  nowMs: number,
+): (id: string) => boolean {
+  const lineage = currentGeneration(catalog.generations)?.lineage;
+  const inputs = stores.map((store) => ({ ...retentionView(catalog, store), policy, nowMs }));
+  return (id) =>
+    lineage === undefined ||
+    inputs.some((input) => wouldKeep(input, { id, timeMs: timeOfId(id)!, lineage, verified: true, suspect: false }));
+}

@@ -1,0 +1,161 @@
+/** Tracks the target stores of a backup and the outcome for each. If one store fails, the others continue. */
+import type { Catalog } from '../../catalog/types.ts';
+import { asError, errorDetails, WardenError } from '../../errors.ts';
+import { StoreFull } from '../../store/store-full.ts';
+import { waitForStores } from '../../store/grace-period.ts';
+import type { Store } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { StoreResult } from './attempt.ts';
+
+/** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
+export const SLOW_STORE_GRACE_MS = 3_000;
+
+export interface UnavailableStore {
+  readonly store: Store;
+  /** Why the store could not accept the backup. */
+  readonly error: Error;
+}
+
+export class Destinations {
+  readonly #failures = new Map<string, Error>();
+  /** Stores that responded too slowly. They may still accept the backup. */
+  readonly #late = new Map<string, Error>();
+  readonly #all: readonly Store[];
+  readonly #logger: Logger;
+  #ready: readonly Store[];
+
+  constructor(stores: readonly Store[], logger: Logger) {
+    this.#all = stores;
+    this.#ready = stores;
+    this.#logger = logger;
+  }
+
+  /** The stores that have not failed, in configuration order. */
+  get ready(): readonly Store[] {
+    return this.#ready;
+  }
+
+  /** The stores that respond quickly, or all stores if none does. The spool must not be on a slow store. */
+  get responsive(): readonly Store[] {
+    const quick = this.#ready.filter(({ name }) => !this.#late.has(name));
+    return quick.length === 0 ? this.#ready : quick;
+  }
+
+  /**
+   * Drops stores that could not be listed, except those that are only slow.
+   * @throws WardenError when no store is left
+   */
+  dropUnreachable(catalog: Catalog): void {
+    for (const { store, error } of catalog.unreachable) {
+      if (error instanceof WardenError && error.code === 'store-slow') this.#late.set(store, error);
+      else this.#drop(store, error);
+    }
+    this.#requireOne();
+  }
+
+  /**
+   * Drops stores without enough free space. Does not wait for slow stores.
+   * @param freeUpSpace frees up space on a full store, or throws if that is not possible
+   * @throws WardenError when no store is left
+   */
+  async check(neededBytes: number, signal: AbortSignal, freeUpSpace?: (store: Store, full: StoreFull) => Promise<void>): Promise<void> {
+    const full = new Map<Store, StoreFull>();
+    const waiting = new Set(this.#ready.filter(({ name }) => !this.#late.has(name)));
+    const checks = Array.from(waiting, async (store) => {
+      try {
+        await store.check(neededBytes, { signal });
+        return true;
+      } catch (error) {
+        signal.throwIfAborted();
+        if (error instanceof StoreFull && freeUpSpace !== undefined) {
+          full.set(store, error);
+          return true;
+        }
+        // The check of a slow store may fail during the upload, which then has its own result.
+        if (!this.#late.has(store.name)) this.#drop(store.name, asError(error));
+        return false;
+      } finally {
+        waiting.delete(store);
+      }
+    });
+    await waitForStores(checks, { untilMs: (sinceMs) => sinceMs + SLOW_STORE_GRACE_MS });
+    for (const [store, error] of full) {
+      try {
+        await freeUpSpace?.(store, error);
+      } catch (thrown) {
+        signal.throwIfAborted();
+        this.#drop(store.name, asError(thrown));
+      }
+    }
+    for (const { name } of waiting)
+      this.#late.set(name, storeSlowError(name, 'did not respond within a few seconds, but another store did'));
+    this.#requireOne();
+  }
+
+  /** Drops slow stores, unless there are no others. The backup is copied to them later. */
+  dropSlow(): void {
+    const quick = this.responsive;
+    for (const { name } of this.#ready) if (!quick.some((store) => store.name === name)) this.#failures.set(name, this.#late.get(name)!);
+    this.#ready = quick;
+  }
+
+  /** The stores that could not accept the backup, or were skipped because they are slow. */
+  get unavailable(): readonly UnavailableStore[] {
+    return this.#all.flatMap((store) => {
+      const error = this.#failures.get(store.name);
+      return error === undefined ? [] : { store, error };
+    });
+  }
+
+  #failed(): StoreResult[] {
+    return [...this.#failures].map(([store, error]) => ({ store, outcome: 'failed', error: errorDetails(error) }));
+  }
+
+  /**
+   * Adds results for the stores that were too slow.
+   * @throws WardenError when no store has the backup
+   */
+  results(results: readonly StoreResult[]): StoreResult[] {
+    const slow = this.#ready.filter(({ name }) => !results.some(({ store }) => store === name));
+    const left = slow.map(({ name }): StoreResult => ({
+      store: name,
+      outcome: 'failed',
+      error: errorDetails(storeSlowError(name, UPLOAD_UNFINISHED_MESSAGE)),
+    }));
+    const absent = this.#failed().filter((failed) => !results.some(({ store }) => store === failed.store));
+    const all = [...results, ...left, ...absent];
+    if (!all.some((result) => result.outcome === 'stored')) throw allStoresFailedError(all);
+    const position = (name: string): number => this.#all.findIndex((store) => store.name === name);
+    return all.sort((a, b) => position(a.store) - position(b.store));
+  }
+
+  #drop(name: string, error: Error): void {
+    this.#failures.set(name, error);
+    this.#ready = this.#ready.filter((store) => store.name !== name);
+    this.#logger.error({ store: name, err: error }, 'the store cannot accept a backup');
+  }
+
+  #requireOne(): void {
+    if (this.#ready.length === 0) throw allStoresFailedError(this.#failed());
+  }
+}
+
+const UPLOAD_UNFINISHED_MESSAGE = 'did not finish the upload in time, but another store did';
+
+function storeSlowError(name: string, detail: string): WardenError {
+  return new WardenError('store-slow', `${name} ${detail}`, {
+    hint: 'the daemon copies the backup to this store later; without a daemon, run `etcd-warden copy --missing`',
+  });
+}
+
+function allStoresFailedError(results: readonly StoreResult[]): WardenError {
+  if (results.length === 0)
+    return new WardenError('failed', 'no store accepted the backup, because none is configured', {
+      hint: 'add a store to the configuration, or run the command with --to and a path such as /var/backups/etcd, s3://bucket/prefix or azure://container/prefix',
+    });
+  const first = results.find((result) => result.error !== undefined)?.error;
+  const details = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
+  return new WardenError(first?.code ?? 'failed', `no store accepted the backup: ${details}`, {
+    hint: first?.hint ?? 'this run stored nothing; the next run will retry',
+  });
+}

@@ -1,0 +1,133 @@
+/**
+ * Assigns a backup to a lineage. Before the stream, only the IDs, revisions, raft terms and raft indexes of the members
+ * are known ({@link assignLineage}). That is not enough, because every etcd with default settings has the same IDs. So
+ * {@link refineAssignment} later refines the assignment with the records of the snapshot.
+ */
+import type { Comparison } from '../../catalog/history/fingerprints.ts';
+import { announcedRestore, currentGeneration, detectGeneration, type ObservedCluster } from '../../catalog/history/generations.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import { WardenError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { newLineage, type RandomBytes } from '../../format/ids.ts';
+import type { HistoryRelation } from '../../format/types.ts';
+
+export interface LineageAssignment {
+  readonly lineage: string;
+  readonly parent: Backup | undefined;
+  readonly relation: HistoryRelation;
+  /** Why this backup opens a generation, if it does. */
+  readonly opens: string | undefined;
+  /** A restore announced this generation, so no operator needs to accept it. */
+  readonly announced: boolean;
+  /** The reason to record, if the caller accepts this generation or an earlier one. */
+  readonly accepts: string | undefined;
+  /** Why it is unknown whether the history is the same. */
+  readonly uncertainty: string | undefined;
+}
+
+export interface HistoryRequest {
+  readonly cluster: string;
+  /** Accept a different cluster, or a history that moved back, as a new generation. */
+  readonly acceptCluster: boolean;
+  /** `open`: the daemon starts a new generation and raises an alert. `refuse`: an operator decides. */
+  readonly onNewGeneration: 'refuse' | 'open';
+}
+
+const ASSIGNMENT_DEFAULTS = { parent: undefined, opens: undefined, accepts: undefined, announced: false, uncertainty: undefined } as const;
+
+/** @throws WardenError `refused` for a new generation that the caller must accept first */
+export function assignLineage(catalog: Catalog, view: ClusterView, request: HistoryRequest, random: RandomBytes): LineageAssignment {
+  const observed = observedClusterOf(view);
+  const verdict = detectGeneration(catalog, observed);
+  if (verdict.kind === 'first') return { ...ASSIGNMENT_DEFAULTS, lineage: newLineage(random), relation: 'first' };
+  const current = currentGeneration(catalog.generations);
+  if (verdict.kind === 'same') {
+    const { lineage, parent } = verdict;
+    const isUncertain = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
+    const accepts = request.acceptCluster && (current?.accepted === false || isUncertain) ? 'backup --accept-cluster' : undefined;
+    return { ...ASSIGNMENT_DEFAULTS, lineage, relation: 'assumed', parent: catalog.backups.find(({ id }) => id === parent), accepts };
+  }
+  const { previous, reason } = verdict;
+  if (view.quorum || current?.clusterId !== observed.clusterId) return newHistory(catalog, observed.clusterId, reason, request, random);
+  // Without quorum, the remaining members may be lagging. A backup of the last copy of the data must not be refused.
+  return {
+    ...ASSIGNMENT_DEFAULTS,
+    lineage: previous,
+    relation: 'unknown',
+    parent: catalog.backups.findLast(({ manifest }) => manifest.lineage === previous),
+    accepts: request.acceptCluster ? reason : undefined,
+    uncertainty: `${reason}; without a quorum, the member may just be lagging`,
+  };
+}
+
+/**
+ * @param comparison undefined if no earlier backup has records to compare
+ * @throws WardenError `refused` for a new generation that the caller must accept first
+ */
+export function refineAssignment(
+  assignment: LineageAssignment,
+  comparison: Comparison | undefined,
+  catalog: Catalog,
+  clusterId: string,
+  request: HistoryRequest,
+  random: RandomBytes,
+): LineageAssignment {
+  if (comparison === undefined) return assignment;
+  if (comparison.kind === 'other')
+    return newHistory(catalog, clusterId, `${comparison.reason}, although both have the cluster ID ${clusterId}`, request, random);
+  const { parent, relation } = assignment;
+  // A restored cluster has the old records too, so matching records do not rule out a history that moved back.
+  if (relation !== 'assumed') return assignment;
+  if (comparison.kind === 'same') return { ...assignment, relation: 'same' };
+  const reason = `no record of the last backup${parent === undefined ? '' : ` ${parent.id}`} is left`;
+  const uncertainty = `${reason}, so this may be a different etcd cluster`;
+  return { ...assignment, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, uncertainty };
+}
+
+/**
+ * Returns why the stored backups do not belong to the observed cluster. Returns undefined if they do, if there are
+ * none, or if a restore explains the difference.
+ * @param observedAtMs the time of the observation; backups that finished later can have newer data
+ */
+export function foreignHistoryReason(catalog: Catalog, view: ClusterView, observedAtMs: number): string | undefined {
+  const observed = observedClusterOf(view);
+  const current = currentGeneration(catalog.generations);
+  const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < observedAtMs);
+  if (!backups.some(({ manifest }) => manifest.lineage === current?.lineage)) return undefined;
+  // Without quorum, the responding members may just be lagging.
+  if (!view.quorum && current?.clusterId === observed.clusterId) return undefined;
+  const verdict = detectGeneration({ ...catalog, backups }, observed);
+  return verdict.kind === 'new' && announcedRestore(catalog, observed.clusterId) === undefined ? verdict.reason : undefined;
+}
+
+function newHistory(catalog: Catalog, clusterId: string, reason: string, request: HistoryRequest, random: RandomBytes): LineageAssignment {
+  const opened = { ...ASSIGNMENT_DEFAULTS, lineage: newLineage(random), relation: 'other' } as const;
+  const restored = announcedRestore(catalog, clusterId);
+  if (restored !== undefined) {
+    const source = restored.restore?.source.backup;
+    // `accept-cluster` writes the same fact, with its reason.
+    const how = restored.restore === undefined && restored.reason !== undefined ? 'accepted' : 'restored';
+    const opens = `${reason}; it was ${how} on ${restored.time}${source === undefined ? '' : ` from ${source}`}`;
+    return { ...opened, opens, announced: true };
+  }
+  if (request.onNewGeneration === 'refuse' && !request.acceptCluster) {
+    throw new WardenError('refused', `cluster ${request.cluster} does not match its earlier backups: ${reason}`, {
+      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct --endpoints, or give it a name of its own (--cluster)',
+    });
+  }
+  return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };
+}
+
+/** Uses the highest values of all members, because a lagging member would look like a history that moved back. */
+export function observedClusterOf(view: ClusterView): ObservedCluster {
+  const statuses = statusesOf(view);
+  const highest = (values: readonly bigint[]): bigint => values.reduce((a, b) => (a > b ? a : b), 0n);
+  return {
+    clusterId: hex(view.clusterId),
+    revision: highest(statuses.map((status) => status.revision)),
+    raftTerm: highest(statuses.map((status) => status.raftTerm)),
+    raftIndex: highest(statuses.map((status) => status.raftIndex)),
+  };
+}

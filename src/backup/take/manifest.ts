@@ -1,0 +1,190 @@
+/** Builds the manifest of a new backup and the result of the job. */
+import type { ArchiveSummary } from '../../archive/archive-writer.ts';
+import type { Backup } from '../../catalog/types.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { Candidate } from '../../etcd/types.ts';
+import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
+import type { Head } from '../../mvcc/head.ts';
+import { toolName } from '../../version.ts';
+import type { AttemptResult, EncodedSnapshot, StoreResult } from './attempt.ts';
+import type { FilesResult } from '../files/files.ts';
+import type { LineageAssignment } from './generation.ts';
+import type { Streamed } from './member-snapshot.ts';
+import type { BackupVerdict } from './proof.ts';
+
+export interface BackupResult extends BackupVerdict {
+  readonly outcome: 'complete' | 'partial' | 'skipped';
+  readonly id: string;
+  readonly cluster: string;
+  readonly revision: string;
+  readonly compactRevision: string;
+  readonly plainBytes: number;
+  readonly storedBytes: number;
+  readonly durationMs: number;
+  readonly member: string;
+  readonly role: string;
+  readonly stores: readonly StoreResult[];
+  readonly keyCount?: number;
+  readonly kubernetes?: Manifest['kubernetes'];
+  /** Absent without `backup.files`. */
+  readonly files?: FilesResult;
+  /** The other process that took this backup while the command waited for it to finish. */
+  readonly takenBy?: string;
+  /** `accepted`: a restore announced the new generation, or the caller accepted it. */
+  readonly newGeneration?: { readonly lineage: string; readonly reason: string; readonly accepted: boolean };
+}
+
+type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
+
+/** A checked snapshot that is not yet visible in any store. */
+export interface CheckedSnapshot {
+  readonly streamed: Streamed;
+  readonly assignment: LineageAssignment;
+  readonly follows: readonly string[];
+  readonly history: NonNullable<Manifest['history']>;
+  readonly verdict: BackupVerdict;
+  readonly files: Manifest['files'];
+  readonly kubernetes: Manifest['kubernetes'];
+}
+
+export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'warnings'> {
+  readonly startedAt: Date;
+  readonly label: string | undefined;
+  readonly totalMs: number;
+}
+
+export function composeManifest(
+  { streamed, assignment, follows, history, verdict, files, kubernetes }: CheckedSnapshot,
+  facts: BackupFacts,
+): Manifest {
+  const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
+  const { status } = candidate;
+  const { encoded, head, scanResult, storageVersion } = attempt;
+  const { id, cluster, startedAt, label, stores, warnings, totalMs } = facts;
+  // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
+  const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
+  return {
+    schema: MANIFEST_SCHEMA,
+    tool: toolName,
+    id,
+    cluster,
+    time: startedAt.toISOString(),
+    ...(label === undefined ? {} : { label }),
+    clusterId: hex(status.clusterId),
+    clusterIdAtEnd: hex(clusterIdAtEnd),
+    lineage: assignment.lineage,
+    ...(assignment.parent === undefined ? {} : { parent: assignment.parent.id }),
+    ...(follows.length === 0 ? {} : { follows }),
+    member: { id: hex(status.memberId), name: status.name, endpoint: status.endpoint, role: status.role },
+    etcdVersion: status.version,
+    ...(storageVersion === undefined || storageVersion === '' ? {} : { storageVersion }),
+    raftTerm: String(status.raftTerm),
+    marks,
+    ...contentFields(head, encoded),
+    ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
+    ...proofOf(verdict),
+    history,
+    timings: { streamMs: Math.round(attempt.streamMs), totalMs: Math.round(totalMs) },
+    stores,
+    warnings,
+    ...(files === undefined ? {} : { files }),
+    ...(kubernetes === undefined ? {} : { kubernetes }),
+    ...(suspect === undefined ? {} : { suspect }),
+  };
+}
+
+export function contentFields(
+  { revision, compactRevision }: Head,
+  sealed: EncodedSnapshot,
+): Pick<Manifest, 'revision' | 'compactRevision' | 'plain' | 'stored'> {
+  return {
+    revision: String(revision),
+    compactRevision: String(compactRevision),
+    plain: { bytes: sealed.plainBytes, sha256: sealed.plainSha256, databaseSha256: sealed.databaseSha256 },
+    stored: storedFields(sealed),
+  };
+}
+
+export function storedFields({ storedBytes, storedSha256, storedCrc32, encryption }: ArchiveSummary): Manifest['stored'] {
+  return { bytes: storedBytes, sha256: storedSha256, crc32: storedCrc32, compression: 'zstd-seekable', encryption };
+}
+
+export function resultOf(
+  manifest: Manifest,
+  { assignment, verdict }: CheckedSnapshot,
+  stores: readonly StoreResult[],
+  durationMs: number,
+  files: FilesResult | undefined,
+): BackupResult {
+  const { lineage } = manifest;
+  const { opens: reason, announced, accepts } = assignment;
+  return {
+    ...baseResultOf(manifest, stores, durationMs),
+    ...(verdict.stall === undefined ? {} : { stall: verdict.stall }),
+    ...(files === undefined ? {} : { files }),
+    ...(reason === undefined ? {} : { newGeneration: { lineage, reason, accepted: announced || accepts !== undefined } }),
+  };
+}
+
+/** @param takenBy the process that took this backup */
+export function resultOfConcurrentBackup(
+  { manifest, timeMs }: Backup,
+  stores: readonly string[],
+  takenBy: string,
+  nowMs: number,
+): BackupResult {
+  const stored = stores.map((store) => ({ store, outcome: 'stored' }) as const);
+  return { ...baseResultOf(manifest, stored, Math.max(0, nowMs - timeMs)), takenBy };
+}
+
+function baseResultOf(manifest: Manifest, stores: readonly StoreResult[], durationMs: number): BackupResult {
+  const { id, cluster, revision, compactRevision, plain, stored, member, warnings, suspect, keyCount, kubernetes } = manifest;
+  return {
+    outcome: stores.every(({ outcome }) => outcome === 'stored') ? 'complete' : 'partial',
+    id,
+    cluster,
+    revision,
+    compactRevision,
+    plainBytes: plain.bytes,
+    storedBytes: stored.bytes,
+    durationMs: Math.round(durationMs),
+    member: (member?.name || member?.endpoint) ?? '',
+    role: member?.role ?? '',
+    stores,
+    warnings,
+    ...(suspect === undefined ? {} : { suspect }),
+    ...(keyCount === undefined ? {} : { keyCount }),
+    ...(kubernetes === undefined ? {} : { kubernetes }),
+    ...proofOf(manifest),
+  };
+}
+
+export function skippedResult(cluster: string, warnings: BackupResult['warnings']): BackupResult {
+  const none = {
+    id: '',
+    revision: '',
+    compactRevision: '',
+    plainBytes: 0,
+    storedBytes: 0,
+    durationMs: 0,
+    member: '',
+    role: '',
+    stores: [],
+  };
+  return { outcome: 'skipped', cluster, ...none, warnings };
+}
+
+function proofOf({ proof, unproved, disagreement }: ProofFields): ProofFields {
+  return {
+    ...(proof === undefined ? {} : { proof }),
+    ...(unproved === undefined ? {} : { unproved }),
+    ...(disagreement === undefined ? {} : { disagreement }),
+  };
+}
+
+/** The snapshot lists the alarms of all members. An alarm with member ID 0 may concern any of them. */
+function suspectReasonOf({ status, suspect }: Candidate, { head }: AttemptResult): string | undefined {
+  if (suspect !== undefined) return suspect;
+  const isAlarmActive = head.alarms.some(({ type, memberId }) => type === 'CORRUPT' && (memberId === 0n || memberId === status.memberId));
+  return isAlarmActive ? 'the CORRUPT alarm is active in the snapshot itself' : undefined;
+}

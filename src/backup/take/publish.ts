@@ -1,0 +1,90 @@
+/**
+ * Writes the manifest, which makes the backup visible. Each store gets it as soon as its own data
+ * is confirmed, so that a slow store does not delay the others.
+ */
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { asError, errorDetails } from '../../errors.ts';
+import { manifestKey } from '../../format/object-keys.ts';
+import { encodeManifest } from '../../format/manifest.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Manifest } from '../../format/types.ts';
+import { waitForStores } from '../../store/grace-period.ts';
+import type { Store } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { ProgressEvent } from '../../context.ts';
+import type { StoreResult, UploadResult } from './attempt.ts';
+import { confirmStored } from './confirm.ts';
+
+export interface PublishOptions {
+  readonly manifest: Manifest;
+  /** Undefined if the backup is not signed. */
+  readonly signer: Signer | undefined;
+  readonly key: string;
+  readonly stores: readonly Store[];
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  readonly progress: (event: ProgressEvent) => void;
+  /** Writes what the store must have before the manifest. If this fails, the backup has failed on that store. */
+  readonly before?: ((store: Store) => Promise<void>) | undefined;
+  /** Called once, after the first store has the backup. */
+  readonly first?: (() => Promise<void>) | undefined;
+  /** The deadline for the other stores, in ms since the epoch. If the first store finishes after it, they still get a grace period. */
+  readonly deadlineMs?: number | undefined;
+  /** Aborted when other jobs are waiting. The other stores then get as much time as the first store took. */
+  readonly yieldSignal?: AbortSignal | undefined;
+  /** Start of the backup, as `performance.now()`. */
+  readonly startedMs?: number;
+}
+
+/** The minimum grace period for the other stores. A healthy store accepts its manifest much faster. */
+const MIN_GRACE_PERIOD_MS = 5_000;
+
+/**
+ * Never throws for a store failure. Data without a manifest is completed by a later copy or removed by a sweep.
+ * @returns the results of the stores that finished in time
+ */
+export async function publishEach(uploads: readonly Promise<UploadResult>[], options: PublishOptions): Promise<StoreResult[]> {
+  const { first, yieldSignal, startedMs = performance.now() } = options;
+  const body = encodeManifest(options.manifest, options.signer);
+  const timedOut = new AbortController();
+  const signal = AbortSignal.any([options.signal, timedOut.signal]);
+  const results = new Map<number, StoreResult>();
+  let firstDone: Promise<void> | undefined;
+  const published = uploads.map(async (upload, index) => {
+    const result = await publishOne(await upload, body, { ...options, signal });
+    if (!timedOut.signal.aborted) results.set(index, result);
+    if (result.outcome === 'stored') firstDone ??= first?.();
+    return result.outcome === 'stored';
+  });
+  const deadlineMs = performance.now() + (options.deadlineMs ?? Infinity) - Date.now();
+  const untilMs = (sinceMs: number): number => {
+    if (sinceMs < deadlineMs && yieldSignal?.aborted !== true) return deadlineMs;
+    const graceEndMs = sinceMs + Math.max(MIN_GRACE_PERIOD_MS, sinceMs - startedMs);
+    return sinceMs < deadlineMs ? Math.min(deadlineMs, graceEndMs) : graceEndMs;
+  };
+  await waitForStores(published, { untilMs, changed: yieldSignal });
+  timedOut.abort();
+  await firstDone;
+  crashPoint('after-manifest');
+  return uploads.flatMap((_, index) => results.get(index) ?? []);
+}
+
+async function publishOne(
+  { object, ...result }: UploadResult,
+  body: Buffer,
+  { manifest, key, stores, logger, signal, progress, before }: PublishOptions,
+): Promise<StoreResult> {
+  const store = stores.find((candidate) => candidate.name === result.store);
+  if (object === undefined || store === undefined) return result;
+  try {
+    await confirmStored(object, key, manifest.stored, store, { signal, progress });
+    await before?.(store);
+    crashPoint('before-manifest');
+    await store.put(manifestKey(manifest.cluster, manifest.id, manifest.revision), body, { signal });
+    return result;
+  } catch (thrown) {
+    const error = errorDetails(thrown);
+    if (!signal.aborted) logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to publish the backup');
+    return { store: result.store, outcome: 'failed', error };
+  }
+}

@@ -1,0 +1,39 @@
+/** Checks whether the running cluster continues the stored backups, without taking a new backup. */
+import { announcedRestore, currentGeneration } from '../../catalog/history/generations.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { findLiveDifference } from '../../changes/recorder/live-records.ts';
+import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
+import { hex } from '../../etcd/ids.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { foreignHistoryReason } from './generation.ts';
+
+export interface NewHistory {
+  /** The cluster ID in hex. */
+  readonly clusterId: string;
+  readonly reason: string;
+}
+
+/**
+ * @returns the history that the next backup will start, or undefined if the cluster continues the newest history or is
+ *   already accepted
+ * @throws WardenError if no member responds
+ */
+export async function detectNewHistory(
+  catalog: Catalog,
+  access: ClusterAccess,
+  { signal, logger, now }: { readonly signal: AbortSignal; readonly logger: Logger; readonly now: Date },
+): Promise<NewHistory | undefined> {
+  const view = await probeCluster(access, { signal, logger });
+  const clusterId = hex(view.clusterId);
+  const reason = foreignHistoryReason(catalog, view, now.getTime());
+  if (reason !== undefined) return { clusterId, reason };
+  const current = currentGeneration(catalog.generations);
+  const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === current?.lineage && suspect === undefined);
+  const [member] = chooseMembers(view, 'follower');
+  if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;
+  const revision = await findLiveDifference(access, member.status.endpoint, newest.manifest, signal);
+  if (revision === undefined || announcedRestore(catalog, clusterId) !== undefined) return undefined;
+  return { clusterId, reason: `revision ${revision} is not the same as in backup ${newest.id}` };
+}

@@ -1,0 +1,67 @@
+/** Chooses the spool directory for a running backup, and checks that its disk has enough free space. */
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { asError, WardenError } from '../../errors.ts';
+import { makeOwnedDirectory } from '../../util/owner.ts';
+import { readFreeBytes } from '../../store/local/free-space.ts';
+import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import type { Store } from '../../store/types.ts';
+
+/**
+ * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
+ * instead of a copy.
+ * @throws WardenError `refused` when the directory cannot be created
+ */
+export async function spoolDirectory(stores: readonly Store[], stateDir: string): Promise<string> {
+  const local = stores.find((store) => store.spoolDirectory !== undefined)?.spoolDirectory;
+  const directory = local ?? join(stateDir, 'spool');
+  try {
+    // Only the store may create its root directory, because a missing root can mean that its disk is not mounted.
+    await withDiskTimeout(directory, () =>
+      local === undefined ? makeOwnedDirectory(directory) : mkdir(directory, { mode: 0o700 }).catch(ignoreExisting),
+    );
+  } catch (error) {
+    if (error instanceof WardenError) throw error;
+    throw new WardenError('refused', `cannot create the spool directory ${directory}: ${asError(error).message}`, {
+      hint: 'choose a writable directory with stateDir, --state-dir or ETCD_WARDEN_STATE_DIR',
+      cause: error,
+    });
+  }
+  return directory;
+}
+
+function ignoreExisting(error: unknown): void {
+  if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+}
+
+/** @throws WardenError `disk-full`, or `disk-failed` when the directory is gone */
+export async function checkSpool(directory: string, bytes: number): Promise<void> {
+  const free = await withDiskTimeout(directory, () => readFreeBytes(directory)).catch((error: unknown) => {
+    throw new WardenError('disk-failed', `cannot use the spool directory ${directory}: ${asError(error).message}`, {
+      hint: 'check whether the directory was removed or its disk unmounted',
+      cause: error,
+    });
+  });
+  if (free === undefined || free >= bytes) return;
+  throw new WardenError('disk-full', `the spool directory ${directory} has ${free} bytes free, but the backup needs about ${bytes}`, {
+    hint: 'free up space, or put the spool on a larger disk with stateDir or a local store',
+  });
+}
+
+/** Covers the seek table, age's overhead, the manifest and file system overhead. */
+const MARGIN_BYTES = 4 * 2 ** 20;
+/** The data may compress less well than last time. */
+const RATIO_SLACK = 1.25;
+
+/**
+ * Estimates the stored size of a backup. Snapshots of one cluster compress similarly. Without an earlier backup, the
+ * full size is assumed, because refusing the backup is better than filling the disk during it.
+ * @param last the newest earlier backup
+ */
+export function neededBytes(
+  plainBytes: number,
+  last: Readonly<Record<'plain' | 'stored', { readonly bytes: number }>> | undefined,
+): number {
+  const ratio = last === undefined || last.plain.bytes === 0 ? 1 : Math.min(1, (last.stored.bytes / last.plain.bytes) * RATIO_SLACK);
+  return Math.ceil(plainBytes * ratio) + MARGIN_BYTES;
+}

@@ -1,0 +1,268 @@
+/**
+ * Copies backups from a store that has them to a store that lacks them. The SHA-256 is checked during the copy, and the
+ * manifest is written last.
+ */
+import { join } from 'node:path';
+import { hashStored } from '../../archive/decode.ts';
+import { createSpool } from '../../archive/spool.ts';
+import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { isPublished } from '../../catalog/removal/removal-guard.ts';
+import { loadCatalog } from '../../catalog/load.ts';
+import { removeDamaged } from '../../catalog/removal/remove.ts';
+import { retentionBackup, retentionView } from '../../catalog/retention-view.ts';
+import { copySignatures } from '../../catalog/signing/sign-existing.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
+import { dataKey, manifestKey } from '../../format/object-keys.ts';
+import { countLaterFields } from '../../format/later-fields.ts';
+import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
+import type { Manifest } from '../../format/types.ts';
+import { command } from '../../util/quote.ts';
+import { wouldKeep } from '../../retention/apply.ts';
+import { withStores } from '../../store/stores.ts';
+import { temporaryName } from '../../store/temporary-files.ts';
+import type { Store } from '../../store/types.ts';
+import { confirmStored } from '../take/confirm.ts';
+import { copyFiles, lacksFiles } from '../files/copy.ts';
+import { spoolDirectory } from '../take/spool-directory.ts';
+
+export interface CopyLine {
+  readonly id: string;
+  readonly from: string;
+  readonly to: string;
+  readonly outcome: 'copied' | 'present' | 'failed';
+  readonly bytes: number;
+  readonly error?: ErrorDetails;
+}
+
+export function missingOn(catalog: Catalog, store: string): Backup[] {
+  return catalog.backups.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0);
+}
+
+/** Whether the store has a complete, undamaged copy of the backup, including its extra files. */
+export function isPresent(backup: Backup, store: string): boolean {
+  return hasCompleteCopy(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
+}
+
+/** Damage that only the `proved` level detects is inside the snapshot, so every copy has it. */
+function hasDamagedBytes({ copies }: Backup, store: string): boolean {
+  const check = copies.find((copy) => copy.store === store)?.check;
+  return check?.outcome === 'failed' && check.level !== 'proved';
+}
+
+/**
+ * Returns the missing backups that are meant for this store and that retention would keep there. Otherwise prune and
+ * copy would undo each other's work forever if an object lock keeps a backup longer on another store.
+ */
+export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig, now: Date): Backup[] {
+  const input = { ...retentionView(catalog, store), policy, nowMs: now.getTime() };
+  return missingOn(catalog, store).filter(
+    (backup) => backup.manifest.stores.includes(store) && wouldKeep(input, retentionBackup(backup, true)),
+  );
+}
+
+/** The job stops after this time, and the next job starts again with the newest backup. */
+const MAX_ROUND_MS = 15 * 60_000;
+/** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
+const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
+
+/** Copies the backups that each store lacks, newest first, to all stores concurrently. */
+export async function copyMissing({ name, backup: { stores: names }, retention }: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
+  return withStores(context.config, names, context.logger, async (stores) => {
+    const catalog = await loadCatalog(stores, name, context);
+    const endMs = performance.now() + MAX_ROUND_MS;
+    const copyTo = async (to: Store): Promise<CopyLine[]> => {
+      const lines: CopyLine[] = [];
+      if (catalog.unreachable.some(({ store }) => store === to.name)) return lines;
+      for (const backup of pendingCopiesFor(catalog, to.name, retention, context.now()).toReversed()) {
+        const line = await tryCopy(backup, stores, to, context);
+        lines.push(line);
+        if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
+      }
+      return lines;
+    };
+    return (await Promise.all(stores.map(copyTo))).flat();
+  });
+}
+
+/** @throws WardenError when no store could deliver an intact copy, or the upload to `to` failed */
+export async function copyBackup(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
+  const { id, manifest } = backup;
+  await to.requireSettled?.();
+  const isDamaged = hasDamagedBytes(backup, to.name);
+  if (hasCompleteCopy(backup, to.name) && !isDamaged && lacksFiles(backup, to.name)) {
+    const from = backup.copies.find(({ files }) => files === 'present')!.store;
+    return { id, from, to: to.name, outcome: 'copied', bytes: await copyFiles(backup, stores, to, context) };
+  }
+  let lastError: Error | undefined;
+  for (const name of sourcesOf(backup)) {
+    const from = stores.find((store) => store.name === name);
+    if (from === undefined || from.name === to.name) continue;
+    const fields = { id, from: from.name, to: to.name };
+    try {
+      if (isDamaged) await discardDamaged(manifest, from, to, context);
+      await copyData(manifest, from, to, context);
+      await copyFiles(backup, stores, to, context).catch((error: unknown) => {
+        context.signal.throwIfAborted();
+        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the files of the backup');
+      });
+      if (!(await isPublished(from, manifest.cluster, id, context.signal)))
+        throw new WardenError('nothing-found', `${id} was removed from ${from.name} during the copy, so it is not published on ${to.name}`);
+      await copySignatures(from, to, manifest, context.signal);
+      await putManifest(manifest, await readStoredManifest(manifest, from, context.signal), to, context.signal);
+      // The copy is valid without its key index, which the daemon builds later.
+      const { copyIndex } = await import('../key-index.ts');
+      await copyIndex(manifest, from, to, context).catch((error: unknown) => {
+        context.signal.throwIfAborted();
+        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the key index');
+      });
+      context.logger.info(fields, 'copy completed');
+      return { ...fields, outcome: 'copied', bytes: manifest.stored.bytes };
+    } catch (thrown) {
+      context.signal.throwIfAborted();
+      lastError = asError(thrown);
+      context.logger.warn({ ...fields, err: lastError }, 'the copy failed');
+    }
+  }
+  if (lastError instanceof WardenError) throw lastError;
+  if (lastError !== undefined) throw new WardenError('failed', lastError.message, { cause: lastError });
+  throw new WardenError('nothing-found', `no other store has a complete copy of ${id}`, {
+    hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
+  });
+}
+
+/**
+ * Like {@link copyBackup}, but returns failures in the result.
+ * @throws only when the signal aborts
+ */
+export async function tryCopy(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
+  try {
+    return await copyBackup(backup, stores, to, context);
+  } catch (thrown) {
+    context.signal.throwIfAborted();
+    return { id: backup.id, from: '', to: to.name, outcome: 'failed', bytes: 0, error: errorDetails(thrown) };
+  }
+}
+
+/** Removes a damaged copy so that it can be replaced. Checks the source first, because two damaged copies are better than one. */
+async function discardDamaged(manifest: Manifest, from: Store, to: Store, { signal, progress }: JobContext): Promise<void> {
+  const { id, cluster, stored } = manifest;
+  const key = dataKey(cluster, id, stored.encryption);
+  const message = `checking ${id} on ${from.name}`;
+  const onProgress = (bytes: number): void => progress({ step: 'read', message, bytes, totalBytes: stored.bytes, subject: from.name });
+  const { storedSha256 } = await hashStored(from, key, { signal, onProgress });
+  if (storedSha256 !== stored.sha256)
+    throw new WardenError('verification-failed', `${key} on ${from.name} has SHA-256 ${storedSha256}, but ${stored.sha256} was written`, {
+      hint: `both copies are damaged, and both were kept: \`${command('etcd-warden', 'verify', id)}\``,
+    });
+  const [kept] = await removeDamaged(to, key, { cluster, id, signal, intact: from });
+  if (kept !== undefined)
+    throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${kept.reason}`, {
+      hint: 'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires',
+    });
+}
+
+async function copyData(manifest: Manifest, from: Store, to: Store, context: JobContext): Promise<void> {
+  const { id, cluster, stored } = manifest;
+  const { progress } = context;
+  const key = dataKey(cluster, id, stored.encryption);
+  const present = await to.head(key, { signal: context.signal });
+  if (present !== undefined) {
+    // A killed run may have left the data without a manifest.
+    if (await matchesStored(present, to, key, stored, context)) return;
+    await discardDamaged(manifest, from, to, context);
+  }
+  await to.check(stored.bytes, { signal: context.signal });
+  const directory = await spoolDirectory([to], context.config.stateDir);
+  const stop = new AbortController();
+  const signal = AbortSignal.any([context.signal, stop.signal]);
+  const spool = await createSpool(join(directory, temporaryName()), stored.bytes);
+  const accepted = Promise.withResolvers<void>();
+  accepted.promise.catch(() => {}); // the upload may fail before it waits for this
+  let bytes = 0;
+  let sentBefore = 0;
+  // Progress counts the incoming bytes first and then the rest of the upload, because the daemon treats a job without
+  // progress as stalled.
+  const onProgress = (sent: number): void => {
+    if (bytes < stored.bytes) sentBefore = sent;
+    else {
+      const message = `uploading the rest of ${id} to ${to.name}`;
+      progress({ step: 'copy', message, bytes: sent - sentBefore, totalBytes: stored.bytes - sentBefore });
+    }
+  };
+  const upload = to.upload(key, spool, { signal, accepted: accepted.promise, onProgress });
+  upload.catch(() => {}); // awaited below
+  try {
+    const message = `copying ${id} from ${from.name} to ${to.name}`;
+    for await (const block of from.stream(key, { signal })) {
+      await spool.append([block]);
+      bytes += block.length;
+      progress({ step: 'copy', message, bytes, totalBytes: stored.bytes });
+    }
+    const { length, sha256 } = spool.end();
+    await spool.sync();
+    if (length !== stored.bytes || sha256 !== stored.sha256) {
+      throw new WardenError(
+        'verification-failed',
+        `${from.name} delivered ${length} bytes of ${key} with SHA-256 ${sha256}, but the manifest records ${stored.bytes} bytes and ${stored.sha256}`,
+        { hint: `verify the copies: ${command('etcd-warden', 'verify', id)}` },
+      );
+    }
+    accepted.resolve();
+    const object = await upload;
+    await confirmStored(object, key, stored, to, { signal, progress }).catch(async (error: unknown) => {
+      // If the removal fails, a later sweep removes the object.
+      await to.delete(key, { signal }).catch(() => undefined);
+      throw error;
+    });
+  } catch (error) {
+    accepted.reject(spool.fail(asError(error)));
+    stop.abort(error);
+    await upload.catch(() => {}); // it fails for the same reason
+    throw error;
+  } finally {
+    await spool.remove();
+  }
+}
+
+/** Reads the object if the store has no checksum of it. */
+async function matchesStored(
+  present: { readonly size: number; readonly crc32?: string | undefined },
+  to: Store,
+  key: string,
+  stored: Manifest['stored'],
+  { signal, progress }: JobContext,
+): Promise<boolean> {
+  if (present.size !== stored.bytes) return false;
+  if (present.crc32 !== undefined) return present.crc32 === stored.crc32;
+  const message = `checking the data on ${to.name}`;
+  const onProgress = (bytes: number): void => progress({ step: 'read', message, bytes, totalBytes: stored.bytes, subject: to.name });
+  return (await hashStored(to, key, { signal, onProgress })).storedSha256 === stored.sha256;
+}
+
+/** Returns the manifest bytes as they were signed. A newer release may have written fields that this release does not know. */
+export async function readStoredManifest(manifest: Manifest, from: Store, signal: AbortSignal): Promise<Buffer> {
+  const key = manifestKey(manifest.cluster, manifest.id, manifest.revision);
+  const body = await from.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
+  const decoded = decodeManifest(body, key);
+  // The catalog may have more fields, because older releases drop unknown fields when they copy a backup.
+  const isComplete = decoded.kind === 'manifest' && countLaterFields(decoded.manifest) >= countLaterFields(manifest);
+  return isComplete ? body : encodeManifest(manifest);
+}
+
+async function putManifest(manifest: Manifest, body: Buffer, to: Store, signal: AbortSignal): Promise<void> {
+  const key = manifestKey(manifest.cluster, manifest.id, manifest.revision);
+  try {
+    await to.put(key, body, { signal });
+  } catch (error) {
+    if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
+    const present = await to.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
+    if (present.equals(body)) return;
+    throw new WardenError('verification-failed', `${to.name} has a different manifest under ${key}`, {
+      hint: 'etcd-warden never overwrites objects: inspect that object, remove it manually, and rerun the copy',
+      cause: error,
+    });
+  }
+}

@@ -1,0 +1,96 @@
+/** Exports a backup as the plain file that `etcdctl snapshot save` writes. */
+import { createHash } from 'node:crypto';
+import { hashContent } from '../../archive/decode.ts';
+import { sourcesOf } from '../../catalog/copies.ts';
+import type { Backup } from '../../catalog/types.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { dataKey } from '../../format/object-keys.ts';
+import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
+import { command } from '../../util/quote.ts';
+import type { Store } from '../../store/types.ts';
+import { readSnapshot } from '../../verify/read-snapshot.ts';
+import { compareContent } from '../../verify/reread.ts';
+
+/** Receives the plain bytes. They are valid only once the export has resolved. */
+export interface ExportSink {
+  write(block: Buffer): Promise<void>;
+  /** Discards what was written, so that another copy can be tried. Returns false if that is impossible. */
+  restart(): Promise<boolean>;
+}
+
+export interface ExportResult {
+  readonly source: string;
+  readonly store: string | undefined;
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+const FATAL_ERROR_CODES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'key-missing']);
+
+/** @throws WardenError `nothing-found` when no store has a complete copy, or the last error */
+export async function exportBackup(
+  backup: Backup,
+  stores: readonly Store[],
+  sink: ExportSink,
+  identities: readonly string[] | undefined,
+  { signal, logger, progress }: JobContext,
+): Promise<ExportResult> {
+  const { manifest, id, cluster } = backup;
+  const { bytes: totalBytes, encryption } = manifest.stored;
+  const key = dataKey(cluster, id, encryption);
+  let failure: Error | undefined;
+  for (const name of sourcesOf(backup)) {
+    const store = stores.find((each) => each.name === name);
+    if (store === undefined) continue;
+    if (failure !== undefined && !(await sink.restart())) break;
+    try {
+      const message = `exporting ${id} from ${name}`;
+      const onProgress = (bytes: number): void => progress({ step: 'read', message, bytes, totalBytes, subject: name });
+      const hashes = await hashContent(store, key, { signal, identities, onPlain: (block) => sink.write(block), onProgress });
+      compareContent(key, manifest, hashes);
+      return { source: id, store: name, bytes: hashes.plainBytes, sha256: hashes.plainSha256 };
+    } catch (thrown) {
+      signal.throwIfAborted();
+      failure = asError(thrown);
+      if (!(failure instanceof WardenError) || FATAL_ERROR_CODES.has(failure.code)) throw failure;
+      logger.warn({ id, store: name, err: failure }, 'failed to export this copy');
+    }
+  }
+  if (failure !== undefined) throw failure;
+  throw new WardenError('nothing-found', `no reachable store has a complete copy of ${id}`, {
+    hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
+  });
+}
+
+/**
+ * Exports a snapshot file, which may be compressed or encrypted.
+ * @throws WardenError `refused` when it has no trailer, which would prove that its bytes are
+ *   unchanged
+ */
+export async function exportFile(
+  path: string,
+  sink: ExportSink,
+  identities: readonly string[] | undefined,
+  context: JobContext,
+): Promise<ExportResult> {
+  const { signal, progress, config } = context;
+  const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config) });
+  try {
+    const sha256 = createHash('sha256');
+    const take = (block: Buffer): Promise<void> => {
+      sha256.update(block);
+      return sink.write(block);
+    };
+    const { trailer, databaseBytes, databaseSha256 } = await readSnapshot(snapshot.file, path, take, context);
+    if (!trailer)
+      throw new WardenError('refused', `${path} has no trailer, so nothing proves that its bytes are unchanged`, {
+        hint: 'restore it with `etcdutl snapshot restore --skip-hash-check`, or use `etcd-warden import`, which checks all data',
+      });
+    await take(databaseSha256);
+    return { source: path, store: undefined, bytes: databaseBytes + databaseSha256.length, sha256: sha256.digest('hex') };
+  } finally {
+    await snapshot.close();
+  }
+}

@@ -1,0 +1,55 @@
+/** Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time. */
+import { basename, dirname, resolve } from 'node:path';
+import { isCopyTime } from '../../catalog/history/import-times.ts';
+import { SKEW_MS, parseTimeInName } from '../../catalog/history/snapshot-names.ts';
+import { WardenError } from '../../errors.ts';
+
+export interface DatedFile {
+  readonly path: string;
+  readonly modified: Date;
+}
+
+export interface SnapshotTime {
+  readonly time: Date;
+  /** The time only shows when the file was copied. */
+  readonly undated: boolean;
+}
+
+/**
+ * @param others the other files in this import, and previously imported files without a time in their names
+ * @throws WardenError `usage` for a time in the future, because the backup would count as the newest until then
+ */
+export function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], now: Date): SnapshotTime {
+  const named = timeFromNames(file, others);
+  const time = notInFuture(named ?? file.modified, now);
+  const unnamed = others.filter((other) => timeFromNames(other, [...others, file]) === undefined).map(({ modified }) => modified.getTime());
+  return { time, undated: named === undefined && isCopyTime(time.getTime(), [time.getTime(), ...unnamed]) };
+}
+
+function timeFromNames({ path, modified }: DatedFile, others: readonly DatedFile[]): Date | undefined {
+  const directory = dirname(resolve(path));
+  // The date in the name of a directory with several snapshots is the date of a copy.
+  const isAlone = others.every((other) => dirname(resolve(other.path)) !== directory || resolve(other.path) === resolve(path));
+  return parseTimeInName(basename(path), modified) ?? (isAlone ? parseTimeInName(basename(directory), modified) : undefined);
+}
+
+/** @throws WardenError `usage` */
+export function parseTimeOption(text: string, now: Date): Date {
+  const time = new Date(/^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?)?$/.test(text) ? `${withTime(text)}Z` : text);
+  if (Number.isNaN(time.getTime()) || !/^\d{4}-/.test(text))
+    throw new WardenError('usage', `--time ${JSON.stringify(text)} is not a time`, {
+      hint: 'use a time such as 2026-11-22T10:00:00Z; a time without a zone is in UTC',
+    });
+  return notInFuture(time, now);
+}
+
+function withTime(text: string): string {
+  return text.length === 10 ? `${text}T00:00` : text.replace(' ', 'T');
+}
+
+function notInFuture(time: Date, now: Date): Date {
+  if (time.getTime() <= now.getTime() + SKEW_MS) return time;
+  throw new WardenError('usage', `the snapshot has the time ${time.toISOString()}, which is in the future`, {
+    hint: 'a clock was wrong; set the correct time with --time',
+  });
+}

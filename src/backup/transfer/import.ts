@@ -1,0 +1,269 @@
+/**
+ * Imports a snapshot file from another tool as a backup. The file is checked completely before any upload. Only a
+ * member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
+ */
+import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { diskError } from '../../archive/disk-errors.ts';
+import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
+import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
+import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { openBolt } from '../../boltdb/bolt.ts';
+import { hasCompleteCopy } from '../../catalog/copies.ts';
+import { readTrustedCatalog } from '../../catalog/load.ts';
+import { settingsOf, loadSigner } from '../../catalog/signing/settings.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import type { JobContext } from '../../context.ts';
+import { WardenError } from '../../errors.ts';
+import { IMPORTED_LINEAGE, newId } from '../../format/ids.ts';
+import { dataKey } from '../../format/object-keys.ts';
+import { sanitizeText } from '../../format/manifest.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
+import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
+import { inspectScratch } from '../../inspect/scratch.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { readHead, releaseOf } from '../../mvcc/head.ts';
+import { readStoredMembers } from '../../mvcc/members.ts';
+import { requireKnownSchema } from '../../mvcc/schema.ts';
+import { temporaryName } from '../../store/temporary-files.ts';
+import type { GrowingFile, Store } from '../../store/types.ts';
+import { readSnapshot } from '../../verify/read-snapshot.ts';
+import { toolName } from '../../version.ts';
+import { upload, type EncodedSnapshot, type StoreResult } from '../take/attempt.ts';
+import { Destinations } from '../take/destinations.ts';
+import { type DatedFile, timeOfSnapshot } from './import-time.ts';
+import { contentFields } from '../take/manifest.ts';
+import { publishEach } from '../take/publish.ts';
+import { checkSpool, neededBytes, spoolDirectory } from '../take/spool-directory.ts';
+
+export interface ImportRequest {
+  readonly cluster: string;
+  /** Defaults to the time in the file or directory name, or to the file's modification time. */
+  readonly time?: Date | undefined;
+  /** All files passed to this command. If they have the same modification time, a copy operation has set it. */
+  readonly files: readonly string[];
+  readonly label?: string | undefined;
+  readonly recipients: readonly string[];
+  readonly identities: readonly string[] | undefined;
+}
+
+export interface ImportLine {
+  readonly file: string;
+  /** `present`: all stores have this snapshot already. */
+  readonly outcome: 'imported' | 'partial' | 'present';
+  readonly id: string;
+  readonly time: string;
+  /** `time` only shows when the file was copied. */
+  readonly undated?: true;
+  readonly revision: string;
+  readonly keyCount: number;
+  readonly plainBytes: number;
+  readonly storedBytes: number;
+  readonly stores: readonly StoreResult[];
+}
+
+/**
+ * @throws WardenError `nothing-found` for a missing file; `not-bolt`, `not-etcd`, `bolt-damaged`,
+ *   `snapshot-wrong-length`, `snapshot-hash-mismatch` or `verification-failed` for a damaged file; `usage` for a time
+ *   in the future; or the reason why no store accepted the backup
+ */
+export async function importSnapshot(
+  path: string,
+  stores: readonly Store[],
+  request: ImportRequest,
+  context: JobContext,
+): Promise<ImportLine> {
+  const { signal, logger, config, progress } = context;
+  const { recipients, identities } = request;
+  const signer = loadSigner(settingsOf(config, request.cluster));
+  const started = performance.now();
+  const { mtime, size } = await stat(path).catch((error: NodeJS.ErrnoException) => {
+    throw new WardenError('nothing-found', `there is no file ${path}`, { cause: error });
+  });
+  const given = request.time === undefined ? undefined : { time: request.time, undated: false };
+  const destinations = new Destinations(stores, logger);
+  const catalog = await readTrustedCatalog(stores, request.cluster, context);
+  destinations.dropUnreachable(catalog);
+  const dated = given ?? timeOfSnapshot({ path, modified: mtime }, await readOtherFiles(path, request.files, catalog), context.now());
+  const scratch = inspectScratch(scratchDirectory(config), { encrypted: recipients.length > 0 });
+  const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
+  try {
+    requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
+    const requiredBytes = neededBytes(file.size, undefined);
+    await destinations.check(requiredBytes, signal);
+    const directory = await spoolDirectory(destinations.ready, config.stateDir);
+    await checkSpool(directory, requiredBytes);
+    const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
+    let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) });
+    const writer = await createArchiveWriter({
+      spoolPath: join(directory, temporaryName()),
+      maxPlainBytes: file.size,
+      recipients,
+      signal,
+      onPlain: (block) => scan?.write(block),
+    });
+    let opened: OpenArchive | undefined;
+    try {
+      const plain = await readSnapshot(file, path, (block) => writer.write(block), context);
+      // The backup always gets a trailer, as etcdctl writes it.
+      await writer.write(plain.databaseSha256);
+      const encoded = await writer.finish();
+      progress({ step: 'check', message: `checking ${path}` });
+      // A local store renames the spool, so it must stay open for the key index.
+      opened = await openFinishedSpool(writer.finishedSpool());
+      let scanResult: IntegrityScanResult | undefined = await scan.finish(opened, signal);
+      const { keyCount } = scanResult;
+      const databaseSha256 = plain.databaseSha256.toString('hex');
+      const earlier = importedBefore(catalog, databaseSha256, destinations.ready, given !== undefined);
+      if (earlier !== undefined) return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [] };
+      const { members } = await readStoredMembers(await openBolt(opened, signal), signal);
+      // An unwrapped file with a trailer has the same bytes as the backup.
+      const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
+      const origin = { name: sanitizeText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
+      const imported = dated.undated ? { ...origin, undated: true as const } : origin;
+      const manifest = composeImportManifest(
+        request,
+        dated.time,
+        scanResult,
+        { ...encoded, databaseSha256 },
+        {
+          stores: stores.map(({ name }) => name),
+          imported,
+          totalMs: performance.now() - started,
+        },
+      );
+      const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
+      // Sorting the key index needs this memory.
+      await scan.close();
+      scan = scanResult = undefined;
+      collectGarbage();
+      if (config.clusters[manifest.cluster]?.index.enabled === true) {
+        const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
+        const { indexPublished } = await import('../key-index.ts');
+        await indexPublished(manifest, opened, storesWithBackup, recipients, context);
+      }
+      const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
+      logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
+      return { ...lineOf(path, manifest), keyCount, outcome, stores: results };
+    } finally {
+      await scan?.close();
+      await opened?.close();
+      await writer.abort();
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+async function publish(
+  manifest: Manifest,
+  signer: Signer | undefined,
+  spool: GrowingFile,
+  stores: readonly Store[],
+  context: JobContext,
+): Promise<StoreResult[]> {
+  const { signal, logger, progress } = context;
+  const { cluster, id, stored } = manifest;
+  const key = dataKey(cluster, id, stored.encryption);
+  const uploads = stores.map((store) => {
+    const message = `uploading ${id} to ${store.name}`;
+    const onProgress = (bytes: number): void => progress({ step: 'upload', message, bytes, totalBytes: stored.bytes, subject: store.name });
+    return upload(store, { key, logger }, spool, { signal, onProgress });
+  });
+  return publishEach(uploads, { manifest, signer, key, stores, logger, signal, progress });
+}
+
+function composeImportManifest(
+  { cluster, label }: ImportRequest,
+  time: Date,
+  { head, keyCount }: IntegrityScanResult,
+  encoded: EncodedSnapshot,
+  { totalMs, stores, imported }: Pick<Manifest, 'stores' | 'imported'> & { readonly totalMs: number },
+): Manifest {
+  const ms = Math.round(totalMs);
+  return {
+    schema: MANIFEST_SCHEMA,
+    tool: toolName,
+    id: newId(time, randomBytes),
+    cluster,
+    time: time.toISOString(),
+    ...(label === undefined ? {} : { label }),
+    clusterId: '0',
+    clusterIdAtEnd: '0',
+    lineage: IMPORTED_LINEAGE,
+    // The file does not contain the server version, only the storage version and the cluster version.
+    etcdVersion: releaseOf(head),
+    ...(head.storageVersion === undefined ? {} : { storageVersion: head.storageVersion }),
+    raftTerm: String(head.term ?? 0n),
+    marks: [],
+    ...contentFields(head, encoded),
+    keyCount,
+    unproved: { code: 'imported', reason: 'the backup was imported, so no member could be queried' },
+    timings: { streamMs: ms, totalMs: ms },
+    stores,
+    warnings: [],
+    ...(imported === undefined ? {} : { imported }),
+  };
+}
+
+/** Returns the other files of this command, and previously imported files whose time may also come from a copy. */
+async function readOtherFiles(path: string, files: readonly string[], { backups }: Catalog): Promise<DatedFile[]> {
+  const others = files.filter((file) => resolve(file) !== resolve(path));
+  const found = await Promise.all(others.map((file) => stat(file).catch(() => undefined)));
+  const stored = backups.flatMap(({ manifest: { imported, time } }) =>
+    imported !== undefined && imported.name !== basename(path) && (imported.undated === true || imported.modified === time)
+      ? // Use a separate directory, because the original directory is unknown.
+        [{ path: join('/', imported.sha256, imported.name), modified: new Date(imported.modified) }]
+      : [],
+  );
+  return [
+    ...others.flatMap((file, index) => (found[index] === undefined ? [] : [{ path: file, modified: found[index].mtime }])),
+    ...stored,
+  ];
+}
+
+/**
+ * Users import the same directory again to pick up only the new files.
+ * @param hasTime the user now specifies the time, so an undated import does not count
+ */
+function importedBefore(catalog: Catalog, databaseSha256: string, stores: readonly Store[], hasTime: boolean): Manifest | undefined {
+  return catalog.backups.find(
+    (backup) =>
+      backup.manifest.plain.databaseSha256 === databaseSha256 &&
+      !(hasTime && backup.undated === true) &&
+      stores.every(({ name }) => hasCompleteCopy(backup, name)),
+  )?.manifest;
+}
+
+function lineOf(file: string, manifest: Manifest): Omit<ImportLine, 'outcome' | 'stores' | 'keyCount'> {
+  const { id, time, revision, plain, stored, imported } = manifest;
+  return {
+    file,
+    id,
+    time,
+    ...(imported?.undated === true ? { undated: true } : {}),
+    revision,
+    plainBytes: plain.bytes,
+    storedBytes: stored.bytes,
+  };
+}
+
+/** Hashes the file as it is on disk. */
+async function hashFile(path: string, signal: AbortSignal): Promise<string> {
+  const sha256 = createHash('sha256');
+  try {
+    const sweep = createSweeper();
+    for await (const chunk of createReadStream(path, { highWaterMark: 2 ** 18, signal }) as AsyncIterable<Buffer>) {
+      sha256.update(chunk);
+      sweep(chunk.length);
+    }
+  } catch (error) {
+    signal.throwIfAborted();
+    throw await diskError(error, 'read', path, 0);
+  }
+  return sha256.digest('hex');
+}

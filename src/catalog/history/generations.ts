@@ -1,0 +1,143 @@
+/**
+ * A restored or replaced cluster starts a new history under the same name. Each history has a lineage and forms a
+ * generation. src/catalog/history/order.ts sorts them.
+ */
+import { IMPORTED_LINEAGE } from '../../format/ids.ts';
+import { MAX_EARLIER_LINEAGES } from '../../format/manifest.ts';
+import type { Acceptance } from '../../format/types.ts';
+import { isCertainlyBefore } from './order.ts';
+import { isImported, type Backup, type Catalog, type Generation } from '../types.ts';
+
+/** Allows for clock skew, and for the last member being restored after the first backup. */
+const CLOCK_TOLERANCE_MS = 600_000;
+
+/**
+ * Imported backups form the first generation, which is always accepted. So is the cluster's own first generation. A
+ * later generation needs an `accept`, or the record of the restore that created it. Accepting a generation also accepts
+ * all earlier ones.
+ * @param backups oldest first
+ */
+export function generationsOf(
+  backups: readonly Pick<Backup, 'id' | 'timeMs' | 'manifest' | 'doubt'>[],
+  acceptances: readonly Acceptance[],
+): Generation[] {
+  const firsts = firstBackupsOf(backups);
+  const own = firsts.filter((backup) => !isImported(backup));
+  const accepted = new Set(acceptances.flatMap((each) => acceptedLineage(each, own) ?? []));
+  const lastAccepted = own.findLastIndex(({ manifest }) => accepted.has(manifest.lineage));
+  return [...firsts.filter(isImported), ...own].map((first) => ({
+    lineage: first.manifest.lineage,
+    clusterId: first.manifest.clusterId,
+    firstId: first.id,
+    accepted: own.indexOf(first) <= Math.max(0, lastAccepted),
+    released: acceptances.some(({ kind, lineage }) => kind === 'release' && lineage === first.manifest.lineage),
+    ...(isOrderKnown(first, own, backups) ? {} : { orderUnknown: true }),
+  }));
+}
+
+function isOrderKnown(
+  first: Pick<Backup, 'manifest'>,
+  own: readonly Pick<Backup, 'manifest'>[],
+  backups: readonly Pick<Backup, 'timeMs' | 'manifest' | 'doubt'>[],
+): boolean {
+  if (isImported(first)) return true;
+  const later = own.slice(own.findIndex(({ manifest }) => manifest.lineage === first.manifest.lineage) + 1);
+  return later.every(({ manifest }) => isCertainlyBefore(backups, first.manifest.lineage, manifest.lineage));
+}
+
+/** Returns the newest generation of the cluster's own backups. */
+export function currentGeneration(generations: readonly Generation[]): Generation | undefined {
+  const last = generations.at(-1);
+  return last?.lineage === IMPORTED_LINEAGE ? undefined : last;
+}
+
+/** Returns the lineages that precede this one, newest first, as manifests record them. */
+export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, lineage: string): string[] {
+  const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
+  // All existing generations precede a history that starts now. Afterwards, only its manifests record which those were.
+  const before = own.length > 0 ? [] : generations.map((each) => each.lineage).reverse();
+  const named = (own.length > 0 ? own : backups).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
+  return [...new Set([...before, ...named])].filter((each) => each !== lineage && each !== IMPORTED_LINEAGE).slice(0, MAX_EARLIER_LINEAGES);
+}
+
+export type DetectedGeneration =
+  /** The cluster has no backup yet. */
+  | { readonly kind: 'first' }
+  /** `parent` is the newest backup of this history. */
+  | { readonly kind: 'same'; readonly lineage: string; readonly parent: string }
+  /** `previous` is the lineage of the last generation. */
+  | { readonly kind: 'new'; readonly reason: string; readonly previous: string };
+
+/** The highest values across all members before the backup, because some members may lag. */
+export interface ObservedCluster {
+  readonly clusterId: string;
+  readonly revision: bigint;
+  readonly raftTerm: bigint;
+  readonly raftIndex: bigint;
+}
+
+/**
+ * Compares only the cluster ID, revision, raft term and raft index. src/catalog/history/fingerprints.ts later compares the
+ * records in the snapshot.
+ */
+export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations'>, observed: ObservedCluster): DetectedGeneration {
+  const current = currentGeneration(catalog.generations);
+  if (current === undefined) return { kind: 'first' };
+  const { lineage } = current;
+  const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
+  const reason = newGenerationReason(observed, current, backups);
+  return reason === undefined ? { kind: 'same', lineage, parent: backups.at(-1)!.id } : { kind: 'new', previous: lineage, reason };
+}
+
+function newGenerationReason(observed: ObservedCluster, current: Generation, backups: readonly Backup[]): string | undefined {
+  if (observed.clusterId !== current.clusterId)
+    return `the cluster ID is ${observed.clusterId}, but the last backups are from cluster ${current.clusterId}`;
+  // The revision and raft state of a suspect backup may be as damaged as its data.
+  for (const { id, manifest } of backups.filter(({ suspect }) => suspect === undefined)) {
+    if (observed.revision < BigInt(manifest.revision))
+      return `history moved back: the cluster is at revision ${observed.revision}, but backup ${id} is at ${manifest.revision}`;
+    // After a restore with the same token and bumped revisions, only the raft term is lower.
+    if (observed.raftTerm < BigInt(manifest.raftTerm))
+      return `history moved back: the raft term is ${observed.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
+    // The raft term of a young cluster is always low, but a restore also resets the raft index.
+    if (manifest.history !== undefined && observed.raftIndex < BigInt(manifest.history.raftIndex))
+      return `history moved back: the raft index is ${observed.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the newest restore that created a cluster with this ID. Returns undefined if a history with this ID has
+ * started since, because a further rollback then has a different cause.
+ */
+export function announcedRestore(
+  { backups, acceptances }: Pick<Catalog, 'backups' | 'acceptances'>,
+  clusterId: string,
+): Acceptance | undefined {
+  const announced = acceptances.findLast((each) => each.kind === 'restore' && each.clusterId === clusterId);
+  if (announced === undefined) return undefined;
+  const started = firstBackupsOf(backups).some(
+    ({ timeMs, manifest }) => timeMs >= Date.parse(announced.time) && manifest.clusterId === clusterId,
+  );
+  return started ? undefined : announced;
+}
+
+/**
+ * A restore cannot know the new lineage, so it accepts the first later history with its cluster ID. It accepts only
+ * that history, because another restore can produce the same ID.
+ */
+function acceptedLineage(
+  { kind, lineage, clusterId, time }: Acceptance,
+  generations: readonly Pick<Backup, 'timeMs' | 'manifest'>[],
+): string | undefined {
+  if (kind !== 'restore') return kind === 'accept' ? lineage : undefined;
+  const sameId = generations.filter(({ manifest }) => manifest.clusterId === clusterId);
+  const ms = Date.parse(time);
+  const started = sameId.find(({ timeMs }) => timeMs >= ms) ?? sameId.findLast(({ timeMs }) => timeMs >= ms - CLOCK_TOLERANCE_MS);
+  return started?.manifest.lineage;
+}
+
+/** Returns the first backup of each lineage, oldest first. */
+function firstBackupsOf<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
+  return [...Map.groupBy(backups, ({ manifest }) => manifest.lineage).values()].map(([first]) => first!);
+}

@@ -1,0 +1,141 @@
+/**
+ * Sorts backups by the age of their data. Clocks can be wrong, but within one history the revision never decreases, so
+ * a lower revision means older data. Where timestamps contradict that order, src/catalog/history/time-uncertainty.ts determines which of
+ * them are uncertain.
+ */
+import { withTimeBounds } from './time-uncertainty.ts';
+import { isImported, type Backup } from '../types.ts';
+
+type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
+
+/**
+ * Adds `asOfMs` and `doubt`, and sorts by `asOfMs`. Undated backups come first, sorted by revision.
+ * @param backups sorted by ID
+ */
+export function sortByDataAge<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
+  const known = new Map(
+    sequencesOf(backups)
+      .flatMap((sequence) => withTimeBounds(sequence, ({ timeMs }) => timeMs))
+      .map(({ item, asOfMs, doubt }) => [item.id, { asOfMs, doubt }]),
+  );
+  return backups
+    .map((backup) => ({ ...backup, ...(known.get(backup.id) ?? { asOfMs: backup.timeMs, doubt: undefined }) }))
+    .sort(
+      (a, b) =>
+        Number(b.undated === true) - Number(a.undated === true) ||
+        (a.undated === true ? compare(BigInt(a.manifest.revision), BigInt(b.manifest.revision)) : 0) ||
+        a.asOfMs - b.asOfMs ||
+        (a.id < b.id ? -1 : 1),
+    );
+}
+
+/**
+ * Arranges the cluster's own backups in sequences from the oldest to the newest data. A sequence spans several
+ * histories if a manifest records that one followed the other.
+ */
+function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
+  // The revision of a suspect backup may be damaged, and imported backups can come from any history.
+  const reliable = backups.filter((backup) => !isImported(backup) && backup.suspect === undefined);
+  const histories = new Map(
+    Array.from(
+      Map.groupBy(reliable, ({ manifest }) => manifest.lineage),
+      ([lineage, own]) => [lineage, byContent(own)],
+    ),
+  );
+  const sequences: T[][] = [];
+  let last: string | undefined;
+  for (const lineage of lineagesInOrder(histories)) {
+    const own = histories.get(lineage)!;
+    if (last !== undefined && earlierOf(own).has(last)) sequences.at(-1)!.push(...own);
+    else sequences.push([...own]);
+    last = lineage;
+  }
+  return sequences;
+}
+
+/**
+ * A manifest lists the histories that precede its own. Where that list is missing, the first backup whose timestamp is
+ * consistent with its own history decides.
+ */
+function lineagesInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
+  const left = new Map(
+    Array.from(histories, ([lineage, own]) => {
+      const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
+      return [lineage, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
+    }),
+  );
+  const order: string[] = [];
+  while (left.size > 0) {
+    const candidates = [...left].toSorted(([, a], [, b]) => a.startedMs - b.startedMs);
+    // Damaged manifests could form a cycle. In that case the time decides.
+    const [next] = candidates.find(([, { earlier }]) => ![...left.keys()].some((lineage) => earlier.has(lineage))) ?? candidates[0]!;
+    order.push(next);
+    left.delete(next);
+  }
+  return order;
+}
+
+function earlierOf(backups: readonly Pick<Backup, 'manifest'>[]): ReadonlySet<string> {
+  return new Set(backups.flatMap(({ manifest }) => (manifest.follows ?? []).filter((lineage) => lineage !== manifest.lineage)));
+}
+
+/**
+ * Whether one history definitely ended before the other started, according to a manifest or to timestamps that no other
+ * backup contradicts.
+ * @param backups sorted by the age of their data
+ */
+export function isCertainlyBefore(
+  backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
+  earlier: string,
+  later: string,
+): boolean {
+  const [before, after] = [earlier, later].map((lineage) => backups.filter(({ manifest }) => manifest.lineage === lineage));
+  if (earlierOf(after!).has(earlier)) return true;
+  if ([...before!, ...after!].some(({ doubt }) => doubt !== undefined)) return false;
+  return Math.max(...before!.map(({ timeMs }) => timeMs)) <= Math.min(...after!.map(({ timeMs }) => timeMs));
+}
+
+/** Sorts the backups of one lineage by their data. The raft index increases even while clients write nothing. */
+function byContent<T extends Listed>(backups: readonly T[]): T[] {
+  const stretches = stretchesOf(backups);
+  return backups
+    .map((backup) => ({
+      backup,
+      stretch: stretches.get(backup.id) ?? 0,
+      revision: BigInt(backup.manifest.revision),
+      index: BigInt(backup.manifest.history?.raftIndex ?? 0),
+    }))
+    .sort(
+      (a, b) => a.stretch - b.stretch || compare(a.revision, b.revision) || compare(a.index, b.index) || a.backup.timeMs - b.backup.timeMs,
+    )
+    .map(({ backup }) => backup);
+}
+
+function compare(a: bigint, b: bigint): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/**
+ * Numbers the parts of a lineage that definitely share one history: a seam starts a new part, and every other backup
+ * belongs to the part of its parent.
+ * @param backups sorted by ID
+ */
+function stretchesOf(backups: readonly Listed[]): ReadonlyMap<string, number> {
+  const numbers = new Map<string, number>();
+  if (!backups.some(({ manifest }) => manifest.history?.relation === 'unknown')) return numbers;
+  const indexes = new Map(backups.map(({ id }, index) => [id, index]));
+  const numberAt = (index: number): number => {
+    const { id, manifest } = backups[index]!;
+    const known = numbers.get(id);
+    if (known !== undefined) return known;
+    // Damaged manifests could form a cycle of parents.
+    numbers.set(id, 0);
+    // If retention has removed the parent, only the time is left to go by.
+    const before = indexes.get(manifest.parent ?? '') ?? index - 1;
+    const number = (before < 0 ? 0 : numberAt(before)) + Number(manifest.history?.relation === 'unknown');
+    numbers.set(id, number);
+    return number;
+  };
+  for (const index of backups.keys()) numberAt(index);
+  return numbers;
+}

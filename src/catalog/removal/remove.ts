@@ -1,0 +1,145 @@
+/** Removes one backup from one store. src/retention decides whether the backup may be removed. */
+import { crashPoint } from '../../runtime/crash-points.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { FACT_MAX_BYTES } from '../../format/facts.ts';
+import { backupPrefix, checksPrefix, parseKey } from '../../format/object-keys.ts';
+import { MANIFEST_READ_BYTES } from '../../format/manifest.ts';
+import type { Store } from '../../store/types.ts';
+import { checkRemoval, checkReplacement, type RemovalRequest } from './removal-guard.ts';
+
+export interface KeptObject {
+  readonly key: string;
+  /** When the store will allow the removal, if it reports that. */
+  readonly until: Date | undefined;
+  readonly reason: string;
+}
+
+export interface Removal {
+  /**
+   * `kept`: the store rejected the deletion, and the backup is unchanged. `spared`: the backup must stay, for a reason
+   * that the caller's listing did not show. `absent`: there was no manifest.
+   */
+  readonly outcome: 'removed' | 'kept' | 'spared' | 'absent';
+  readonly removed: readonly string[];
+  /** The manifest or data of a kept backup, or smaller objects that the store keeps. A later sweep retries them. */
+  readonly kept: readonly KeptObject[];
+  /** Why the backup was spared. */
+  readonly reason?: string;
+}
+
+/** Deleted objects must be put back even if the caller is aborted, so this has its own timeout. */
+const PUT_BACK_TIMEOUT_MS = 30_000;
+
+/**
+ * Deletes the manifest first, so that a crash leaves only data, which the sweep removes. Otherwise a crash could leave
+ * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup.
+ */
+export async function removeBackup(store: Store, request: RemovalRequest): Promise<Removal> {
+  const { cluster, id, signal } = request;
+  const manifests: string[] = [];
+  const data: string[] = [];
+  const rest: string[] = [];
+  for await (const { key } of store.list(backupPrefix(cluster, id), { signal })) {
+    const type = parseKey(key)?.type;
+    if (type === 'manifest') manifests.push(key);
+    else if (type === 'data') data.push(key);
+    else if (type === 'index' || type === 'files') rest.push(key);
+  }
+  // Most objections already exist at this point, and then the manifest need not disappear even briefly.
+  const objection = await checkRemoval(store, request);
+  if (objection !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: objection };
+  const bodies = new Map<string, Buffer>();
+  for (const key of manifests) bodies.set(key, await store.get(key, { signal, maxLength: MANIFEST_READ_BYTES }));
+  let first: Pick<Removal, 'removed' | 'kept'>;
+  try {
+    first = await deleteAll(store, manifests, signal);
+    crashPoint('manifest-gone');
+    const reason = await checkRemoval(store, request);
+    if (reason !== undefined || first.kept.length > 0) await putBack(store, bodies, MANIFEST_LOST_HINT);
+    if (reason !== undefined) return { outcome: 'spared', removed: [], kept: [], reason };
+    if (first.kept.length > 0) return { outcome: 'kept', removed: [], kept: first.kept };
+  } catch (error) {
+    await putBack(store, bodies, MANIFEST_LOST_HINT);
+    throw error;
+  }
+  crashPoint('mid-prune');
+  const second = await deleteAll(store, data, signal);
+  // An operator may have locked only the data.
+  if (second.kept.length > 0 && manifests.length > 0) {
+    await putBack(store, bodies, MANIFEST_LOST_HINT);
+    return { outcome: 'kept', removed: [], kept: second.kept };
+  }
+  for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'check') rest.push(key);
+  const then = await deleteAll(store, rest, signal);
+  return {
+    outcome: manifests.length === 0 ? 'absent' : 'removed',
+    removed: [...first.removed, ...second.removed, ...then.removed],
+    kept: [...second.kept, ...then.kept],
+  };
+}
+
+const MANIFEST_LOST_HINT = 'the backup data still exists. If the backup is held, a later sweep puts the manifest back';
+const CHECK_LOST_HINT =
+  'the copy is damaged, although `etcd-warden list` no longer reports the damage: run `etcd-warden verify` for this backup';
+
+async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: string): Promise<void> {
+  const signal = AbortSignal.timeout(PUT_BACK_TIMEOUT_MS);
+  for (const [key, body] of bodies) {
+    try {
+      await store.put(key, body, { signal });
+    } catch (cause) {
+      // The object was not deleted, or a sweep has already put it back.
+      if (cause instanceof WardenError && cause.code === 'object-exists') continue;
+      throw new WardenError('failed', `${key} was deleted and could not be written back to ${store.name}: ${asError(cause).message}`, {
+        hint,
+        cause,
+      });
+    }
+  }
+}
+
+/**
+ * Removes damaged data and the results of its checks. The manifest and holds stay, because a replacement copy follows.
+ * The checks are deleted first: a store with time-based object locks unlocks the data, which is older, before the
+ * checks. If the data cannot be deleted, the checks are put back, because without them the data would count as intact.
+ * @param sound the store that has the intact copy
+ * @returns the objects that the store keeps; if there are any, the data is unchanged
+ */
+export async function removeDamaged(
+  store: Store,
+  dataKey: string,
+  { intact: intactStore, ...backup }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'> & { readonly intact: Store },
+): Promise<readonly KeptObject[]> {
+  const { cluster, id, signal } = backup;
+  const objection = await checkReplacement(intactStore, backup);
+  if (objection !== undefined) return [{ key: dataKey, until: undefined, reason: objection }];
+  const checks: string[] = [];
+  const bodies = new Map<string, Buffer>();
+  for await (const { key, size } of store.list(checksPrefix(cluster, id), { signal })) {
+    const parsed = parseKey(key);
+    if (parsed?.type !== 'check' || parsed.kind !== 'verify') continue;
+    checks.push(key);
+    if (size <= FACT_MAX_BYTES) bodies.set(key, await store.get(key, { signal, maxLength: FACT_MAX_BYTES }));
+  }
+  try {
+    let { kept } = await deleteAll(store, checks, signal);
+    if (kept.length === 0) ({ kept } = await deleteAll(store, [dataKey], signal));
+    if (kept.length > 0) await putBack(store, bodies, CHECK_LOST_HINT);
+    return kept;
+  } catch (error) {
+    await putBack(store, bodies, CHECK_LOST_HINT);
+    throw error;
+  }
+}
+
+/** Deletes the objects in the given order. */
+export async function deleteAll(store: Store, keys: readonly string[], signal: AbortSignal): Promise<Pick<Removal, 'removed' | 'kept'>> {
+  const removed: string[] = [];
+  const kept: KeptObject[] = [];
+  for (const key of keys) {
+    const result = await store.delete(key, { signal });
+    if (result.outcome === 'deleted') removed.push(key);
+    else if (result.outcome === 'kept') kept.push({ key, until: result.until, reason: result.reason });
+  }
+  return { removed, kept };
+}

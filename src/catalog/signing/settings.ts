@@ -1,0 +1,56 @@
+/** Resolves the signing settings for all code that writes to or reads from stores. */
+import { randomBytes } from 'node:crypto';
+import { parsePrivateKey } from '../../config/formats/signing-keys.ts';
+import type { ClusterConfig, Config } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { WardenError } from '../../errors.ts';
+import { isIdPrefix } from '../../format/ids.ts';
+import { createSigner, type Signer } from '../../format/sshsig.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { toolName } from '../../version.ts';
+import type { FactContext } from '../facts.ts';
+import type { Trust } from '../types.ts';
+
+/** Without a configuration file, flags and environment variables apply to a cluster of any name. */
+export function settingsOf(
+  { clusters, watched, file }: Pick<Config, 'clusters' | 'watched' | 'file'>,
+  cluster: string,
+): ClusterConfig | undefined {
+  if (Object.hasOwn(clusters, cluster)) return clusters[cluster];
+  return file === undefined ? Object.values(clusters)[0] : watched && { ...watched, name: cluster };
+}
+
+/**
+ * Returns undefined if no signing key is configured.
+ * @throws WardenError `config-invalid` if the key cannot be read
+ */
+export function loadSigner(settings: Pick<ClusterConfig, 'signing'> | undefined): Signer | undefined {
+  const key = settings?.signing.key;
+  return key === undefined ? undefined : createSigner(parsePrivateKey(key.read()));
+}
+
+/**
+ * Returns undefined if signatures are not checked.
+ * @param except IDs or ID prefixes of backups that the user accepts without a signature. Other strings are ignored.
+ */
+export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
+  const keys = settings?.signing.trusted ?? [];
+  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(isIdPrefix) };
+}
+
+/** Like {@link loadSigner}, but for objects that are also useful without a signature. */
+export function signerIfReadable(settings: Pick<ClusterConfig, 'signing'> | undefined, logger: Logger): Signer | undefined {
+  try {
+    return loadSigner(settings);
+  } catch (error) {
+    if (!(error instanceof WardenError)) throw error;
+    logger.warn({ err: error }, 'storing the object unsigned, because the signing key cannot be read');
+    return undefined;
+  }
+}
+
+/** A fact may end up unsigned. It then counts only if it makes a backup less trusted. */
+export function factContext({ config, now, signal, logger }: Omit<JobContext, 'progress'>, cluster: string): FactContext {
+  const signer = signerIfReadable(settingsOf(config, cluster), logger);
+  return { tool: toolName, now: now(), random: randomBytes, signal, signer };
+}

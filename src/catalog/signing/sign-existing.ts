@@ -1,0 +1,132 @@
+/** Signs backups that were stored without a signature, or were signed with a different key. */
+import { WardenError } from '../../errors.ts';
+import { FACT_MAX_BYTES, MAX_OBJECTS } from '../../format/facts.ts';
+import { checksPrefix, parseKey } from '../../format/object-keys.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Store } from '../../store/types.ts';
+import { assembleCatalog } from '../assemble.ts';
+import { type FactContext, type FactOutcome, writeAcceptance, writeCheck } from '../facts.ts';
+import { scanStore, type StoreScan } from '../scan.ts';
+import { digestOf, trustedScans } from './trust.ts';
+import type { Backup, Catalog, Generation, Trust } from '../types.ts';
+
+export interface Unsigned {
+  /** The cluster has no backup at all. */
+  readonly isEmpty: boolean;
+  readonly backups: readonly UnsignedBackup[];
+  /** The newest generation that an operator or a restore accepted without a valid signature. */
+  readonly accepted: Generation | undefined;
+  readonly released: readonly Generation[];
+}
+
+export interface UnsignedBackup {
+  readonly backup: Backup;
+  /** Another trusted key has signed the backup. */
+  readonly trusted: boolean;
+  /** The SHA-256 digests of the manifest and checks. Undefined if the stores have different manifests, one of which may be forged. */
+  readonly objects: readonly string[] | undefined;
+}
+
+/**
+ * Finds everything that this signing key has not signed.
+ * @param trust undefined if signatures are not checked yet
+ * @throws the error of any store, because the remaining stores could have a forged manifest
+ */
+export async function findUnsigned(
+  stores: readonly Store[],
+  cluster: string,
+  { publicKey }: Pick<Signer, 'publicKey'>,
+  trust: Trust | undefined,
+  signal: AbortSignal,
+): Promise<Unsigned> {
+  const scans = await Promise.all(stores.map((store) => scanStore(store, cluster, { cached: new Map(), signal })));
+  const all = assembleCatalog(cluster, scans, []);
+  const signedBy = (keys: ReadonlySet<string>): Catalog => assembleCatalog(cluster, trustedScans(scans, cluster, { keys, except: [] }), []);
+  const signed = signedBy(new Set([publicKey]));
+  const trusted = new Set(signedBy(trust?.keys ?? new Set()).backups.map(({ id }) => id));
+  const stateIn = ({ generations }: Catalog, lineage: string): Generation | undefined =>
+    generations.find((each) => each.lineage === lineage);
+  const accepted = all.generations.findLast((each) => each.accepted);
+  return {
+    isEmpty: all.backups.length === 0,
+    backups: all.backups
+      .filter(({ id }) => !signed.backups.some((backup) => backup.id === id))
+      .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans) })),
+    accepted: accepted === undefined || stateIn(signed, accepted.lineage)?.accepted === true ? undefined : accepted,
+    released: all.generations.filter(({ lineage, released }) => released && stateIn(signed, lineage)?.released !== true),
+  };
+}
+
+function objectsOf(id: string, scans: readonly StoreScan[]): readonly string[] | undefined {
+  const digests = (scan: StoreScan, key: string | undefined): string[] => {
+    const body = key === undefined ? undefined : scan.cacheable.get(key)?.body;
+    return body === undefined ? [] : [digestOf(body)];
+  };
+  const manifests = new Set(scans.flatMap((scan) => digests(scan, scan.manifests.get(id)?.info.key)));
+  if (manifests.size !== 1) return undefined;
+  const newestFirst = scans.flatMap((scan) => scan.checks.filter((check) => check.id === id).map((check) => ({ scan, ...check })));
+  const checks = newestFirst.sort((a, b) => b.timeMs - a.timeMs).flatMap(({ scan, key }) => digests(scan, key));
+  return [...new Set([...manifests, ...checks])].slice(0, MAX_OBJECTS);
+}
+
+export async function signBackup(
+  stores: readonly Store[],
+  { backup: { id, cluster }, objects = [] }: UnsignedBackup,
+  context: FactContext & { readonly signer: Signer },
+): Promise<readonly FactOutcome[]> {
+  return signObjects(stores, { cluster, id }, objects, context);
+}
+
+/**
+ * Older releases read the stored check as an inconclusive verification, and ignore it.
+ * @param objects the SHA-256 digests of stored objects
+ */
+export async function signObjects(
+  stores: readonly Store[],
+  { cluster, id }: Pick<Backup, 'cluster' | 'id'>,
+  objects: readonly string[],
+  context: FactContext,
+): Promise<readonly FactOutcome[]> {
+  const store = stores[0]!.name;
+  return writeCheck(stores, cluster, { kind: 'verify', id, store, level: 'stored', outcome: 'inconclusive', objects }, context);
+}
+
+/** Rewrites earlier acceptances and releases with a signature. */
+export async function signGenerations(
+  stores: readonly Store[],
+  cluster: string,
+  { accepted, released, backups }: Unsigned,
+  context: FactContext & { readonly signer: Signer },
+): Promise<void> {
+  const reason = 'accepted before signatures were checked';
+  if (accepted !== undefined) {
+    const { lineage, clusterId, firstId } = accepted;
+    const newest = backups.findLast(({ backup }) => backup.manifest.lineage === lineage)?.backup.id ?? firstId;
+    await writeAcceptance(stores, cluster, { kind: 'accept', lineage, clusterId, backup: newest, reason }, context);
+  }
+  for (const { lineage, clusterId } of released)
+    await writeAcceptance(stores, cluster, { kind: 'release', lineage, clusterId, reason }, context);
+}
+
+/**
+ * Copies detached signatures, so that a copy is also trusted when its store is read alone. Signatures inside the
+ * manifest need no copying.
+ */
+export async function copySignatures(
+  from: Store,
+  to: Store,
+  { cluster, id }: Pick<Backup, 'cluster' | 'id'>,
+  signal: AbortSignal,
+): Promise<void> {
+  for await (const { key } of from.list(checksPrefix(cluster, id), { signal })) {
+    const parsed = parseKey(key);
+    if (parsed?.type !== 'check' || parsed.kind !== 'verify') continue;
+    const body = await from.get(key, { signal, maxLength: FACT_MAX_BYTES });
+    if (!body.includes('"objects": [')) continue;
+    try {
+      await to.put(key, body, { signal });
+    } catch (error) {
+      if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
+    }
+  }
+}

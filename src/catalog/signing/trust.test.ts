@@ -1,0 +1,137 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { keyOfManifest, seedBackup } from '../../../test/support/backups/backups.ts';
+import { sampleManifest, seededBytes } from '../../../test/support/backups/manifests.ts';
+import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
+import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
+import { encodeManifest } from '../../format/manifest.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Manifest } from '../../format/types.ts';
+import { writeAcceptance, writeCheck, type FactContext } from '../facts.ts';
+import { findBackup } from '../find.ts';
+import { readCatalog } from '../read.ts';
+import { signObjects } from './sign-existing.ts';
+import { digestOf } from './trust.ts';
+import type { Backup, Catalog, Trust } from '../types.ts';
+
+const { signal } = new AbortController();
+const random = seededBytes(5);
+const trust: Trust = { keys: new Set([trustedSigner.publicKey]), except: [] };
+
+let stores: MemoryStore[];
+let [old, newest]: Manifest[] = [];
+beforeEach(() => {
+  stores = [memoryStore('a'), memoryStore('b')];
+  old = backup('2026-11-20T10:00:00.000Z', trustedSigner);
+  newest = backup('2026-11-22T10:00:00.000Z', trustedSigner, { revision: '99' });
+});
+
+function backup(time: string, signer: Signer | undefined, fields: Parameters<typeof sampleManifest>[0] = {}): Manifest {
+  const manifest = seedBackup(stores, { time, ...fields });
+  for (const { objects } of stores)
+    objects.set(keyOfManifest(manifest), { body: encodeManifest(manifest, signer), modified: new Date(time) });
+  return manifest;
+}
+
+const facts = (signer?: Signer, time = '2026-11-23T10:00:00.000Z'): FactContext => ({
+  tool: 'x',
+  now: new Date(time),
+  random,
+  signal,
+  signer,
+});
+
+async function read(only: readonly MemoryStore[] = stores, given = trust): Promise<Catalog> {
+  return readCatalog(only, 'prod', { signal, trust: given });
+}
+
+async function found(id: string): Promise<Backup> {
+  return findBackup(await read(), id);
+}
+
+describe('with trusted keys', () => {
+  test("a different cluster's backup with an edited manifest is ignored and reported", async () => {
+    const text = encodeManifest(
+      sampleManifest({ cluster: 'test', time: '2026-11-23T10:00:00.000Z', revision: '100', stores: ['a', 'b'] }),
+      trustedSigner,
+    ).toString();
+    const forged = sampleManifest({ time: '2026-11-23T10:00:00.000Z', revision: '100' });
+    for (const { objects } of stores)
+      objects.set(keyOfManifest(forged), { body: Buffer.from(text.replace('"test"', '"prod"')), modified: new Date() });
+    expect((await readCatalog(stores, 'prod', { signal })).backups).toHaveLength(3);
+    const catalog = await read();
+    expect(findBackup(catalog, 'latest').id).toBe(newest!.id);
+    expect(catalog.oddities).toMatchObject([{ kind: 'not-signed', key: keyOfManifest(forged) }, { store: 'b' }]);
+    expect(() => findBackup(catalog, forged.id)).toThrow(expect.objectContaining({ code: 'not-signed' }));
+    expect(findBackup(await read(stores, { ...trust, except: [forged.id] }), forged.id).id).toBe(forged.id);
+  });
+
+  test('an untrusted key does not count, several trusted keys do, and nothing is checked without trusted keys', async () => {
+    const foreign = backup('2026-11-23T10:00:00.000Z', untrustedSigner, { revision: '100' });
+    expect((await read()).backups).toHaveLength(2);
+    const both = await read(stores, { ...trust, keys: new Set([trustedSigner.publicKey, untrustedSigner.publicKey]) });
+    expect(findBackup(both, 'latest').id).toBe(foreign.id);
+    expect((await readCatalog(stores, 'prod', { signal })).backups).toHaveLength(3);
+  });
+
+  test('an unsigned manifest on one store does not affect the signed manifests', async () => {
+    const changed = { ...newest!, keyCount: 1 };
+    stores[0]!.objects.set(keyOfManifest(changed), { body: encodeManifest(changed), modified: new Date() });
+    expect(await found('latest')).toMatchObject({
+      id: newest!.id,
+      manifest: { keyCount: 12 },
+      copies: [{ verified: false }, { verified: true }],
+    });
+    // Add a second manifest for the same backup, under a different object key.
+    const second = { ...old!, revision: '1000' };
+    for (const { objects } of stores) objects.set(keyOfManifest(second), { body: encodeManifest(second), modified: new Date() });
+    expect(await found(old!.id)).toMatchObject({ state: 'complete', manifest: { revision: '41' } });
+  });
+
+  test('only facts that make a backup more trusted or removable need a signature', async () => {
+    const { id } = newest!;
+    const failed = { kind: 'verify', id, store: 'a', level: 'stored', outcome: 'failed' } as const;
+    await writeCheck([stores[0]!], 'prod', failed, facts(undefined, '2026-11-22T11:00:00.000Z'));
+    await writeCheck([stores[0]!], 'prod', { ...failed, outcome: 'ok' }, facts(undefined, '2026-11-22T12:00:00.000Z'));
+    expect((await found(id)).copies[0]!.verified).toBe(false);
+    await writeCheck([stores[0]!], 'prod', { ...failed, outcome: 'ok' }, facts(trustedSigner, '2026-11-22T13:00:00.000Z'));
+    expect((await found(id)).copies[0]!.verified).toBe(true);
+
+    await writeCheck(stores, 'prod', { kind: 'hold', id, reason: 'x' }, facts(undefined, '2026-11-22T11:00:00.000Z'));
+    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(untrustedSigner, '2026-11-22T12:00:00.000Z'));
+    expect((await found(id)).held).toBe('x');
+    await writeCheck(stores, 'prod', { kind: 'release', id }, facts(trustedSigner, '2026-11-22T13:00:00.000Z'));
+    expect((await found(id)).held).toBeUndefined();
+
+    const drill = { kind: 'drill', id, store: 'a', outcome: 'ok', drill: { level: 'offline' } } as const;
+    await writeCheck(stores, 'prod', drill, facts());
+    expect((await found(id)).drills).toEqual([]);
+  });
+
+  test('only signed acceptances for the same cluster accept a generation', async () => {
+    backup('2026-11-23T10:00:00.000Z', trustedSigner, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
+    const accept = { kind: 'accept', lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' } as const;
+    const accepted = async (): Promise<boolean> => (await read()).generations.at(-1)!.accepted;
+    await writeAcceptance(stores, 'prod', accept, facts());
+    await writeAcceptance(stores, 'test', accept, facts(trustedSigner));
+    for (const { objects } of stores)
+      for (const [key, object] of objects) if (key.startsWith('test/')) objects.set(key.replace('test/', 'prod/'), object);
+    expect(await accepted()).toBe(false);
+    await writeAcceptance(stores, 'prod', accept, facts(trustedSigner));
+    expect(await accepted()).toBe(true);
+    // A restore on a host without the signing key still causes a warning at the next restore.
+    await writeAcceptance(stores, 'prod', { ...accept, kind: 'restore' }, facts());
+    expect(await read()).toMatchObject({ acceptances: [{ kind: 'accept' }], everyRestore: [{ kind: 'restore' }, { kind: 'restore' }] });
+  });
+
+  test('a signed list of objects accepts older backups with their checks, byte for byte', async () => {
+    const older = backup('2026-10-01T10:00:00.000Z', undefined);
+    const { body } = stores[0]!.objects.get(keyOfManifest(older))!;
+    await signObjects(stores, older, [digestOf(body)], facts(untrustedSigner));
+    expect((await read()).backups).toHaveLength(2);
+    await signObjects(stores, older, [digestOf(body)], facts(trustedSigner));
+    expect(await found(older.id)).toMatchObject({ state: 'complete' });
+    const changed = { ...older, label: 'other' };
+    for (const { objects } of stores) objects.set(keyOfManifest(older), { body: encodeManifest(changed), modified: new Date() });
+    expect((await read()).backups).toHaveLength(2);
+  });
+});

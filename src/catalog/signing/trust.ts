@@ -1,0 +1,105 @@
+/**
+ * Filters out everything that no trusted key has signed, before any other code uses the listing of a store. Otherwise
+ * anyone with write access to the store could control what a restore uses and what retention removes.
+ *
+ * Facts that can only make a backup less trusted count without a signature. They never cause a different backup to be
+ * chosen silently, because a restore reports the newer backups that it skips.
+ */
+import { createHash } from 'node:crypto';
+import { decodeAcceptance } from '../../format/facts.ts';
+import { manifestKey, parseKey } from '../../format/object-keys.ts';
+import { decodeManifest } from '../../format/manifest.ts';
+import { signerOfJson } from '../../format/signed-json.ts';
+import type { Acceptance } from '../../format/types.ts';
+import type { FoundCheck, FoundManifest, StoreScan } from '../scan.ts';
+import type { Anomaly, Trust } from '../types.ts';
+
+/**
+ * Returns the SHA-256 digests of the objects that signed checks list.
+ * @param scans the scans of all stores, because a signature on one store counts for all
+ */
+export function signedObjects(scans: readonly StoreScan[], cluster: string, trust: Trust): ReadonlySet<string> {
+  const lists = scans.flatMap((scan) =>
+    scan.checks.flatMap(({ key, check }) =>
+      check?.objects !== undefined && check.cluster === cluster ? [{ scan, key, objects: check.objects }] : [],
+    ),
+  );
+  const signed = new Set(lists.filter(({ scan, key }) => isSigned(scan, key, trust)).flatMap(({ objects }) => objects));
+  // After a key rotation, the new key has signed the lists of the old key.
+  const older = lists.filter(({ scan, key }) => signed.has(digestOf(scan.cacheable.get(key)!.body)));
+  return new Set([...signed, ...older.flatMap(({ objects }) => objects)]);
+}
+
+function isSigned({ cacheable }: StoreScan, key: string, { keys }: Trust): boolean {
+  const body = cacheable.get(key)?.body;
+  const signer = body && signerOfJson(body);
+  return signer !== undefined && keys.has(signer);
+}
+
+export function trustedScans(
+  scans: readonly StoreScan[],
+  cluster: string,
+  trust: Trust,
+  accepted = signedObjects(scans, cluster, trust),
+): StoreScan[] {
+  const isAccepted = ({ cacheable }: StoreScan, key: string): boolean => {
+    const body = accepted.size === 0 ? undefined : cacheable.get(key)?.body;
+    return body !== undefined && accepted.has(digestOf(body));
+  };
+  return scans.map((scan) => {
+    const anomalies: Anomaly[] = [];
+    const isTrustedKey = (key: string): boolean => isSigned(scan, key, trust) || isAccepted(scan, key);
+    const manifests = Array.from(scan.manifests, ([id, found]): [string, FoundManifest] => {
+      const { info, status } = found;
+      if (status === 'unreadable') return [id, onlyTrusted(scan, id, isTrustedKey) ?? found];
+      const isExcepted = trust.except.some((prefix) => id.startsWith(prefix));
+      if (status !== 'present' || isTrustedKey(info.key)) return [id, found];
+      const detail = scan.cacheable.get(info.key)?.body.includes('"signature": ') === true ? UNTRUSTED_DETAIL : UNSIGNED_DETAIL;
+      anomalies.push({ store: scan.store, key: info.key, kind: 'not-signed', detail, modified: info.modified });
+      return [id, isExcepted ? found : { info, status: 'unreadable', manifest: undefined }];
+    });
+    const isTrusted = (fact: FoundCheck): boolean =>
+      isCautious(fact) || (fact.check?.cluster === cluster && isSigned(scan, fact.key, trust)) || isAccepted(scan, fact.key);
+    return {
+      ...scan,
+      manifests: new Map(manifests),
+      checks: scan.checks.filter(isTrusted),
+      acceptances: signedAcceptances(scan, cluster, trust),
+      oddities: [...scan.oddities, ...anomalies],
+    };
+  });
+}
+
+const UNSIGNED_DETAIL = 'it has no signature';
+const UNTRUSTED_DETAIL = 'its signature is invalid, or the signing key is not in signing.trusted';
+
+/** A second manifest with the ID of a signed backup must not make that backup unreadable. */
+function onlyTrusted({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {
+  for (const [key, { body, size, modifiedMs }] of cacheable) {
+    const parsed = parseKey(key);
+    if (parsed?.type !== 'manifest' || parsed.id !== id || !isTrusted(key)) continue;
+    const decoded = decodeManifest(body);
+    if (decoded.kind !== 'manifest' || manifestKey(decoded.manifest.cluster, id, decoded.manifest.revision) !== key) continue;
+    return { info: { key, size, modified: new Date(modifiedMs) }, status: 'present', manifest: decoded.manifest };
+  }
+  return undefined;
+}
+
+/** Returns the SHA-256 digest of the entire object, in hex. */
+export function digestOf(body: Buffer): string {
+  return createHash('sha256').update(body).digest('hex');
+}
+
+/** Whether the fact can only make a backup less trusted, or keep it longer. */
+function isCautious({ kind, check }: FoundCheck): boolean {
+  if (kind === 'hold' || kind === 'suspect') return true;
+  return kind === 'verify' ? check === undefined || check.outcome === 'failed' : kind === 'drill' && check?.outcome === 'failed';
+}
+
+function signedAcceptances(scan: StoreScan, cluster: string, trust: Trust): Acceptance[] {
+  return Array.from(scan.cacheable).flatMap(([key, { body }]) => {
+    if (parseKey(key)?.type !== 'acceptance' || !isSigned(scan, key, trust)) return [];
+    const acceptance = decodeAcceptance(body, key);
+    return acceptance.cluster === cluster ? [acceptance] : [];
+  });
+}

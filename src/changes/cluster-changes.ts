@@ -1,0 +1,56 @@
+/** Lists the change log of a cluster, for commands and jobs that inspect its backups. */
+import type { Catalog } from '../catalog/types.ts';
+import type { Config } from '../config/types.ts';
+import type { JobContext } from '../context.ts';
+import { withStores } from '../store/stores.ts';
+import type { Store } from '../store/types.ts';
+import type { KeptChanges } from './retention.ts';
+import { readStoredChanges, type StoredChanges, type StoredSegment } from './segments/stored-segments.ts';
+
+export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {}
+
+/** Stores that could not be listed before are not queried again. */
+type Listed = Pick<Catalog, 'cluster' | 'unreachable'>;
+
+type Tools = Pick<JobContext, 'config' | 'logger' | 'signal'>;
+
+/** Returns the stores whose change log is unknown and may depend on any backup. Without `keepMs`, they probably have none. */
+export function unlistedChanges(changes: ClusterChanges | undefined): ClusterChanges['unreachable'] {
+  return changes?.keepMs === undefined ? [] : changes.unreachable;
+}
+
+/**
+ * For a cluster that is not configured, only the stores show whether a daemon records a change log.
+ * @param stores the open stores that hold the backups of the cluster
+ * @returns undefined if the cluster is configured without a change log
+ */
+export async function readClusterChanges(
+  stores: readonly Store[],
+  { cluster, unreachable }: Listed,
+  tools: Tools,
+): Promise<ClusterChanges | undefined> {
+  const { clusters, file } = tools.config;
+  const settings = clusters[cluster] ?? (file === undefined ? Object.values(clusters)[0] : undefined);
+  const keepMs = settings?.changes.keepMs;
+  if (file !== undefined && settings !== undefined && keepMs === undefined) return undefined;
+  return withChangesStores(stores, cluster, tools, async (all) => {
+    const readable = all.filter(({ name }) => !unreachable.some(({ store }) => store === name));
+    return { ...(await readStoredChanges(readable, cluster, tools.signal)), keepMs };
+  });
+}
+
+/** Also opens the stores that hold only the change log, unless the command is restricted to certain stores. */
+export async function withChangesStores<Result>(
+  stores: readonly Store[],
+  cluster: string,
+  { config, logger }: Tools,
+  work: (stores: readonly Store[]) => Promise<Result>,
+): Promise<Result> {
+  const missing = missingStores(stores, config.clusters[cluster]);
+  return missing.length === 0 ? work(stores) : withStores(config, missing, logger, (opened) => work([...stores, ...opened]));
+}
+
+function missingStores(stores: readonly Store[], settings: Config['clusters'][string] | undefined): readonly string[] {
+  const isOpen = (name: string): boolean => stores.some((store) => store.name === name);
+  return settings?.backup.stores.every(isOpen) === true ? settings.changes.stores.filter((name) => !isOpen(name)) : [];
+}

@@ -1,0 +1,50 @@
+/** The job that joins the change log segments of a cluster in each of its stores. */
+import { loadIdentities } from '../../archive/age/identity.ts';
+import { signerIfReadable, trustOf } from '../../catalog/signing/settings.ts';
+import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError } from '../../errors.ts';
+import { withStores } from '../../store/stores.ts';
+import type { StoreNote } from '../../store/types.ts';
+import { changesDirectory } from '../recorder-state.ts';
+import { type JoinResult, joinSegments } from './join.ts';
+import { trimPlainCopies } from './plaintext-copies.ts';
+
+export interface JoinedStore extends JoinResult {
+  readonly remark?: StoreNote;
+}
+
+/**
+ * @param deletedObjects reports whether a store retains deleted objects. Nothing is joined in such a store, because
+ *   everything would be stored twice
+ */
+export async function joinChanges(
+  cluster: ClusterConfig,
+  deletedObjects: (store: StoreConfig, context: JobContext) => Promise<{ readonly stay: boolean; readonly note?: StoreNote }>,
+  context: JobContext,
+): Promise<JoinedStore[]> {
+  const { config, logger, signal, progress, now } = context;
+  const { name, changes, encryption } = cluster;
+  if (changes.keepMs === undefined) return [];
+  const directory = changesDirectory(config, cluster);
+  const identities = await loadIdentities(cluster);
+  const signing = { signer: signerIfReadable(cluster, logger), trust: trustOf(cluster) };
+  const options = { directory, identities, recipients: encryption.recipients, ...signing, logger, signal, now: now() };
+  const results = await withStores(config, changes.stores, logger, async (stores) => {
+    const done: JoinedStore[] = [];
+    for (const store of stores) {
+      try {
+        const { stay, note } = await deletedObjects(config.stores[store.name]!, context);
+        if (stay) continue;
+        progress({ step: 'join', message: 'joining change log segments', subject: store.name });
+        done.push({ ...(await joinSegments(store, name, options)), ...(note === undefined ? {} : { remark: note }) });
+      } catch (error) {
+        signal.throwIfAborted();
+        logger.warn({ store: store.name, error: asError(error) }, 'cannot join change log segments');
+      }
+    }
+    return done;
+  });
+  await trimPlainCopies(directory, now().getTime());
+  return results;
+}

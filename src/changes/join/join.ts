@@ -1,0 +1,266 @@
+/**
+ * Joins the small segments of a store. The joined segment is written and read back before the small ones are deleted,
+ * so that every change survives a crash.
+ */
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { decodeStream, hashStored } from '../../archive/decode.ts';
+import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { makeOwnedDirectory } from '../../util/owner.ts';
+import type { Trust } from '../../catalog/types.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import type { Store } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { toolName } from '../../version.ts';
+import { firstDifference } from './compare.ts';
+import { readEntries, type SegmentEntry } from '../segments/frames.ts';
+import { planJoins } from './join-plan.ts';
+import { JOINING_DIRECTORY, hasPlainCopy, readPlainCopy } from './plaintext-copies.ts';
+import { chooseSegments, listSegments, type Segment, segmentKey } from '../segments/segments.ts';
+import { readSignedDigest, verifyUnchanged } from '../segments/signature.ts';
+import { writeEntries } from '../segments/write-entries.ts';
+
+export interface JoinOptions {
+  /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
+  readonly directory: string;
+  /** The same recipients as for new segments. */
+  readonly recipients: readonly string[];
+  /** Without identities, encrypted segments are joined only if the directory has their plaintext copies. */
+  readonly identities?: readonly string[] | undefined;
+  /** Signs a joined segment if all its parts are signed. */
+  readonly signer?: Signer | undefined;
+  /** Keys whose signatures are trusted. Default: only the key of `signer`. */
+  readonly trust?: Trust | undefined;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  readonly now: Date;
+}
+
+export interface JoinResult {
+  readonly store: string;
+  /** Number of objects written, and of small objects that they replaced. */
+  readonly written: number;
+  readonly removed: number;
+  /** Number of encrypted segments that were skipped because no private key is configured. */
+  readonly unreadable: number;
+}
+
+/**
+ * Do not call this for a bucket that locks or retains deleted objects: everything would be stored twice.
+ * @throws WardenError from the store or the disk
+ */
+export async function joinSegments(store: Store, cluster: string, options: JoinOptions): Promise<JoinResult> {
+  const { signal, recipients, logger, now } = options;
+  const segments = await listSegments(store, cluster, { signal });
+  const { groups, covered } = planJoins(segments, recipients.length > 0, now.getTime());
+  let [written, removed, unreadable] = [0, 0, 0];
+  for (const group of groups) {
+    signal.throwIfAborted();
+    if (!(await isReadable(group, options))) {
+      unreadable += group.length;
+      continue;
+    }
+    const parts = await readSignedParts(store, group, options);
+    // The joined segment would either vouch for unsigned changes or drop the signature of the signed ones.
+    const isMixed = parts !== undefined && parts.size > 0 && (parts.size < group.length || options.signer === undefined);
+    if (isMixed) {
+      logger.debug(
+        { store: store.name, first: String(group[0]!.first) },
+        'not joining change log segments because only some of them are signed',
+      );
+      continue;
+    }
+    const key = await writeJoined(store, cluster, group, parts, options).catch((error: unknown) => {
+      if (!(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
+      logger.error({ store: store.name, first: group[0]!.key, error }, 'cannot join some change log segments');
+      return undefined;
+    });
+    if (key === undefined) continue;
+    written += 1;
+    removed += await removeAll(store, group, options);
+    logger.info({ store: store.name, key, segments: group.length }, 'joined change log segments');
+  }
+  for (const [by, some] of Map.groupBy(covered, (each) => each.by)) {
+    if (!(await isIntact(store, by, options))) continue;
+    removed += await removeAll(
+      store,
+      await findDuplicates(
+        store,
+        by,
+        some.map(({ segment }) => segment),
+        options,
+      ),
+      options,
+    );
+  }
+  return { store: store.name, written, removed, unreadable };
+}
+
+/**
+ * Finds the segments that a trusted key has signed, with the SHA-256 of their bytes. Plaintext copies in the local
+ * directory need no signature. Returns undefined if no keys are configured.
+ */
+async function readSignedParts(
+  store: Store,
+  group: readonly Segment[],
+  options: JoinOptions,
+): Promise<ReadonlyMap<string, string | undefined> | undefined> {
+  const keys = keysOf(options);
+  if (keys === undefined) return undefined;
+  const parts = new Map<string, string | undefined>();
+  for (const segment of group) {
+    if (await hasPlainCopy(options.directory, segment.key)) parts.set(segment.key, undefined);
+    else {
+      const digest = await readSignedDigest(store, segment, keys, options);
+      if (digest !== undefined) parts.set(segment.key, digest);
+    }
+  }
+  return parts;
+}
+
+function keysOf({ signer, trust }: JoinOptions): ReadonlySet<string> | undefined {
+  return trust?.keys ?? (signer && new Set([signer.publicKey]));
+}
+
+async function isReadable(group: readonly Segment[], { directory, identities = [] }: JoinOptions): Promise<boolean> {
+  if (identities.length > 0) return true;
+  for (const { key, encrypted } of group) if (encrypted && !(await hasPlainCopy(directory, key))) return false;
+  return true;
+}
+
+/**
+ * @returns the object key; undefined if another daemon wrote the same segment, in which case the next run removes the
+ *   segments it covers
+ */
+async function writeJoined(
+  store: Store,
+  cluster: string,
+  group: readonly Segment[],
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
+  options: JoinOptions,
+): Promise<string | undefined> {
+  const { signal, recipients } = options;
+  const { lineage, first } = group[0]!;
+  const { last } = group.at(-1)!;
+  // The same segments get the same name in every store, so that the results are copies of each other.
+  const digest = createHash('sha256')
+    .update(group.map(({ key }) => key).join('\n'))
+    .digest();
+  const encrypted = recipients.length > 0;
+  const key = segmentKey(cluster, { lineage, first, last, encrypted }, (length) => digest.subarray(0, length));
+  const directory = join(options.directory, JOINING_DIRECTORY);
+  await makeOwnedDirectory(directory);
+  const spoolPath = join(directory, `${store.name}-${process.pid}.tmp`);
+  const maxPlainBytes = group.reduce((sum, { bytes }) => sum + bytes, 0) * 20;
+  const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes, recipients, signal });
+  try {
+    const signer = parts?.size === group.length ? options.signer : undefined;
+    await writeEntries(
+      archiveWriter,
+      readGroupEntries(store, group, parts, options),
+      { cluster, lineage, first, last, tool: toolName },
+      signer,
+    );
+    const { storedSha256 } = await archiveWriter.finish();
+    await store.upload(key, archiveWriter.spool, { signal, alwaysReadable: true });
+    const read = await hashStored(store, key, { signal });
+    if (read.storedSha256 !== storedSha256)
+      throw new WardenError(
+        'verification-failed',
+        `${key} on ${store.name} does not match its checksum, so the original segments are kept`,
+      );
+    return key;
+  } catch (thrown) {
+    const error = asError(thrown);
+    if (error instanceof WardenError && error.code === 'object-exists') return undefined;
+    throw error;
+  } finally {
+    await archiveWriter.abort();
+  }
+}
+
+async function* readGroupEntries(
+  store: Store,
+  group: readonly Segment[],
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
+  options: JoinOptions,
+): AsyncGenerator<SegmentEntry> {
+  const { first } = group[0]!;
+  yield* readSegmentEntries(store, chooseSegments(group, first - 1n, group.at(-1)!.last)!, parts, options);
+}
+
+async function* readSegmentEntries(
+  store: Store,
+  segments: readonly Segment[],
+  parts: Awaited<ReturnType<typeof readSignedParts>>,
+  options: JoinOptions,
+): AsyncGenerator<SegmentEntry> {
+  for (const { key } of segments)
+    yield* (
+      (await readPlainCopy(options.directory, key)) ??
+      readEntries(verifyUnchanged(decodeStream(store, key, options), parts?.get(key), key), key)
+    );
+}
+
+/** Whether every entry can be read. */
+async function isIntact(store: Store, segment: Segment, options: JoinOptions): Promise<boolean> {
+  const { key, encrypted } = segment;
+  if (encrypted && (options.identities ?? []).length === 0) return false;
+  const keys = keysOf(options);
+  try {
+    // An unsigned segment must not replace signed ones.
+    if (keys !== undefined) return (await readSignedDigest(store, segment, keys, options)) !== undefined;
+    for await (const entry of readEntries(decodeStream(store, key, options), key)) if (entry.kind === 'end') return true;
+  } catch (error) {
+    options.signal.throwIfAborted();
+    options.logger.error({ store: store.name, key, error: asError(error) }, 'cannot read a change log segment');
+  }
+  return false;
+}
+
+/**
+ * Finds the segments whose changes are also in the covering segment. After a rollback, a cluster has different changes
+ * at the same revisions.
+ */
+async function findDuplicates(store: Store, by: Segment, segments: readonly Segment[], options: JoinOptions): Promise<Segment[]> {
+  const same: Segment[] = [];
+  for (const group of contiguousGroups(segments)) {
+    const read = (some: readonly Segment[]): AsyncGenerator<SegmentEntry> => readSegmentEntries(store, some, undefined, options);
+    const common = { first: group[0]!.first, last: group.at(-1)!.last };
+    const revision = await firstDifference(read([by]), read(group), common).catch((error: unknown) => {
+      options.signal.throwIfAborted();
+      options.logger.error({ store: store.name, first: group[0]!.key, error: asError(error) }, 'cannot read a change log segment');
+      return common.first;
+    });
+    if (revision === undefined) same.push(...group);
+    else
+      options.logger.warn(
+        { store: store.name, key: by.key, other: group[0]!.key, revision: String(revision) },
+        'keeping both change log segments because their contents differ',
+      );
+  }
+  return same;
+}
+
+/** Groups segments into contiguous ranges without overlaps, so that each range is compared in one pass. */
+function contiguousGroups(segments: readonly Segment[]): Segment[][] {
+  const groups: Segment[][] = [];
+  for (const segment of segments.toSorted((a, b) => (a.first < b.first ? -1 : 1))) {
+    const group = groups.find((each) => each.at(-1)!.last + 1n === segment.first);
+    if (group === undefined) groups.push([segment]);
+    else group.push(segment);
+  }
+  return groups;
+}
+
+async function removeAll(store: Store, segments: readonly Segment[], { signal }: JoinOptions): Promise<number> {
+  let removed = 0;
+  for (const { key } of segments) {
+    const { outcome } = await store.delete(key, { signal });
+    // The following segments are locked too. Retention removes them later.
+    if (outcome === 'kept') break;
+    if (outcome === 'deleted') removed += 1;
+  }
+  return removed;
+}

@@ -1,0 +1,53 @@
+/**
+ * Uploads changes that this host recorded before another daemon became active, for example during a store outage. The
+ * other daemon may have recorded only what etcd still had.
+ */
+import { readdir } from 'node:fs/promises';
+import { signerIfReadable } from '../../catalog/signing/settings.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { clusterOf, withStores } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
+import { changesDirectory } from '../recorder-state.ts';
+import { LOCAL_SEGMENT_SUFFIX, Uploads } from './uploads.ts';
+
+/**
+ * Several daemons may share a directory, and the active daemon is still writing its newest file. It closes each file
+ * after `changes.every`.
+ */
+const ABANDONED_MS = 10 * 60_000;
+
+export interface DeliveryResult {
+  /** Number of files that are still missing from a store, including those that were too recent to upload. */
+  readonly waiting: number;
+}
+
+export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<DeliveryResult> {
+  const cluster = clusterOf(context.config, name);
+  return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
+    const uploads = openUploads(cluster, stores, context);
+    await uploads.recover(ABANDONED_MS + cluster.changes.everyMs);
+    await uploads.send();
+    const left = await readdir(changesDirectory(context.config, cluster)).catch((): string[] => []);
+    return { waiting: uploads.queued.length + left.filter((file) => file.endsWith(LOCAL_SEGMENT_SUFFIX)).length };
+  });
+}
+
+export function openUploads(
+  cluster: ClusterConfig,
+  stores: readonly Store[],
+  { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
+): Uploads {
+  const { name, encryption } = cluster;
+  return new Uploads({
+    cluster: name,
+    directory: changesDirectory(config, cluster),
+    stores,
+    recipients: encryption.recipients,
+    signer: signerIfReadable(cluster, logger),
+    logger,
+    signal,
+    // Without an identity, this host cannot read its own segments to join them.
+    keepPlain: encryption.recipients.length > 0 && encryption.identity === undefined,
+  });
+}

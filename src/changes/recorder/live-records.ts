@@ -1,0 +1,45 @@
+/** Compares the fingerprints of a backup with the history of a member, without a snapshot. */
+import { saltOf } from '../../catalog/history/fingerprints.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import { watchMember } from '../../etcd/client/watch.ts';
+import type { Manifest } from '../../format/types.ts';
+import { Chain } from './revision-chain.ts';
+import { Tail } from '../segments/tail.ts';
+
+const PROGRESS_INTERVAL_MS = 500;
+
+/**
+ * @returns the first revision at which the member has a different change than the backup; undefined if there is none,
+ *   or if etcd has compacted all fingerprinted revisions
+ * @throws WardenError if the member does not respond
+ */
+export async function findLiveDifference(
+  access: ClusterAccess,
+  endpoint: string,
+  manifest: Manifest,
+  signal: AbortSignal,
+): Promise<bigint | undefined> {
+  const tail = new Tail(saltOf(manifest), manifest.history?.records);
+  const chain = new Chain(BigInt(`0x${manifest.clusterId}`), BigInt(manifest.revision), tail);
+  let found: bigint | undefined;
+  let isDone = false;
+  while (!isDone && chain.from <= chain.last) {
+    isDone = true;
+    chain.restart();
+    await watchMember(access, {
+      endpoint,
+      from: chain.from,
+      signal,
+      progressIntervalMs: PROGRESS_INTERVAL_MS,
+      onResponse(response) {
+        const { broken, restartWatch: again, records } = chain.take(response);
+        if (broken?.differs === true) found = broken.next;
+        if (again === true) isDone = false;
+        // A response without events arrives only after all older changes.
+        const isEnd = !response.created && response.events.length === 0;
+        return broken !== undefined || again === true || records > 0 || isEnd ? 'stop' : undefined;
+      },
+    });
+  }
+  return found;
+}

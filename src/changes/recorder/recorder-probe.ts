@@ -1,0 +1,79 @@
+/** Reads what a recorder must know about the cluster and its backups before it starts. */
+import { detectGeneration, type DetectedGeneration, type ObservedCluster } from '../../catalog/history/generations.ts';
+import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
+import type { Config } from '../../config/types.ts';
+import { WardenError } from '../../errors.ts';
+import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
+import { hex } from '../../etcd/ids.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { MemberClient } from '../../etcd/client/member-client.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import type { Store } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { NewestBackup } from './start-position.ts';
+
+/**
+ * Queries one member after a linearizable read, because a lagging member would look like a rollback. The read also
+ * renews an expired auth token, which a watch cannot do. The client is that of a follower if possible, because the
+ * leader is busier.
+ * @param avoid the endpoint of a member that is used only if no other member responds
+ * @throws WardenError `unreachable`, `no-quorum` and others
+ */
+export async function connectToCluster(
+  access: ClusterAccess,
+  { signal, logger, avoid }: { readonly signal: AbortSignal; readonly logger: Logger; readonly avoid?: string | undefined },
+): Promise<ObservedCluster & { readonly client: MemberClient; readonly addresses: readonly string[] }> {
+  const view = await probeCluster(access, { signal, logger });
+  const members = chooseMembers(view, 'follower');
+  const best = members.find(({ status }) => status.endpoint !== avoid) ?? members[0];
+  if (best === undefined) throw new WardenError('unreachable', `no member of ${view.cluster} responds`);
+  const client = new MemberClient(access, best.status.endpoint);
+  try {
+    await client.linearizableRead(signal);
+    const { clusterId, revision, raftTerm, raftIndex } = await client.status(signal);
+    const addresses = view.members.flatMap(({ clientUrls }) => clientUrls);
+    return { clusterId: hex(clusterId), revision, raftTerm, raftIndex, client, addresses };
+  } catch (error) {
+    client.close();
+    throw error;
+  }
+}
+
+export interface KnownBackups {
+  /** Undefined if no store responds. */
+  readonly generation: DetectedGeneration['kind'] | undefined;
+  /** The newest usable backup of the cluster's current generation. */
+  readonly backup: NewestBackup | undefined;
+}
+
+/** @throws only when the signal aborts */
+export async function readBackups(
+  stores: readonly Store[],
+  cluster: string,
+  observed: ObservedCluster,
+  { config, signal }: { readonly config: Config; readonly signal: AbortSignal },
+): Promise<KnownBackups> {
+  const catalog = await readTrustedCatalog(
+    stores,
+    cluster,
+    { config, signal },
+    { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
+  );
+  if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
+  const generation = detectGeneration(catalog, observed);
+  if (generation.kind !== 'same') return { generation: generation.kind, backup: undefined };
+  const { lineage } = generation;
+  const own = catalog.backups.filter(
+    ({ manifest, state, suspect }) => manifest.lineage === lineage && state !== 'damaged' && suspect === undefined,
+  );
+  const newest = own.at(-1);
+  return {
+    generation: 'same',
+    backup: newest && {
+      lineage,
+      revision: BigInt(newest.manifest.revision),
+      timeMs: newest.timeMs,
+      records: newest.manifest.history?.records ?? [],
+    },
+  };
+}

@@ -1,0 +1,34 @@
+/**
+ * The status that the `record` job reports to the daemon, as plain JSON. Revisions are decimal strings, and times are
+ * milliseconds since the epoch.
+ */
+import type { Break } from './revision-chain.ts';
+
+/** Reasons why a full backup is needed. They are metric labels, so they must not change. */
+export const BREAK_REASONS = [
+  'jump',
+  'compacted',
+  'other-history',
+  'no-backup',
+  'users-changed',
+  'folder-full',
+] as const satisfies readonly (Break['reason'] | 'no-backup' | 'users-changed')[];
+
+export type BreakReason = (typeof BREAK_REASONS)[number];
+
+export interface RecordingReport {
+  /** The last recorded revision. */
+  readonly revision: string;
+  /** All changes up to this time are recorded. */
+  readonly recordedMs: number | undefined;
+  /** All changes up to this time are in a store. */
+  readonly storedMs: number | undefined;
+  /** Bytes waiting in the local directory. */
+  readonly waitingBytes: number;
+  /** Why a full backup is needed now. */
+  readonly need: { readonly reason: BreakReason; readonly sinceMs: number } | undefined;
+  /** The reason for this job's last break, and the number of breaks. */
+  readonly broken: { readonly reason: BreakReason; readonly count: number } | undefined;
+  /** Why recording or uploading is delayed. */
+  readonly problem: string | undefined;
+}

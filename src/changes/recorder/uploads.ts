@@ -1,0 +1,237 @@
+/**
+ * Uploads closed local segments: compresses and encrypts each one, then sends it to every store. An encoded segment
+ * stays in the directory until all stores have it, whatever happens to the daemon.
+ */
+import { randomBytes } from 'node:crypto';
+import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { asError, WardenError } from '../../errors.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
+import type { Store } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { encodeHeader, readPrefix } from '../segments/frames.ts';
+import { unresolvedLeases } from './leases.ts';
+import { keepPlainCopy } from '../join/plaintext-copies.ts';
+import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
+import { SegmentWriter } from '../segments/signature.ts';
+
+export interface UploadOptions {
+  readonly cluster: string;
+  readonly directory: string;
+  readonly stores: readonly Store[];
+  readonly recipients: readonly string[];
+  /** Undefined: segments are not signed. */
+  readonly signer?: Signer | undefined;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  /** Keep each local segment for some hours, so that the segments can be joined later (src/changes/join/plaintext-copies.ts). */
+  readonly keepPlain?: boolean;
+}
+
+interface QueuedSegment {
+  readonly segment: Segment;
+  /** The stores that do not have the segment yet. */
+  readonly stores: Set<Store>;
+}
+
+export const LOCAL_SEGMENT_SUFFIX = '.tape';
+
+/** One process records many clusters. These limits bound its memory use when all of them have changes at the same time. */
+const encodeSlots = new Semaphore(2);
+/** This limit is per store location, so that a slow store delays no others. */
+const uploadSlots = semaphoresByName(4);
+
+export class Uploads {
+  readonly #options: UploadOptions;
+  /** Encoded segments by file name, oldest first. */
+  readonly #queue = new Map<string, QueuedSegment>();
+  #bytes = 0;
+  readonly #sending = new Map<Store, Promise<void>>();
+  /** Stores whose last upload failed. */
+  readonly #failing = new Map<Store, Error>();
+
+  /** Unresolved leases from local segments that another process left behind. */
+  #leases: bigint[] = [];
+
+  constructor(options: UploadOptions) {
+    this.#options = options;
+  }
+
+  /** Segments that are in the directory, but possibly in no store yet. */
+  get queued(): readonly Segment[] {
+    return Array.from(this.#queue.values(), ({ segment }) => segment);
+  }
+
+  /** Bytes of encoded segments in the directory. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The first revision that is in no store. Undefined if every encoded segment is in a store. */
+  get firstUnstored(): bigint | undefined {
+    const count = this.#options.stores.length;
+    const missing = [...this.#queue.values()].filter(({ stores }) => stores.size === count).map(({ segment }) => segment.first);
+    return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
+  }
+
+  /** Why uploads to a store are failing. */
+  get failure(): Error | undefined {
+    return [...this.#failing.values()][0];
+  }
+
+  /** Returns the leases whose TTL is missing from what `recover` found. Each lease is returned once. */
+  takeLeases(): readonly bigint[] {
+    return this.#leases.splice(0);
+  }
+
+  /**
+   * Picks up what an earlier process left in the directory.
+   * @param abandonedMs newer files are left to another process, which may still be writing them
+   * @throws WardenError `disk-failed`
+   */
+  async recover(abandonedMs = 0): Promise<void> {
+    const { directory } = this.#options;
+    const found = (await readdir(directory).catch((): string[] => [])).toSorted();
+    const names = abandonedMs === 0 ? found : await findOlderThan(abandonedMs, directory, found);
+    // A process that is still shutting down notices the removal, and leaves its local segment to this one.
+    for (const name of names.filter((each) => each.endsWith('.tmp'))) await rm(join(directory, name), { force: true });
+    for (const name of names.filter((each) => each.endsWith(LOCAL_SEGMENT_SUFFIX))) await this.#encodeOrSetAside(join(directory, name));
+    for (const name of (await readdir(directory).catch((): string[] => [])).toSorted()) {
+      if (this.#queue.has(name)) continue;
+      const bytes = await stat(join(directory, name)).then(
+        ({ size }) => size,
+        () => 0,
+      );
+      const segment = parseSegmentKey(name.replaceAll('+', '/'), { bytes });
+      if (segment !== undefined) this.#add(name, segment);
+    }
+  }
+
+  #add(name: string, segment: Segment): void {
+    this.#queue.set(name, { segment, stores: new Set(this.#options.stores) });
+    this.#bytes += segment.bytes;
+  }
+
+  #remove(name: string): void {
+    this.#bytes -= this.#queue.get(name)?.segment.bytes ?? 0;
+    this.#queue.delete(name);
+  }
+
+  /** A damaged file must not prevent new changes from being recorded. */
+  async #encodeOrSetAside(path: string): Promise<void> {
+    try {
+      const intact = await this.encode(path);
+      if (intact !== undefined) this.#leases.push(...unresolvedLeases(intact));
+    } catch (thrown) {
+      if (!(thrown instanceof WardenError && thrown.code === 'changes-damaged')) throw thrown;
+      this.#options.logger.error({ path: `${path}.damaged`, error: thrown }, 'a change log segment in the local directory is damaged');
+      await rename(path, `${path}.damaged`);
+    }
+  }
+
+  /**
+   * Compresses and encrypts a closed local segment. A local segment without a complete revision is removed.
+   * @param lineage replaces the lineage in the header, which was unknown when the segment was started
+   * @returns the content of the local segment
+   */
+  encode(path: string, lineage?: string): Promise<Buffer | undefined> {
+    return encodeSlots.run(() => this.#encode(path, lineage), this.#options.signal);
+  }
+
+  async #encode(path: string, lineage: string | undefined): Promise<Buffer | undefined> {
+    const { cluster, directory, recipients, signal, keepPlain, signer } = this.#options;
+    const bytes = await readFile(path);
+    const intact = readPrefix(bytes);
+    if (intact === undefined) {
+      await unlink(path);
+      return undefined;
+    }
+    const { last, records, length } = intact;
+    const header = { ...intact.header, lineage: lineage ?? intact.header.lineage };
+    const encrypted = recipients.length > 0;
+    const key = segmentKey(cluster, { lineage: header.lineage, first: BigInt(header.first), last, encrypted }, randomBytes);
+    const name = key.replaceAll('/', '+');
+    const spoolPath = join(directory, `${name}.tmp`);
+    const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes: length + 1024, recipients, signal });
+    let storedBytes: number;
+    try {
+      const writer = new SegmentWriter(archiveWriter, signer);
+      await writer.write(encodeHeader(header));
+      await writer.write(bytes.subarray(4 + bytes.readUInt32LE(0), length));
+      await writer.end(last, records);
+      ({ storedBytes } = await archiveWriter.finish());
+      await rename(spoolPath, join(directory, name));
+    } catch (error) {
+      await archiveWriter.abort(asError(error));
+      throw error;
+    }
+    this.#add(name, parseSegmentKey(key, { bytes: storedBytes })!);
+    if (keepPlain === true) await keepPlainCopy(directory, path, key);
+    else await unlink(path);
+    return bytes.subarray(0, length);
+  }
+
+  /** Uploads all queued segments, oldest first. A slow store does not delay the others. Never rejects. */
+  async send(): Promise<void> {
+    await Promise.all(
+      this.#options.stores.map((store) => {
+        const running = this.#sending.get(store) ?? this.#sendTo(store).finally(() => this.#sending.delete(store));
+        this.#sending.set(store, running);
+        return running;
+      }),
+    );
+  }
+
+  async #sendTo(store: Store): Promise<void> {
+    const { directory, logger, signal } = this.#options;
+    // The loop also visits segments that are added while it runs.
+    for (const [name, { segment, stores }] of this.#queue) {
+      if (signal.aborted) return;
+      if (!stores.has(store)) continue;
+      const path = join(directory, name);
+      try {
+        await uploadSlots(`${store.kind} ${store.location}`).run(
+          async () => putOnce(store, segment.key, await readFile(path), signal),
+          signal,
+        );
+        stores.delete(store);
+        if (stores.size === 0) {
+          await unlink(path);
+          this.#remove(name);
+        }
+        if (this.#failing.delete(store)) logger.info({ store: store.name }, 'change log uploads to the store have resumed');
+      } catch (thrown) {
+        if (signal.aborted) return;
+        const error = asError(thrown);
+        if ((error as NodeJS.ErrnoException).code === 'ENOENT') {
+          // The previous process was still shutting down, and has uploaded the segment to all stores.
+          this.#remove(name);
+          continue;
+        }
+        if (!this.#failing.has(store))
+          logger.warn(
+            { store: store.name, error },
+            'cannot upload the change log to the store; changes are waiting in the local directory',
+          );
+        this.#failing.set(store, error);
+        return;
+      }
+    }
+  }
+}
+
+async function findOlderThan(ageMs: number, directory: string, names: readonly string[]): Promise<string[]> {
+  const changed = await Promise.all(names.map((name) => stat(join(directory, name)).catch(() => undefined)));
+  return names.filter((_, index) => Date.now() - (changed[index]?.mtimeMs ?? Infinity) > ageMs);
+}
+
+async function putOnce(store: Store, key: string, body: Buffer, signal: AbortSignal): Promise<void> {
+  try {
+    await store.put(key, body, { signal });
+  } catch (error) {
+    // An earlier attempt stored the object, but its response was lost.
+    if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
+  }
+}

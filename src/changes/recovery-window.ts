@@ -1,0 +1,172 @@
+/**
+ * The recovery window: the points in time that backups and the change log can restore, and the gaps between them. It is
+ * computed from the names of stored objects, so every host that can list the stores gets the same result.
+ */
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
+
+export interface RecoveryPoint {
+  readonly lineage: string;
+  readonly revision: bigint;
+  /** The cluster had reached this revision by this time, in milliseconds since the epoch. */
+  readonly timeMs: number;
+}
+
+/**
+ * `other-history`: the cluster was restored or replaced. `compacted`: etcd had compacted the changes
+ * before they were recorded or part of a backup.
+ */
+export type GapReason = 'other-history' | 'compacted';
+
+/** Nothing between these two points in time can be restored. */
+export interface RecoveryGap {
+  readonly after: RecoveryPoint;
+  readonly before: RecoveryPoint;
+  readonly reason: GapReason;
+}
+
+export interface RecoveryWindow {
+  readonly first: RecoveryPoint;
+  readonly last: RecoveryPoint;
+  /** Oldest first. */
+  readonly gaps: readonly RecoveryGap[];
+}
+
+type Listed = Pick<Catalog, 'backups' | 'generations'>;
+type ListedSegment = Pick<Segment, 'lineage' | 'first' | 'last' | 'storedMs'>;
+
+/** Returns undefined if no part of the change log is usable. */
+export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
+  const all = generations.flatMap(({ lineage }) => {
+    const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup));
+    return restorableRangesOf(
+      lineage,
+      own,
+      segments.filter((segment) => segment.lineage === lineage),
+    );
+  });
+  // Old backups that the retention rules keep are isolated points in time before the window.
+  const begin = all.findIndex(({ recorded }) => recorded);
+  const end = all.findLastIndex(({ recorded }) => recorded) + 1;
+  // Recording restarts with a backup. If a second backup follows without the changes in between, recording has stopped.
+  const ranges = all.slice(begin, all.length === end + 1 ? end + 1 : end);
+  const [first] = ranges;
+  if (first?.recorded !== true) return undefined;
+  return {
+    first: first.dated,
+    last: ranges.at(-1)!.last,
+    gaps: ranges.slice(1).map((next, index): RecoveryGap => {
+      const { last: after } = ranges[index]!;
+      // In a different history, only the oldest backup has a known time.
+      return after.lineage === next.first.lineage
+        ? { after, before: next.first, reason: 'compacted' }
+        : { after, before: next.dated, reason: 'other-history' };
+    }),
+  };
+}
+
+/** A range in which every point from `first` to `last` can be restored. */
+interface RestorableRange {
+  readonly first: RecoveryPoint;
+  /** The oldest backup. Revisions before it are in its history, but their times are not known. */
+  readonly dated: RecoveryPoint;
+  readonly last: RecoveryPoint;
+  /** Whether the range includes part of the change log. */
+  readonly recorded: boolean;
+}
+
+function restorableRangesOf(lineage: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
+  const bases = backups.filter(isBase).map(({ manifest }) => ({ revision: BigInt(manifest.revision), first: firstRevision(manifest) }));
+  const covered = coverage(segments);
+  const reaches = bases.map(({ revision, first }) => {
+    const last = covered.find((span) => span.first <= revision + 1n && span.last > revision)?.last;
+    return { first, last: last ?? revision, revision, recorded: last !== undefined };
+  });
+  const clock = revisionClock(
+    backups.filter(({ suspect }) => suspect === undefined),
+    segments,
+  );
+  return coverage(reaches).map((range: RevisionRange) => {
+    const inside = reaches.filter(({ revision }) => revision >= range.first && revision <= range.last);
+    const oldest = inside.reduce((least, { revision }) => (revision < least ? revision : least), range.last);
+    const point = (revision: bigint, timeMs: number): RecoveryPoint => ({ lineage, revision, timeMs });
+    return {
+      first: point(range.first, clock.reachedMs(range.first)),
+      dated: point(oldest, clock.reachedMs(oldest)),
+      last: point(range.last, clock.lastMs(range.last)),
+      recorded: inside.some(({ recorded }) => recorded),
+    };
+  });
+}
+
+/** Whether the change log can be applied on top of the backup. */
+export function isBase({ suspect, copies }: Pick<Backup, 'suspect' | 'copies'>): boolean {
+  return suspect === undefined && copies.some(({ verified }) => verified);
+}
+
+/** Returns the first revision in the backup's own history. etcd still has the state at the compacted revision itself. */
+export function firstRevision({ compactRevision }: Pick<Backup['manifest'], 'compactRevision'>): bigint {
+  const first = BigInt(compactRevision);
+  return first > 1n ? first : 1n;
+}
+
+export interface RevisionClock {
+  /** Returns the latest time by which the cluster had reached this revision. */
+  reachedMs(revision: bigint): number;
+  /** Like `reachedMs`, or the last time at which this revision was still the newest. */
+  lastMs(revision: bigint): number;
+  /** The newest revision that had certainly been reached at this time; undefined if none is known. */
+  at(timeMs: number): bigint | undefined;
+}
+
+/** @param backups of one lineage, as are `segments` */
+export function revisionClock(
+  backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
+  segments: readonly Pick<Segment, 'last' | 'storedMs'>[],
+): RevisionClock {
+  const seen = backups.flatMap(({ manifest, doubt }) =>
+    (doubt === undefined ? manifest.marks : []).map(({ time, revision }) => ({ timeMs: Date.parse(time), revision: BigInt(revision) })),
+  );
+  // A segment is stored after its last change: seconds later, or hours later if it was joined.
+  const known = [...seen, ...segments.map(({ last, storedMs }) => ({ timeMs: storedMs, revision: last }))].toSorted((a, b) =>
+    a.revision < b.revision ? -1 : a.revision > b.revision ? 1 : a.timeMs - b.timeMs,
+  );
+  /** For each mark, the earliest time among it and all following marks. */
+  const earliest: number[] = [];
+  for (let index = known.length - 1, least = Infinity; index >= 0; index -= 1)
+    earliest[index] = least = Math.min(least, known[index]!.timeMs);
+  function reachedMs(revision: bigint): number {
+    const index = firstAtLeast(known, revision);
+    return earliest[index] ?? Math.max(0, ...backups.map(({ timeMs }) => timeMs));
+  }
+  return {
+    reachedMs,
+    lastMs: (revision) => Math.max(reachedMs(revision), ...seen.filter((mark) => mark.revision === revision).map(({ timeMs }) => timeMs)),
+    at: (timeMs) => known.findLast((mark) => mark.timeMs <= timeMs)?.revision,
+  };
+}
+
+function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision: bigint): number {
+  let [from, to] = [0, sorted.length];
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    if (sorted[middle]!.revision < revision) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}
+
+/** Converts revisions to strings, for JSON output and job results. */
+export function windowJson({ first, last, gaps }: RecoveryWindow) {
+  return {
+    first: recoveryPointJson(first),
+    last: recoveryPointJson(last),
+    gaps: gaps.map(({ after, before, reason }) => ({ after: recoveryPointJson(after), before: recoveryPointJson(before), reason })),
+  };
+}
+
+export type RecoveryWindowJson = ReturnType<typeof windowJson>;
+
+function recoveryPointJson({ lineage, revision, timeMs }: RecoveryPoint) {
+  return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage };
+}

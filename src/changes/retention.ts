@@ -1,0 +1,135 @@
+/**
+ * Retention for the change log. A backup is kept as long as a point in the recovery window needs it, and segments are
+ * removed when no such point does.
+ */
+import { type Catalog, isImported } from '../catalog/types.ts';
+import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
+import { periodStart } from '../retention/period.ts';
+import { coverage, type Segment } from './segments/segments.ts';
+import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
+
+type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'>;
+
+export interface KeptChanges<S extends ListedSegment = ListedSegment> {
+  readonly segments: readonly S[];
+  /** How far back point-in-time recovery reaches. Undefined: as far as the change log goes. */
+  readonly keepMs: number | undefined;
+}
+
+/** Allows for clock skew between stores and hosts. */
+const CLOCK_SKEW_MS = 10 * 60_000;
+/** A missing segment may still be waiting in the directory of the daemon that recorded it. */
+const LATE_UPLOAD_MS = 24 * 60 * 60_000;
+
+/**
+ * Returns the backups in this store that a point in the recovery window depends on, each with the reason.
+ * @param isLasting also return the backups that later windows need: without them, old changes could never be removed
+ */
+export function neededBackups(
+  catalog: Catalog,
+  store: string,
+  { segments, keepMs }: KeptChanges,
+  nowMs: number,
+  { isLasting = false }: { readonly isLasting?: boolean } = {},
+): readonly { readonly id: string; readonly reason: string }[] {
+  const stepMs = isLasting && keepMs !== undefined ? keepMs / 2 : Infinity;
+  const lineages = new Set(segments.map(({ lineage }) => lineage));
+  return [...lineages].flatMap((lineage) => {
+    const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
+    if (since === undefined) return [];
+    const ranges = coverage(segments.filter((segment) => segment.lineage === lineage));
+    const needed = neededBases(basesOn(catalog, store, lineage), ranges, since, stepMs);
+    return catalog.backups
+      .filter(({ id }) => needed.has(id))
+      .map(({ id, asOfMs }) => ({ id, reason: `needed by changes since ${new Date(asOfMs).toISOString().slice(0, 19)}Z` }));
+  });
+}
+
+/**
+ * Returns the segments that no point in the recovery window needs. A newer verified backup of the same history must
+ * exist, unless retention has abandoned that history.
+ */
+export function obsoleteSegments<S extends ListedSegment>(
+  catalog: Catalog,
+  stores: readonly string[],
+  { segments, keepMs }: KeptChanges<S>,
+  nowMs: number,
+): S[] {
+  if (keepMs === undefined) return [];
+  return [...Map.groupBy(segments, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
+    const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
+    const ranges = coverage(own);
+    const bases = stores.flatMap((store) => basesOn(catalog, store, lineage));
+    const newestGood = bases.filter(({ good }) => good).reduce((most, { revision }) => (revision > most ? revision : most), -1n);
+    if (since === undefined && isAbandoned(catalog, lineage)) {
+      const startMs = startOf(catalog, segments, keepMs, nowMs);
+      return own.filter(({ storedMs }) => storedMs < startMs);
+    }
+    const needed = stores.flatMap((store) => {
+      const here = basesOn(catalog, store, lineage);
+      const ids = neededBases(here, ranges, since ?? newestGood);
+      return here.filter(({ id }) => ids.has(id));
+    });
+    return own.filter((segment) => {
+      if (segment.last > newestGood) return false;
+      const range = ranges.find(({ first, last }) => first <= segment.first && segment.last <= last)!;
+      const isUsed = needed.some(({ revision }) => revision >= range.first - 1n && revision < segment.last);
+      if (isUsed) return false;
+      // The segment lies before the window, or before the first backup that the following changes need.
+      if (since !== undefined && segment.last > since)
+        return (
+          segment.storedMs < nowMs - LATE_UPLOAD_MS &&
+          !bases.some(({ first, revision }) => first <= segment.last && segment.first <= revision)
+        );
+      return true;
+    });
+  });
+}
+
+function basesOn({ backups }: Catalog, store: string, lineage: string): BaseBackup[] {
+  return backups.flatMap((backup) => {
+    const { id, manifest, copies, suspect, asOfMs: timeMs } = backup;
+    const copy = copies.find((each) => each.store === store);
+    if (manifest.lineage !== lineage || isImported(backup) || copy?.manifest !== 'present' || copy.data !== 'present') return [];
+    const good = isBase({ suspect, copies: [copy] });
+    return [{ id, revision: BigInt(manifest.revision), first: firstRevision(manifest), good, timeMs }];
+  });
+}
+
+/**
+ * Returns the revision of this history at the start of the window: 0n if the whole history is newer, undefined if
+ * another history had replaced it by then. Only backups are used, because their times are checked against each other.
+ * The time of a segment may come from a wrong clock, and its name may be forged.
+ */
+function windowStart(
+  catalog: Catalog,
+  segments: readonly ListedSegment[],
+  lineage: string,
+  keepMs: number | undefined,
+  nowMs: number,
+): bigint | undefined {
+  if (keepMs === undefined) return 0n;
+  const { backups, generations } = catalog;
+  const startMs = startOf(catalog, segments, keepMs, nowMs) - CLOCK_SKEW_MS;
+  const later = generations.slice(generations.findIndex((each) => each.lineage === lineage) + 1).map((each) => each.lineage);
+  const isReplaced = backups.some(
+    (backup) => later.includes(backup.manifest.lineage) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
+  );
+  if (isReplaced) return undefined;
+  const own = backups.filter(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+  return revisionClock(own, []).at(startMs) ?? 0n;
+}
+
+/** Returns the time at which the window starts. */
+function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepMs: number, nowMs: number): number {
+  const times = backups.flatMap(({ asOfMs, doubt }) => (doubt === undefined ? [asOfMs] : []));
+  return periodStart(nowMs, keepMs, [...times, ...segments.map(({ storedMs }) => storedMs)]);
+}
+
+/** Whether no backup of this history is left, or an operator has released it. */
+function isAbandoned({ generations, oddities }: Catalog, lineage: string): boolean {
+  const generation = generations.find((each) => each.lineage === lineage);
+  // Its backups may exist, but be written by a newer version or not be signed yet.
+  const isUncertain = oddities.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
+  return generation === undefined ? !isUncertain : generation.released;
+}

@@ -1,0 +1,151 @@
+/** Reads stored segments. If a copy is damaged or unreadable, the next store is tried. */
+import { createSweeper } from '../../archive/free-memory.ts';
+import { decodeStream } from '../../archive/decode.ts';
+import type { Trust } from '../../catalog/types.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { release } from '../../store/release-buffer.ts';
+import type { Store } from '../../store/types.ts';
+import { readEntries, type SegmentEntry, completeEntries } from './frames.ts';
+import type { TimeMark } from '../point-in-time.ts';
+import { readSignedDigest, verifyUnchanged } from './signature.ts';
+import type { StoredSegment } from './stored-segments.ts';
+
+export interface ReadSegmentOptions {
+  readonly stores: readonly Store[];
+  readonly identities: readonly string[] | undefined;
+  readonly signal: AbortSignal;
+  /** Undefined: signatures are not checked. */
+  readonly trust?: Trust | undefined;
+  /** Called with a message for the user about a copy that could not be read. */
+  readonly note?: ((message: string) => void) | undefined;
+}
+
+/**
+ * Reads the entries of the segments in order. After a failure, the next copy is read from its start, so entries can
+ * appear twice.
+ * @throws WardenError `key-missing`; `changes-damaged` if no copy of a segment is readable
+ */
+export function readSegments(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<SegmentEntry> {
+  return readCopies(segments, options, (blocks, name) => readEntries(swept(blocks), name));
+}
+
+/** Like {@link readSegments}, but yields whole blocks and frees their memory after use. This is much faster. */
+export function readSegmentBlocks(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<Buffer> {
+  return readCopies(segments, options, (blocks, name) => completeEntries(freed(blocks), name));
+}
+
+async function* readCopies<Part>(
+  segments: readonly StoredSegment[],
+  options: ReadSegmentOptions,
+  read: (blocks: AsyncIterable<Buffer>, name: string) => AsyncIterable<Part>,
+): AsyncGenerator<Part> {
+  for (const segment of segments) {
+    let failure: Error | undefined;
+    for (const store of copiesOf(segment, options)) {
+      if (failure !== undefined) options.note?.(`${failure.message}; reading the copy on ${store.name} instead`);
+      try {
+        const digest = options.trust && (await readTrustedDigest(store, segment, options.trust, options));
+        const blocks = decodeStream(store, segment.key, options);
+        for await (const part of read(verifyUnchanged(blocks, digest, segment.key), `${segment.key} on ${store.name}`)) yield part;
+        failure = undefined;
+        break;
+      } catch (thrown) {
+        failure = recoverableError(thrown, options.signal);
+      }
+    }
+    if (failure !== undefined) throw unreadable(segment, failure);
+  }
+}
+
+/** Whether each segment has a copy that a trusted key has signed. */
+export async function areTrusted(segments: readonly StoredSegment[], options: ReadSegmentOptions): Promise<boolean> {
+  const { trust } = options;
+  if (trust === undefined) return true;
+  const isTrusted = async (store: Store, segment: StoredSegment): Promise<boolean> => {
+    try {
+      await readTrustedDigest(store, segment, trust, options);
+      return true;
+    } catch (error) {
+      recoverableError(error, options.signal);
+      return false;
+    }
+  };
+  for (const segment of segments) {
+    const copies = await Promise.all(copiesOf(segment, options).map((store) => isTrusted(store, segment)));
+    if (!copies.includes(true)) return false;
+  }
+  return true;
+}
+
+/** Caches digests by store and object key, because a command reads some segments several times. */
+const digests = new WeakMap<Trust, Map<string, string>>();
+
+/**
+ * A segment must be verified before its first change is used, because the signature comes last.
+ * @throws WardenError `not-signed`
+ */
+async function readTrustedDigest(store: Store, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
+  const known = digests.get(trust) ?? new Map<string, string>();
+  digests.set(trust, known);
+  const name = `${store.name}/${segment.key}`;
+  const digest = known.get(name) ?? (await readSignedDigest(store, segment, trust.keys, options));
+  if (digest === undefined)
+    throw new WardenError('not-signed', `${segment.key} on ${store.name} is not signed by any key in signing.trusted`, {
+      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, specify the backup and add --accept-unsigned`,
+    });
+  known.set(name, digest);
+  return digest;
+}
+
+/** Readers copy parts of the entries, and those copies are outside the V8 heap too. */
+async function* swept(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const sweep = createSweeper();
+  for await (const block of blocks) {
+    yield block;
+    sweep(COPIES * block.length);
+  }
+}
+
+const COPIES = 4;
+
+async function* freed(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const sweep = createSweeper();
+  for await (const block of blocks) {
+    yield block;
+    sweep(block.length);
+    release(block);
+  }
+}
+
+/** Reads the time marks of a segment. */
+export async function readMarks(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark[]> {
+  const marks: TimeMark[] = [];
+  for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') marks.push(entry);
+  return marks;
+}
+
+/** Reads only the start of a segment. */
+export async function readFirstMark(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark | undefined> {
+  for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') return entry;
+  return undefined;
+}
+
+function copiesOf({ stores: names }: StoredSegment, { stores }: ReadSegmentOptions): readonly Store[] {
+  return stores.filter(({ name }) => names.includes(name));
+}
+
+/** Rethrows errors that another copy cannot fix. All copies are encrypted for the same recipients, so they need the same key. */
+function recoverableError(thrown: unknown, signal: AbortSignal): Error {
+  signal.throwIfAborted();
+  const error = asError(thrown);
+  if (error instanceof WardenError && (error.code === 'key-missing' || error.code === 'changed-meanwhile')) throw error;
+  return error;
+}
+
+function unreadable({ key, first, last }: StoredSegment, cause: Error): WardenError {
+  if (cause instanceof WardenError && cause.code === 'not-signed') return cause;
+  return new WardenError('changes-damaged', `cannot read any copy of ${key}, which holds revisions ${first} to ${last}: ${cause.message}`, {
+    hint: `the nearest earlier point in time is revision ${first - 1n}: use --revision ${first - 1n}`,
+    cause,
+  });
+}

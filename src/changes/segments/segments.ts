@@ -1,0 +1,102 @@
+/**
+ * Segments hold the changes of a contiguous range of revisions. Their names encode the range:
+ *
+ *     <cluster>/changes/<lineage>/<first>-<last>-<random>.zst[.age]
+ *
+ * The revisions have 19 digits, so that names sort by them. Segments may overlap, for example when
+ * two daemons recorded at the same time: within one lineage, the same revision is always the same
+ * change.
+ */
+import type { RandomBytes } from '../../format/ids.ts';
+import { isLineage, isSuffix, newSuffix } from '../../format/ids.ts';
+import type { Store } from '../../store/types.ts';
+
+export interface Segment {
+  readonly key: string;
+  readonly lineage: string;
+  readonly first: bigint;
+  readonly last: bigint;
+  readonly encrypted: boolean;
+  /** The size of the stored object; 0 if unknown. */
+  readonly bytes: number;
+  /** When the segment was stored, by the store's clock. This is shortly after its last change. */
+  readonly storedMs: number;
+}
+
+/** Both ends are inclusive. */
+export interface RevisionRange {
+  readonly first: bigint;
+  readonly last: bigint;
+}
+
+const DIGITS = 19;
+
+export function changesPrefix(cluster: string, lineage?: string): string {
+  return `${cluster}/changes/${lineage === undefined ? '' : `${lineage}/`}`;
+}
+
+export function segmentKey(
+  cluster: string,
+  { lineage, first, last, encrypted }: Omit<Segment, 'key' | 'bytes' | 'storedMs'>,
+  random: RandomBytes,
+): string {
+  const range = [first, last].map((revision) => String(revision).padStart(DIGITS, '0')).join('-');
+  return `${changesPrefix(cluster, lineage)}${range}-${newSuffix(random)}.zst${encrypted ? '.age' : ''}`;
+}
+
+/** Returns undefined if the key is not that of a segment. */
+export function parseSegmentKey(
+  key: string,
+  { bytes = 0, storedMs = 0 }: Partial<Pick<Segment, 'bytes' | 'storedMs'>> = {},
+): Segment | undefined {
+  const [, lineage = '', first = '', last = '', suffix = '', age] =
+    /^[^/]+\/changes\/([^/]+)\/(\d{19})-(\d{19})-([^.]+)\.zst(\.age)?$/.exec(key) ?? [];
+  if (!isLineage(lineage) || !isSuffix(suffix) || BigInt(first) > BigInt(last)) return undefined;
+  return { key, lineage, first: BigInt(first), last: BigInt(last), encrypted: age !== undefined, bytes, storedMs };
+}
+
+/** Lists segments in the order of their first revisions. */
+export async function listSegments(
+  store: Store,
+  cluster: string,
+  options: { readonly signal: AbortSignal; readonly lineage?: string },
+): Promise<Segment[]> {
+  const segments: Segment[] = [];
+  for await (const { key, size, modified } of store.list(changesPrefix(cluster, options.lineage), { signal: options.signal })) {
+    const segment = parseSegmentKey(key, { bytes: size, storedMs: modified.getTime() });
+    if (segment !== undefined) segments.push(segment);
+  }
+  return segments;
+}
+
+/** Returns the contiguous ranges of revisions that the segments of one lineage cover, oldest first. */
+export function coverage(segments: readonly RevisionRange[]): RevisionRange[] {
+  const ranges: { first: bigint; last: bigint }[] = [];
+  for (const { first, last } of segments.toSorted(byFirst)) {
+    const range = ranges.at(-1);
+    if (range === undefined || first > range.last + 1n) ranges.push({ first, last });
+    else if (last > range.last) range.last = last;
+  }
+  return ranges;
+}
+
+/** Returns the fewest segments that hold all revisions after `from` up to `to`, in order. Returns undefined if a revision is missing. */
+export function chooseSegments<S extends RevisionRange>(segments: readonly S[], from: bigint, to: bigint): S[] | undefined {
+  const sorted = segments.toSorted(byFirst);
+  const chosen: S[] = [];
+  let last = from;
+  let at = 0;
+  while (last < to) {
+    let best: S | undefined;
+    for (; at < sorted.length && sorted[at]!.first <= last + 1n; at += 1)
+      if (best === undefined || sorted[at]!.last > best.last) best = sorted[at];
+    if (best === undefined || best.last <= last) return undefined;
+    chosen.push(best);
+    last = best.last;
+  }
+  return chosen;
+}
+
+function byFirst(a: RevisionRange, b: RevisionRange): number {
+  return a.first < b.first ? -1 : a.first > b.first ? 1 : a.last < b.last ? -1 : a.last > b.last ? 1 : 0;
+}

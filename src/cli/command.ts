@@ -1,0 +1,53 @@
+import type { LoadedConfig } from '../config/load/load.ts';
+import type { Use } from '../config/options/option.ts';
+import type { JobContext } from '../context.ts';
+import type { Output } from './output/terminal.ts';
+import type { Text } from './output/text.ts';
+
+/**
+ * The help, flags and implementation of a command. Its module must load quickly, because `--help` loads it too, so
+ * `run` imports the implementation lazily.
+ */
+export interface CommandDefinition {
+  /** Paragraphs, separated by line breaks. */
+  readonly description: string;
+  /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
+  readonly exitCodes?: Readonly<Record<number, string>>;
+  readonly examples: readonly (readonly [command: string, comment: string])[];
+  /** The allowed values of the first argument. */
+  readonly choices?: readonly string[];
+  /** Flags in commander's notation. A `repeatable` flag can be given several times, and its values form a list. */
+  readonly options?: readonly (readonly [flags: string, description: string, repeatable?: 'repeatable'])[];
+  /** The configuration flags that the help shows. All other configuration flags work too. */
+  readonly shows?: readonly string[];
+  /** The configuration sections whose files and secrets must exist. Default: all. */
+  readonly uses?: readonly Use[];
+  /** Maintenance flags override the configuration file. */
+  readonly maintenanceFlags?: true;
+  /** The command makes changes, so it keeps running if its output pipe is closed. */
+  readonly changes?: true;
+  run(invocation: Invocation): Promise<CommandResult>;
+  /** With any of these flags, the configuration is not loaded, so an invalid one does not matter. */
+  readonly needsNoConfigWith?: readonly string[];
+  /** Handlers for first arguments that work even if the configuration is invalid. */
+  readonly withoutConfig?: Readonly<Record<string, () => Promise<CommandResult>>>;
+}
+
+export interface Invocation {
+  readonly arguments: readonly string[];
+  readonly options: Readonly<Record<string, unknown>>;
+  readonly loaded: LoadedConfig;
+  readonly context: JobContext;
+  readonly output: Output;
+  readonly json: boolean;
+  /** Prompts for confirmation. Undefined without a terminal. */
+  readonly prompt: ((question: string) => Promise<boolean>) | undefined;
+}
+
+/** A command that has printed its own output returns neither `json` nor `text`. */
+export interface CommandResult {
+  readonly exitCode?: number;
+  /** The document described in docs/json.md. 64-bit numbers are strings. */
+  readonly json?: unknown;
+  readonly text?: Text;
+}

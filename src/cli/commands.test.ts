@@ -1,0 +1,214 @@
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Command, Option } from 'commander';
+import { describe, expect, test } from 'vitest';
+import { recordedOutput } from '../../test/support/recorded-output.ts';
+import { docsMarkdown } from '../config/options/docs.ts';
+import { loadConfig } from '../config/load/load.ts';
+import { realFiles, type FileAccess } from '../config/load/file-access.ts';
+import { ERRORS } from '../errors.ts';
+import { buildProgram, EXIT_CODES } from './program.ts';
+import { COMMANDS } from './commands.ts';
+
+const DOCUMENT = new URL('../../docs/cli.md', import.meta.url);
+const ROOT = new URL('../../', import.meta.url);
+
+const definitions = await Promise.all(COMMANDS.map(async ({ load, ...listed }) => ({ ...listed, ...(await load()).definition })));
+const program = async (dispatched: string[], args: readonly string[]): Promise<Command> =>
+  buildProgram(recordedOutput(), async (definition) => void dispatched.push(definition.name), args);
+const everything = await program(
+  [],
+  definitions.map(({ name }) => name),
+);
+
+function documented(): string {
+  return [
+    '# Command line',
+    '',
+    '`UPDATE_DOCS=1 npm run test:unit` generates this page from `src/cli/commands`.',
+    '',
+    '    etcd-warden COMMAND [ARGUMENT] [OPTIONS]',
+    '',
+    'Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
+    '',
+    '* Results go to standard output; progress, warnings and errors to standard error. `--json` prints exactly one document, also after a failure ([json.md](json.md)).',
+    '* Ctrl-C or SIGTERM stops a command gracefully, with exit code 130. A second signal terminates it immediately.',
+    '* In a terminal, tables omit columns that do not fit, and name the omitted columns. `NO_COLOR` turns colors off.',
+    '',
+    ...table('option', optionsOf('list')),
+    'ID selects a backup:',
+    '',
+    '| ID | backup |',
+    '|---|---|',
+    '| `20261122T100000123Z-k3f9qa`, or a prefix of it | the backup with this ID |',
+    '| `latest` | the newest verified backup |',
+    '| `2026-11-22`, `2026-11-22T10:00` | the newest backup at or before this time, in UTC |',
+    '| `./snapshot.db` | for read-only commands: an etcdctl snapshot, also with `.zst` or `.age`, or a copy of `member/snap/db` |',
+    '',
+    '| command | |',
+    '|---|---|',
+    ...COMMANDS.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
+    '',
+    'These exit codes apply to all commands. Codes with a special meaning are listed under each command; [errors.md](errors.md) lists all error codes.',
+    '',
+    ...exitCodes(EXIT_CODES),
+    ...definitions.flatMap(({ name, arguments: argument, description, examples, exitCodes: own }) => [
+      `## ${name}`,
+      '',
+      `    etcd-warden ${[name, argument].filter(Boolean).join(' ')}`,
+      '',
+      ...description.split('\n').flatMap((paragraph) => [paragraph, '']),
+      ...examples.flatMap(([line, comment]) => [`    ${line}`, `    # ${comment}`, '']),
+      ...table(
+        'option',
+        optionsOf(name).filter(({ attributeName }) => !COMMON.has(attributeName)),
+      ),
+      ...(own === undefined ? [] : exitCodes(own)),
+    ]),
+  ]
+    .join('\n')
+    .replace(/\n+$/, '\n');
+}
+
+interface Shown {
+  readonly flags: string;
+  readonly description: string;
+  readonly attributeName: string;
+}
+
+/** The options that every command accepts. */
+const COMMON: ReadonlySet<string> = new Set(['json', 'quiet', 'config', 'cluster', 'to', 'from']);
+
+function optionsOf(commandName: string): Shown[] {
+  const command = everything.commands.find((candidate) => candidate.name() === commandName)!;
+  return command.options
+    .filter((option: Option) => !option.hidden)
+    .map((option) => ({ flags: option.flags, description: option.description, attributeName: option.attributeName() }));
+}
+
+function table(title: string, options: readonly Shown[]): string[] {
+  const rows = options.map(({ flags, description }) => `| \`${flags}\` | ${description.replaceAll('|', '\\|')} |`);
+  return rows.length === 0 ? [] : [`| ${title} | |`, '|---|---|', ...rows, ''];
+}
+
+function exitCodes(codes: Readonly<Record<number, string>>): string[] {
+  return ['| exit code | |', '|---|---|', ...Object.entries(codes).map(([code, meaning]) => `| ${code} | ${meaning} |`), ''];
+}
+
+/** Splits a command line as a shell does: handles quotes, and drops a trailing comment or piped command. */
+function splitArgs(line: string): string[] {
+  return [...line.replace(/\s+[#|].*$/, '').matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
+    ([, single, double, plain]) => single ?? double ?? plain ?? '',
+  );
+}
+
+/**
+ * Finds every etcd-warden command line in a text.
+ * @returns the arguments of each line, without the executable name
+ */
+function commandLines(text: string): string[][] {
+  const blocks = text.split('\n').flatMap((line) => /^(?: {4,}|(?: {4,})?\$ )(etcd-warden .*)/.exec(line)?.[1] ?? []);
+  const inline = [...text.matchAll(/`(etcd-warden [^`]+)`/g)].map(([, line]) => line!);
+  return [...blocks, ...inline]
+    .map((line) => splitArgs(line.trim()).slice(1))
+    .filter(([commandName]) => COMMANDS.some(({ name }) => name === commandName));
+}
+
+async function parses(line: readonly string[]): Promise<boolean> {
+  const dispatched: string[] = [];
+  await (await program(dispatched, line)).parseAsync(line, { from: 'user' });
+  return dispatched.length === 1 && dispatched[0] === line[0];
+}
+
+describe('the commands', () => {
+  test('are described in docs/cli.md', () => {
+    if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, documented());
+    expect(readFileSync(DOCUMENT, 'utf8')).toBe(documented());
+  });
+
+  test('match the files in src/cli/commands', () => {
+    const files = globSync('commands/*/*.ts', { cwd: import.meta.dirname })
+      .map((path) => basename(path))
+      .filter((name) => !name.endsWith('.test.ts'));
+    expect(files.toSorted()).toEqual(definitions.map(({ name }) => `${name}.ts`).toSorted());
+  });
+
+  test('have examples that work', async () => {
+    for (const [line] of definitions.flatMap(({ examples }) => examples))
+      expect([line, await parses(splitArgs(line).slice(1))]).toEqual([line, true]);
+  });
+
+  test('show only configuration flags that exist', () => {
+    for (const { name, shows = [] } of definitions) {
+      const flags = optionsOf(name).map((option) => option.flags);
+      expect(shows.filter((flag) => !flags.some((one) => one.startsWith(`--${flag} `) || one === `--no-${flag}`))).toEqual([]);
+    }
+  });
+
+  test('that accept flags together with a configuration file are named in the configuration reference', () => {
+    const accepting = definitions.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
+    const [, names = ''] = /Only (.*) accept `--no-coordinate`/.exec(docsMarkdown()) ?? [];
+    expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name)).toEqual(accepting);
+    for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
+  });
+
+  test('accept secrets only as file paths, never as flag values', () => {
+    for (const command of everything.commands) {
+      const carrying = command.options.filter(
+        ({ long, required }) => required && /password|secret|token|identity|customer-key$|access-key/.test(long ?? ''),
+      );
+      // The etcd cluster token is not a secret: it only distinguishes clusters.
+      const names = ['--initial-cluster-token'];
+      expect(carrying.filter(({ long }) => !long!.endsWith('-file') && !names.includes(long!)).map(({ long }) => long)).toEqual([]);
+    }
+  });
+
+  test('use only exit codes from the error table', () => {
+    const codes = new Set<number>([0, ...Object.values(ERRORS).map(({ exit }) => exit)]);
+    expect(Object.keys(EXIT_CODES).map(Number)).toEqual([...codes].toSorted((a, b) => a - b));
+    for (const { exitCodes: own = {} } of definitions) expect(Object.keys(own).filter((code) => !codes.has(Number(code)))).toEqual([]);
+  });
+});
+
+describe.each([
+  'README.md',
+  'README.zh-CN.md',
+  'docs/install.md',
+  'docs/backups.md',
+  'docs/inspect.md',
+  'docs/stores.md',
+  'docs/drill.md',
+  'docs/messages.md',
+  'docs/restore.md',
+  'docs/platforms.md',
+  'docs/members.md',
+  'docs/replace.md',
+  'docs/maintenance.md',
+  'docs/zh-CN/practices.md',
+])('%s', (name) => {
+  const page = new URL(name, ROOT);
+  const text = readFileSync(page, 'utf8');
+
+  test('has only command lines that work', async () => {
+    const lines = commandLines(text);
+    expect(lines.length).toBeGreaterThan(0);
+    for (const line of lines) expect({ line, parses: await parses(line) }).toEqual({ line, parses: true });
+  });
+
+  test('links only to documents that exist', () => {
+    const links = [...text.matchAll(/\]\((?!https?:)([^)#]+)/g)].map(([, link]) => link!);
+    expect(links.length).toBeGreaterThan(0);
+    expect(links.filter((link) => realFiles.stat(fileURLToPath(new URL(link, page))) === undefined)).toEqual([]);
+  });
+});
+
+test('the configuration in docs/install.md loads without a warning', () => {
+  const [, block] = /```yaml\n([^]*?)```/.exec(readFileSync(new URL('docs/install.md', ROOT), 'utf8'))!;
+  const path = '/etc/etcd-warden/example.yaml';
+  const files: FileAccess = { ...realFiles, read: (wanted) => (wanted === path ? block! : realFiles.read(wanted)) };
+  const env = { CREDENTIALS_DIRECTORY: '/run/credentials/etcd-warden.service' };
+  const { config, warnings } = loadConfig({ flags: { config: path }, env, files, uses: ['stores', 'daemon'] });
+  expect(warnings).toEqual([]);
+  expect(Object.keys(config.stores)).toEqual(['disk', 'bucket']);
+});

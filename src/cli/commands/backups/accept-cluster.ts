@@ -1,0 +1,94 @@
+import type { NewHistory } from '../../../backup/take/running-cluster.ts';
+import { currentGeneration } from '../../../catalog/history/generations.ts';
+import type { Catalog } from '../../../catalog/types.ts';
+import type { ClusterConfig } from '../../../config/types.ts';
+import { asError, WardenError } from '../../../errors.ts';
+import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
+import { ETCD_FLAGS } from '../../flags.ts';
+import { textOption } from '../../options.ts';
+import { withCatalog } from '../../selection.ts';
+import type { Invocation, CommandDefinition } from '../../command.ts';
+
+const PROBE_TIMEOUT_MS = 15_000;
+
+export const definition: CommandDefinition = {
+  description:
+    'After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.',
+  exitCodes: FACT_EXIT_CODES,
+  examples: [['etcd-warden accept-cluster --cluster prod --reason "restored on 22 November"', 'the stores record the reason']],
+  options: [['--reason <text>', 'why this is the correct cluster']],
+  shows: ETCD_FLAGS,
+  uses: ['stores'],
+  changes: true,
+  run: async (invocation) =>
+    withCatalog(invocation, async ({ stores, cluster, settings, catalog }) => {
+      const { backups, generations, seams } = catalog;
+      const newest = currentGeneration(generations);
+      if (newest === undefined)
+        throw new WardenError('nothing-found', `there is no backup of ${cluster}`, {
+          hint: 'the first backup does not need to be accepted',
+        });
+      const { lineage, clusterId, firstId, accepted } = newest;
+      const json = { cluster, lineage, clusterId, accepted: true };
+      const uncertain = seams.filter((seam) => !seam.accepted).map(({ id }) => id);
+      const name = `cluster ${clusterId} (generation ${lineage}, since ${firstId})`;
+      const { writeAcceptance } = await import('../../../catalog/facts.ts');
+      const isDone = accepted && uncertain.length === 0;
+      const shouldProbe = isDone || invocation.loaded.origins[`clusters.${settings?.name}.endpoints`]?.kind !== 'default';
+      const running = shouldProbe && settings !== undefined ? await probeRunningCluster(invocation, settings, catalog) : undefined;
+      // An unaccepted generation can also belong to a different cluster whose backups were copied here.
+      const isDifferentCluster = running !== undefined && !(running instanceof Error) && running.clusterId !== clusterId;
+      if (isDone || isDifferentCluster) {
+        if (running instanceof Error)
+          return {
+            json: { ...json, stores: [] },
+            text: [
+              `${name} is already accepted`,
+              `could not check whether the running cluster is a different one: ${running.message}`,
+              'if `etcd-warden backup` refuses the cluster, add --accept-cluster to that command',
+            ],
+          };
+        if (running === undefined) return { json: { ...json, stores: [] }, text: `${name} is already accepted` };
+        // As after a restore, the generation gets its lineage only with its first backup.
+        const fact = {
+          kind: 'restore',
+          lineage: IMPORTED_LINEAGE,
+          clusterId: running.clusterId,
+          reason: textOption(invocation, 'reason') ?? running.reason,
+        } as const;
+        return factResult(
+          { ...json, accepted, next: running },
+          `the running cluster ${running.clusterId} is accepted (${running.reason}): its next backup starts a new generation`,
+          await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
+        );
+      }
+      const backup = backups.findLast(({ manifest }) => manifest.lineage === lineage)!.id;
+      const reason = textOption(invocation, 'reason');
+      const fact = { kind: 'accept', lineage, clusterId, backup, ...(reason === undefined ? {} : { reason }) } as const;
+      return factResult(
+        json,
+        accepted
+          ? `${uncertain.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`
+          : `${name} is accepted; the newest verified backup of each earlier generation is kept until you release it`,
+        await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
+      );
+    }),
+};
+
+/** @returns the new history that the cluster's next backup will start, if it is not accepted; an error if no member responds */
+async function probeRunningCluster(
+  { context }: Invocation,
+  settings: ClusterConfig,
+  catalog: Catalog,
+): Promise<NewHistory | undefined | Error> {
+  const { detectNewHistory } = await import('../../../backup/take/running-cluster.ts');
+  const { accessOf } = await import('../../../etcd/client/access.ts');
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+  try {
+    return await detectNewHistory(catalog, accessOf(settings), { signal, logger: context.logger, now: context.now() });
+  } catch (error) {
+    context.signal.throwIfAborted();
+    return asError(error);
+  }
+}

@@ -1,0 +1,195 @@
+import { existsSync } from 'node:fs';
+import type { BackupResult } from '../../../backup/backup.ts';
+import type { PruneResult } from '../../../backup/cleanup/prune.ts';
+import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
+import { formatBytes, formatDurationShort } from '../../../util/units.ts';
+import { asError, errorDetails } from '../../../errors.ts';
+import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
+import { clusterOf } from '../../../store/stores.ts';
+import { ETCD_FLAGS, RETENTION_FLAGS } from '../../flags.ts';
+import { textOption } from '../../options.ts';
+import { hintLine } from '../../output/hint.ts';
+import { indented, type Text } from '../../output/text.ts';
+import { printNote } from '../../output/terminal.ts';
+import { chosenCluster, requireStore } from '../../selection.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+import { pruneText } from './prune.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.',
+  exitCodes: {
+    0: 'the backup is on every store',
+    3: 'some stores lack the backup, or --prune could not remove every expired backup',
+    11: 'another process is still working on the members after ten minutes',
+    13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
+    14: 'refused: the endpoints belong to a different cluster than the earlier backups',
+  },
+  examples: [
+    [
+      'etcd-warden backup --endpoints https://10.0.0.1:2379 --to /var/backups/etcd',
+      'without a configuration file; ETCDCTL_* environment variables work too',
+    ],
+    ['etcd-warden backup --to s3://bucket/prefix --label before-upgrade', 'to S3, with the standard AWS credentials'],
+    ['etcd-warden backup --cluster prod --prune', 'with a configuration file; then remove old backups'],
+  ],
+  options: [
+    ['--label <text>', 'text to store with the backup'],
+    ['--prune', 'after the backup, remove backups that no retention rule keeps'],
+    ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'],
+    ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
+    ['--termination-message <path>', 'write the reason for a failure to this file; Kubernetes shows the contents of /dev/termination-log'],
+  ],
+  shows: [
+    ...ETCD_FLAGS,
+    'member',
+    'heartbeat-url-file',
+    'proof',
+    'proof-max-stall',
+    'recipients',
+    'signing-key-file',
+    'backup-files',
+    ...RETENTION_FLAGS,
+  ],
+  uses: ['etcd', 'stores'],
+  changes: true,
+  async run(invocation) {
+    const { loaded, context, output } = invocation;
+    const cluster = clusterOf(loaded.config, chosenCluster(loaded));
+    requireStore(cluster);
+    const metricsFile = textOption(invocation, 'metricsFile');
+    // Metrics and the heartbeat only report on the backup, so their failure does not fail the backup.
+    const writeMetrics = async (outcome: BackupResult | Error, maxAgeMs?: number): Promise<void> => {
+      if (metricsFile === undefined) return;
+      const { writeBackupMetrics } = await import('../../backup-metrics.ts');
+      await writeBackupMetrics(metricsFile, cluster, outcome, { nowMs: context.now().getTime(), maxAgeMs }).catch((error: unknown) =>
+        printNote(output, asError(error).message),
+      );
+    };
+    const messageFile = textOption(invocation, 'terminationMessage');
+    const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
+      if (messageFile === undefined) return;
+      const { writeTerminationMessage } = await import('../../termination-message.ts');
+      await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
+    };
+    const newStores = cluster.backup.stores.filter((name) => {
+      const store = loaded.config.stores[name];
+      return store?.type === 'local' && !existsSync(store.path);
+    });
+    const { result, prune, maxAgeMs } = await takeBackup(cluster.name, invocation).catch(async (error: unknown) => {
+      const { aborted, reason } = context.signal;
+      await reportFailure(asError(aborted ? reason : error));
+      if (!aborted) await writeMetrics(asError(error));
+      throw error;
+    });
+    await writeMetrics(result, maxAgeMs);
+    if (exitCodeOf(result, prune) !== 0) {
+      const { shortcomingsOf } = await import('../../termination-message.ts');
+      await reportFailure(shortcomingsOf(result, prune));
+    }
+    const { heartbeatUrl } = cluster.backup;
+    if (heartbeatUrl !== undefined && result.outcome === 'complete' && result.suspect === undefined) {
+      const { sendHeartbeat } = await import('../../../notify/heartbeat.ts');
+      const error = await sendHeartbeat(heartbeatUrl, context.signal);
+      if (error !== undefined) printNote(output, `the heartbeat failed: ${error.message}`);
+    }
+    return backupCommandResult(result, prune, newStores, invocation);
+  },
+};
+
+async function takeBackup(cluster: string, invocation: Invocation): Promise<BackupAndPruning> {
+  const { options, loaded, context } = invocation;
+  const { config } = loaded;
+  const { logger, signal, progress } = context;
+  const { backUpWithoutDaemon } = await import('../../../backup/without-daemon.ts');
+  const taken = await backUpWithoutDaemon(
+    {
+      cluster,
+      label: textOption(invocation, 'label'),
+      acceptCluster: options['acceptCluster'] === true,
+      onNewGeneration: 'refuse',
+      index: 'apart',
+      manual: true,
+    },
+    { prune: options['prune'] === true },
+    context,
+  );
+  const { result } = taken;
+  // If another process took the backup, that process also indexes it.
+  if (result.outcome === 'skipped' || result.suspect !== undefined || result.takenBy !== undefined) return taken;
+  // The index is built in a child process, as in the daemon: backup and index together would need too much memory.
+  const { needsSeparateIndexJob } = await import('../../../backup/key-index.ts');
+  if (needsSeparateIndexJob(result, clusterOf(config, cluster), config)) {
+    const [{ runInChild }, { packConfig }] = await Promise.all([
+      import('../../../daemon/jobs/child-process.ts'),
+      import('../../../config/pack.ts'),
+    ]);
+    const job = { verb: 'index', request: { cluster } } as const;
+    await runInChild({ job, configuration: packConfig(config), logger, progress, signal }).catch((error: unknown) => {
+      signal.throwIfAborted();
+      logger.warn({ id: result.id, err: asError(error) }, 'the key index was not built');
+    });
+  }
+  return taken;
+}
+
+export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, prune: PruneResult | Error | undefined): number {
+  if (result.suspect !== undefined) return 13;
+  const unpruned = prune instanceof Error || (prune?.skipped.length ?? 0) > 0 || prune?.lines.some(({ outcome }) => outcome === 'failed');
+  return result.outcome === 'partial' || unpruned === true ? 3 : 0;
+}
+
+/** @param newStores stores whose directory did not exist, which may indicate a mistyped path */
+function backupCommandResult(
+  result: BackupResult,
+  prune: PruneResult | Error | undefined,
+  newStores: readonly string[],
+  { options }: Invocation,
+): CommandResult {
+  return {
+    exitCode: exitCodeOf(result, prune),
+    json: { ...result, prune: prune instanceof Error ? { error: errorDetails(prune) } : prune },
+    text: [
+      backupText(result, newStores),
+      prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
+      options['prune'] === true && prune === undefined && '  no backup was removed, because the new one is not on every store',
+    ],
+  };
+}
+
+function backupText(result: BackupResult, newStores: readonly string[]): Text {
+  const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
+    result;
+  // Missing keys are reported as warnings.
+  const keys = kubernetes?.keys?.filter(({ fault }) => fault === undefined) ?? [];
+  return [
+    `backup ${id} of ${cluster}: ${outcome === 'partial' ? 'PARTIAL, not on every store' : outcome}`,
+    indented(
+      [
+        `revision ${revision} from ${member} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
+        proofText(result),
+        result.stores.map(({ store, outcome: stored, error }) => [
+          `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
+          error?.hint !== undefined && `  ${hintLine(error.hint)}`,
+        ]),
+        result.files !== undefined && `${result.files.count} files and directories from this host stored with the backup`,
+        keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
+        // The proof line already explains why there is no proof.
+        result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
+        takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
+        newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
+        suspect !== undefined && `SUSPECT: ${suspect}`,
+        outcome === 'partial' &&
+          'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
+      ],
+      2,
+    ),
+  ];
+}
+
+function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
+  const keys = keyCount === undefined ? '' : `${keyCount} keys, `;
+  if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was queried'}`;
+  const took = stall?.longestMs === undefined ? '' : `, in ${formatDurationShort(Math.max(1, stall.longestMs))}`;
+  return `${keys}proved equal to ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
+}

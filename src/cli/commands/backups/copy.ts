@@ -1,0 +1,90 @@
+import type { CopyLine } from '../../../backup/transfer/copy.ts';
+import { findBackup } from '../../../catalog/find.ts';
+import { type Backup, type Catalog, isImported } from '../../../catalog/types.ts';
+import { usageError } from '../../../errors.ts';
+import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import type { Store } from '../../../store/types.ts';
+import { commonExitCode } from '../../output/failure.ts';
+import { hintLine } from '../../output/hint.ts';
+import { type Column, table } from '../../output/table.ts';
+import { printNote } from '../../output/terminal.ts';
+import { resolveCluster, clusterSettings, withCopyStores } from '../../selection.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that the retention rules would keep there.',
+  exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
+  examples: [
+    ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
+    ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
+  ],
+  options: [['--missing', 'copy every backup that the destination lacks']],
+  uses: ['stores'],
+  changes: true,
+  async run(invocation) {
+    const { arguments: args, options, context, loaded, output } = invocation;
+    const [id] = args;
+    if ((id === undefined) === (options['missing'] !== true))
+      throw usageError(
+        'specify either a backup ID or --missing',
+        'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
+      );
+    return withCopyStores(invocation, async (sources, destinations, named) => {
+      const [{ loadCatalog }, { isPresent, missingOn, pendingCopiesFor, tryCopy }] = await Promise.all([
+        import('../../../catalog/load.ts'),
+        import('../../../backup/transfer/copy.ts'),
+      ]);
+      const cluster = await resolveCluster(invocation, sources);
+      const policy = clusterSettings(loaded, cluster)?.retention;
+      const catalog = await loadCatalog([...new Set([...sources, ...destinations])], cluster, context, { except: args });
+      const lines: CopyLine[] = [];
+      for (const to of destinations) {
+        const unreachable = catalog.unreachable.find(({ store }) => store === to.name);
+        if (unreachable !== undefined) throw unreachable.error;
+        const missing =
+          named || policy === undefined ? missingOn(catalog, to.name) : pendingCopiesFor(catalog, to.name, policy, context.now());
+        for (const backup of id === undefined ? missing : [findBackup(onSources(catalog, sources, id), id)]) {
+          const warning = named ? foreignClusterWarning(catalog, backup, to.name) : undefined;
+          if (warning !== undefined) printNote(output, warning, 'warning');
+          const present = isPresent(backup, to.name);
+          const line: CopyLine = { id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 };
+          lines.push(present ? line : await tryCopy(backup, sources, to, context));
+        }
+      }
+      const hints = [...new Set(lines.flatMap(({ error }) => error?.hint ?? []))];
+      return {
+        exitCode: commonExitCode(lines.map(({ error }) => error?.code)),
+        json: { cluster, results: lines },
+        text: lines.length === 0 ? 'nothing is missing' : [table(COLUMNS, lines), hints.map((hint) => hintLine(hint))],
+      };
+    });
+  },
+};
+
+/** `latest` and times refer to backups on the source stores, not to newer backups on the destination. */
+function onSources(catalog: Catalog, sources: readonly Store[], id: string): Catalog {
+  if (catalog.backups.some((backup) => backup.id === id)) return catalog;
+  const names = new Set(sources.map(({ name }) => name));
+  const backups = catalog.backups.filter(({ copies }) => copies.some(({ store, data }) => names.has(store) && data === 'present'));
+  return backups.length === 0 ? catalog : { ...catalog, backups };
+}
+
+/** Different clusters often have the same name, such as `default`. */
+function foreignClusterWarning({ backups, generations }: Catalog, { id, manifest }: Backup, store: string): string | undefined {
+  const there = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
+  const lineages = new Set(there.map((backup) => backup.manifest.lineage));
+  if (lineages.size === 0 || lineages.has(manifest.lineage) || manifest.lineage === IMPORTED_LINEAGE) return undefined;
+  const later = generations.findLast(({ lineage }) => lineage === manifest.lineage || lineages.has(lineage));
+  if (later?.accepted !== false) return undefined;
+  return `${store} has backups of a different cluster with the same name, and ${id} belongs to cluster ${manifest.clusterId}. If the copy does not belong there, delete it: \`restore --latest\` uses the newest backup`;
+}
+
+const COLUMNS: readonly Column<CopyLine>[] = [
+  { title: 'ID', value: 'id' },
+  { title: 'FROM', value: ({ from }) => from || '-' },
+  { title: 'TO', value: 'to' },
+  { title: 'RESULT', value: 'outcome' },
+  { title: 'SIZE', type: 'bytes', value: 'bytes' },
+  { title: 'REASON', wrap: true, value: ({ error }) => error?.message },
+];

@@ -1,0 +1,75 @@
+import { NAME_EXPECTED } from '../../../config/formats/store-address.ts';
+import { usageError, WardenError } from '../../../errors.ts';
+import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import { NAME } from '../../../format/object-keys.ts';
+import { withStores } from '../../../store/stores.ts';
+import { FACT_EXIT_CODES, factResult, signedFactContext } from '../../facts.ts';
+import { textOption } from '../../options.ts';
+import { otherClustersHint, requiredStores } from '../../selection.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Marks a cluster as decommissioned, so that daemons with `watch` no longer expect new backups of it. The dismissal is recorded in the stores, or on this host if the stores are read-only.\nExisting backups are kept. If the cluster writes to the stores again, the daemons resume watching it.',
+  exitCodes: FACT_EXIT_CODES,
+  examples: [
+    ['etcd-warden dismiss payments --reason "moved to another region"', 'takes effect within 15 minutes, or when the daemons reload'],
+  ],
+  options: [['--reason <text>', 'why the cluster was decommissioned']],
+  uses: ['stores'],
+  changes: true,
+  async run(invocation) {
+    const { loaded, context } = invocation;
+    const { config, selected } = loaded;
+    const cluster = invocation.arguments[0]!;
+    if (!NAME.test(cluster)) throw usageError(`<cluster> must be ${NAME_EXPECTED}, not ${JSON.stringify(cluster)}`);
+    if (config.file !== undefined && Object.hasOwn(config.clusters, cluster))
+      throw usageError(`${cluster} is in the configuration, so its backups are expected`, `remove it from ${config.file} first`);
+    const names = requiredStores(selected.from.length > 0 ? selected.from : Object.keys(config.stores));
+    return withStores(config, names, context.logger, async (stores) => {
+      const [{ loadCatalog }, { listClusters }, { writeAcceptance }, { dismissalOf }] = await Promise.all([
+        import('../../../catalog/load.ts'),
+        import('../../../catalog/clusters.ts'),
+        import('../../../catalog/facts.ts'),
+        import('../../../catalog/dismissal.ts'),
+      ]);
+      const catalog = await loadCatalog(stores, cluster, context);
+      const newest = catalog.backups.at(-1);
+      const reason = textOption(invocation, 'reason');
+      const json = { cluster, dismissed: true, newest: newest?.id ?? null };
+      if (dismissalOf(catalog) !== undefined) return { json: { ...json, stores: [] }, text: `${cluster} is already dismissed` };
+      if (newest === undefined && !(await wasWatched(config.stateDir, cluster)))
+        throw new WardenError('nothing-found', `there is no backup of ${cluster} in ${stores.map(({ location }) => location).join(', ')}`, {
+          hint: otherClustersHint(cluster, (await listClusters(stores, context)).clusters),
+        });
+      // Writing to any other store would make it appear to contain a cluster without backups.
+      const clusterStores = stores.filter(
+        ({ name }) => newest === undefined || catalog.backups.some(({ copies }) => copies.some(({ store }) => store === name)),
+      );
+      const { lineage, clusterId } = newest?.manifest ?? { lineage: IMPORTED_LINEAGE, clusterId: '0' };
+      const fact = {
+        kind: 'ended',
+        lineage,
+        clusterId,
+        ...(newest === undefined ? {} : { backup: newest.id }),
+        ...(reason === undefined ? {} : { reason }),
+      } as const;
+      const outcomes = await writeAcceptance(clusterStores, cluster, fact, signedFactContext(invocation, cluster));
+      const readOnlyStores = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
+      const text = `${cluster} is dismissed until it writes to the stores again`;
+      return factResult(
+        json,
+        readOnlyStores.length === 0
+          ? text
+          : `${text}; the dismissal is recorded only on this host, because access to ${readOnlyStores.join(', ')} is read-only`,
+        outcomes,
+      );
+    });
+  },
+};
+
+/** A watched cluster may have no backups left. */
+async function wasWatched(stateDir: string, cluster: string): Promise<boolean> {
+  const { knownClustersFile } = await import('../../../daemon/cluster/known-clusters.ts');
+  return (await knownClustersFile(stateDir).read()).state.includes(cluster);
+}

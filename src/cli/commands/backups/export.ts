@@ -1,0 +1,211 @@
+import { loadIdentities } from '../../../archive/age/identity.ts';
+import type { ExportResult, ExportSink } from '../../../backup/transfer/export.ts';
+import { sourcesOf } from '../../../catalog/copies.ts';
+import { findBackup } from '../../../catalog/find.ts';
+import { formatBytes } from '../../../util/units.ts';
+import { usageError } from '../../../errors.ts';
+import { command } from '../../../util/quote.ts';
+import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP } from '../../flags.ts';
+import { revisionOption, textOption } from '../../options.ts';
+import { nullable } from '../../output/json.ts';
+import { printNote } from '../../output/terminal.ts';
+import { settingsForFile, withCatalog } from '../../selection.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+
+const STDOUT = '-';
+/** Other tools restore what this command exports, so the backup must have a trusted signature. */
+const SIGNED = { signed: true };
+
+export const definition: CommandDefinition = {
+  description:
+    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup.files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
+  exitCodes: {
+    12: 'the key for encrypted backups is missing or wrong',
+    13: 'no intact copy exists; discard anything written to standard output',
+  },
+  examples: [
+    ['etcd-warden export latest ./snapshot.db', 'for `etcdutl snapshot restore`'],
+    ['etcd-warden export latest - | ssh restore-host "cat > snapshot.db"', 'to another host'],
+    ['etcd-warden export latest --files ./host-files', 'certificates, keys and manifests, if the backup has them'],
+    ['etcd-warden export latest --files - | tar --list --verbose', 'only list the files'],
+    ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30', 'the data at this point in time (needs the change log)'],
+  ],
+  options: [
+    ['--files <directory>', 'export the files that were stored with the backup to this directory'],
+    ['--keep-setuid', 'with --files: also keep the setuid and setgid bits (needs root)'],
+    ['--force', 'replace existing files'],
+    ACCEPT_UNSIGNED,
+    AT,
+    ['--revision <revision>', 'export the data as of this revision'],
+    FROM_WAL_DIR,
+    WAL_REPLAY_ETCD,
+    ONTO_BACKUP,
+  ],
+  shows: ['identity-file', 'signing-trusted'],
+  uses: ['stores'],
+  async run(invocation) {
+    const { json, output, context, loaded } = invocation;
+    const [reference = '', path = ''] = invocation.arguments;
+    const directory = textOption(invocation, 'files');
+    if (directory !== undefined) return saveFiles(invocation, reference, directory);
+    if (invocation.options['keepSetuid'] === true) throw usageError('--keep-setuid works only with --files');
+    if (path === '')
+      throw usageError(
+        'the name of the output file is missing',
+        `for example: ${command('etcd-warden', 'export', reference, './snapshot.db')}`,
+      );
+    if (path === STDOUT && json)
+      throw usageError('--json does not work with `-`', 'standard output can carry either the snapshot or the JSON document');
+    if (path === STDOUT && output.terminal)
+      throw usageError(
+        'refusing to write a binary snapshot to a terminal',
+        `${command('etcd-warden', 'export', reference, '-')} > snapshot.db`,
+      );
+    const [{ isFileReference }, { exportBackup, exportFile }] = await Promise.all([
+      import('../../../inspect/open.ts'),
+      import('../../../backup/transfer/export.ts'),
+    ]);
+    const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
+    if (isFileReference(reference)) {
+      if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
+      const { isDataDir, exportDataDir } = await import('../../restore/export.ts');
+      if (await isDataDir(reference))
+        return exportDataDir(invocation, reference, (bytes, work) => save(invocation, path, { bytes, suspect: undefined }, work));
+      const identities = await loadIdentities(settingsForFile(loaded));
+      return save(invocation, path, { bytes: 0, suspect: undefined }, (sink) => exportFile(reference, sink, identities, context));
+    }
+    return withCatalog(
+      invocation,
+      async (read) => {
+        const { stores, settings, catalog } = read;
+        if (selection.at !== undefined || selection.revision !== undefined) {
+          const { chooseForExport } = await import('../../restore/export.ts');
+          return chooseForExport(invocation, read, reference, selection, (bytes, work) =>
+            save(invocation, path, { bytes, suspect: undefined }, work),
+          );
+        }
+        const backup = findBackup(catalog, reference);
+        const { id, suspect, manifest } = backup;
+        const identities = await loadIdentities(settings);
+        if (suspect !== undefined) printNote(output, `${id} is suspect: ${suspect}`);
+        const { readStoredManifest } = await import('../../../backup/transfer/copy.ts');
+        const holder = stores.find(({ name }) => name === sourcesOf(backup)[0]);
+        const isSigned = manifest.signature !== undefined && holder !== undefined;
+        const signed = isSigned ? await readStoredManifest(manifest, holder, context.signal) : undefined;
+        return save(invocation, path, { bytes: manifest.plain.bytes, suspect, signed }, (sink) =>
+          exportBackup(backup, stores, sink, identities, context),
+        );
+      },
+      SIGNED,
+    );
+  },
+};
+
+interface Saved {
+  readonly bytes: number;
+  readonly suspect: string | undefined;
+  /** A signed manifest, which is saved next to the snapshot and contains its SHA-256. */
+  readonly signed?: Buffer | undefined;
+}
+
+async function save(
+  { output, options }: Invocation,
+  path: string,
+  { bytes: expectedBytes, suspect, signed }: Saved,
+  work: (sink: ExportSink) => Promise<ExportResult>,
+): Promise<CommandResult> {
+  if (path === STDOUT) {
+    let started = false;
+    const write = (block: Buffer): Promise<void> => {
+      started = true;
+      return output.write(block);
+    };
+    try {
+      // After a failure, another copy can be tried only if nothing was written yet.
+      await work({ write, restart: () => Promise.resolve(!started) });
+      return {};
+    } catch (error) {
+      if (started) output.err('do not use the output: the snapshot is incomplete or damaged');
+      throw error;
+    }
+  }
+  const { createExportFile } = await import('../../../backup/transfer/export-file.ts');
+  const force = options['force'] === true;
+  const manifestPath = signed === undefined ? undefined : `${path}.manifest.json`;
+  const file = await createExportFile(path, { force, expectedBytes });
+  try {
+    const exported = await work(file);
+    if (signed !== undefined && manifestPath !== undefined) {
+      const manifest = await createExportFile(manifestPath, { force, expectedBytes: signed.length });
+      try {
+        await manifest.write(signed);
+        await manifest.commit();
+      } finally {
+        await manifest.close();
+      }
+    }
+    await file.commit();
+    const { source, store, bytes, sha256 } = exported;
+    return {
+      json: nullable({ ...exported, store, file: path, suspect, manifest: manifestPath }),
+      text: [
+        `saved ${source}${store === undefined ? '' : ` from ${store}`} to ${path}: ${formatBytes(bytes)}, verified`,
+        `SHA-256 ${sha256}`,
+        manifestPath !== undefined && `the signature is in ${manifestPath}`,
+      ],
+    };
+  } finally {
+    await file.close();
+  }
+}
+
+async function saveFiles(invocation: Invocation, reference: string, directory: string): Promise<CommandResult> {
+  const { json, output, context, options } = invocation;
+  if (invocation.arguments.length > 1 || options['at'] !== undefined || options['revision'] !== undefined)
+    throw usageError('--files takes only a backup ID', 'export the snapshot with a separate command');
+  const [{ isFileReference }, { openFiles, unpackArchive }] = await Promise.all([
+    import('../../../inspect/open.ts'),
+    import('../../../backup/files/export.ts'),
+  ]);
+  if (isFileReference(reference)) throw usageError('--files needs a backup ID: a snapshot file contains no other files');
+  if (directory === STDOUT && (json || output.terminal))
+    throw usageError(
+      '`--files -` prints a binary archive',
+      `${command('etcd-warden', 'export', reference, '--files', '-')} | tar --list --verbose`,
+    );
+  return withCatalog(
+    invocation,
+    async ({ stores, settings, catalog }) => {
+      const backup = findBackup(catalog, reference);
+      const archive = await openFiles(backup, stores, await loadIdentities(settings), context);
+      if (directory === STDOUT) {
+        for await (const block of archive.stream()) await output.write(block);
+        return {};
+      }
+      const done = await unpackArchive(archive, directory, {
+        force: options['force'] === true,
+        keepSetuid: options['keepSetuid'] === true,
+        signal: context.signal,
+      });
+      const { files, bytes, notOwned, withoutSetuid } = done;
+      return {
+        json: { source: backup.id, store: archive.store, folder: directory, ...done },
+        text: [
+          `saved ${files} files of ${backup.id} from ${archive.store} to ${directory}: ${formatBytes(bytes)}, verified`,
+          notOwned > 0 && `the owner of ${notOwned} files and directories could not be set: run this command as root`,
+          withoutSetuid.length > 0 &&
+            `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
+          'compare the files with those on the host before you copy them into place: some are specific to one host',
+        ],
+      };
+    },
+    SIGNED,
+  );
+}
+
+const MAX_LISTED_NAMES = 10;
+
+function abbreviatedList(names: readonly string[]): string {
+  const more = names.length - MAX_LISTED_NAMES;
+  return `${names.slice(0, MAX_LISTED_NAMES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}

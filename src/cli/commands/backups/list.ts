@@ -1,0 +1,85 @@
+import { listClusters } from '../../../catalog/clusters.ts';
+import { isImported } from '../../../catalog/types.ts';
+import { IMPORTED_LINEAGE } from '../../../format/ids.ts';
+import { command } from '../../../util/quote.ts';
+import type { Store } from '../../../store/types.ts';
+import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, sameOrEach } from '../../output/backups.ts';
+import { pick } from '../../output/json.ts';
+import { table } from '../../output/table.ts';
+import { labelled } from '../../output/text.ts';
+import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
+import { withCatalog } from '../../selection.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+/**
+ * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
+ * configuration file belongs to the cluster `default`, so it seems to disappear once a file names the cluster.
+ */
+export async function describeMissingBackups(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
+  const locations = stores.map(({ location }) => location);
+  const { clusters: all } = await listClusters(stores, { signal });
+  const clusters = all.filter((name) => name !== cluster);
+  const [other] = clusters;
+  const hints =
+    other === undefined
+      ? []
+      : [
+          `hint: there are backups of ${clusters.join(', ')}: \`${command('etcd-warden', 'list', '--from', locations[0]!, '--cluster', other)}\`. If it is the same cluster, give it this name in the configuration`,
+        ];
+  return [`no backups of ${cluster} in ${locations.join(', ')}`, ...hints];
+}
+
+export const definition: CommandDefinition = {
+  description:
+    'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups.md explains the columns.',
+  examples: [
+    ['etcd-warden list --from /var/backups/etcd', 'without a configuration file'],
+    ['etcd-warden list --cluster prod --json', 'for scripts'],
+  ],
+  uses: ['stores'],
+  run: async (invocation) =>
+    withCatalog(
+      invocation,
+      async ({ stores, cluster, settings, catalog }) => {
+        const [{ verdictsOn }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
+          import('../../../backup/cleanup/prune.ts'),
+          import('../../../changes/cluster-changes.ts'),
+          import('../../../changes/recovery-window.ts'),
+        ]);
+        const changes = await readClusterChanges(stores, catalog, invocation.context);
+        const window = changes && recoveryWindow(catalog, changes.segments);
+        const now = invocation.context.now();
+        const verdicts = stores.flatMap(({ name: store }) =>
+          settings === undefined
+            ? []
+            : verdictsOn(catalog, store, settings.retention, now, changes).map((verdict) => ({ store, ...verdict })),
+        );
+        const byId = Map.groupBy(verdicts, ({ id }) => id);
+        const generations = catalog.generations.map(({ lineage }) => lineage).filter((lineage) => lineage !== IMPORTED_LINEAGE);
+        const rows = catalog.backups.map((backup): BackupRow => ({
+          backup,
+          generation: generations.length > 1 && !isImported(backup) ? generations.indexOf(backup.manifest.lineage) + 1 : undefined,
+          retention: sameOrEach((byId.get(backup.id) ?? []).map(({ store, action, reasons }) => [store, `${action}: ${reasons[0] ?? ''}`])),
+          nowMs: now.getTime(),
+          unreachable: catalog.unreachable.map(({ store }) => store),
+        }));
+        return {
+          json: {
+            cluster,
+            backups: catalog.backups.map((backup) => ({
+              ...backupJson(backup),
+              retention: byId.get(backup.id)?.map((verdict) => pick(verdict, 'store', 'action', 'reasons')) ?? [],
+            })),
+            ...catalogJson(catalog),
+            ...(window && { window: windowJson(window) }),
+          },
+          text: [
+            rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
+            windowText(window),
+            labelled('note', [...catalogNotes(catalog), ...changeLogNotes(changes)]),
+          ],
+        };
+      },
+      { quick: true },
+    ),
+};

@@ -1,0 +1,68 @@
+import type { PruneLine, PruneResult } from '../../../backup/cleanup/prune.ts';
+import type { ChangesLine } from '../../../changes/remove-segments.ts';
+import { formatBytes } from '../../../util/units.ts';
+import { usageError } from '../../../errors.ts';
+import { RETENTION_FLAGS } from '../../flags.ts';
+import { type Column, table } from '../../output/table.ts';
+import { count, type Text } from '../../output/text.ts';
+import { withBackups } from '../../selection.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots.',
+  exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so nothing was removed' },
+  examples: [
+    ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
+    ['etcd-warden prune --from /var/backups/etcd --keep-daily 14 --keep-last 3', 'without a configuration file'],
+  ],
+  options: [['--dry-run', 'only show what would be removed']],
+  shows: [...RETENTION_FLAGS, 'changes-keep'],
+  uses: ['stores'],
+  changes: true,
+  run: async (invocation) =>
+    withBackups(invocation, async ({ stores, cluster, settings }) => {
+      if (settings === undefined)
+        throw usageError(
+          `cluster ${cluster} has no retention rules`,
+          'add it to the configuration file, or use rules such as --keep-last without a file',
+        );
+      const { pruneCluster } = await import('../../../backup/cleanup/prune.ts');
+      const dryRun = invocation.options['dryRun'] === true;
+      const result = await pruneCluster(stores, cluster, settings.retention, { dryRun }, invocation.context);
+      return {
+        exitCode: [...result.lines, ...(result.changes ?? [])].some(({ outcome }) => outcome === 'failed')
+          ? 1
+          : result.skipped.length > 0
+            ? 3
+            : 0,
+        json: result,
+        text: pruneText(result),
+      };
+    }),
+};
+
+const COLUMNS: readonly Column<PruneLine>[] = [
+  { title: 'STORE', value: 'store' },
+  { title: 'ID', value: 'id' },
+  { title: 'VERDICT', value: 'outcome' },
+  { title: 'REASON', wrap: true, value: ({ reasons, detail }) => [...reasons, detail].filter(Boolean).join('; ') },
+];
+
+export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = [] }: PruneResult): Text {
+  if (lines.length === 0 && skipped.length === 0) return `no backups of ${cluster}`;
+  const removed = lines.filter(({ outcome }) => outcome === (dryRun ? 'would-remove' : 'removed')).length;
+  return [
+    table(COLUMNS, lines),
+    `${removed} of ${lines.length} ${dryRun ? 'would be removed' : 'removed'}`,
+    changes.map(changesText),
+    skipped.map(({ store, message }) => `nothing was removed, because store ${store} could not be listed: ${message}`),
+    remarks.map(({ message }) => `warning: ${message}`),
+  ];
+}
+
+function changesText({ store, outcome, segments, bytes, detail }: ChangesLine): string {
+  const size = `${count(segments, 'old change log segment')}, ${formatBytes(bytes)}`;
+  if (outcome === 'would-remove') return `${store}: ${size} would be removed`;
+  return `${store}: ${size} removed${detail === undefined ? '' : `; ${detail}`}`;
+}

@@ -1,0 +1,226 @@
+import { loadIdentities } from '../../../archive/age/identity.ts';
+import { findBackup, idOfManifest } from '../../../catalog/find.ts';
+import { type Backup, type Catalog, isImported, type Anomaly } from '../../../catalog/types.ts';
+import { ERRORS, errorDetails, WardenError, type ErrorDetails, usageError } from '../../../errors.ts';
+import { command } from '../../../util/quote.ts';
+import type { Store } from '../../../store/types.ts';
+import type { VerifiedFile } from '../../../verify/verify-file.ts';
+import type { VerifyLine } from '../../../verify/verify.ts';
+import { choiceOption, flagOf } from '../../options.ts';
+import { type Column, table } from '../../output/table.ts';
+import { labelled, type Text } from '../../output/text.ts';
+import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+
+const LEVELS = ['stored', 'content', 'proved'] as const;
+type Level = (typeof LEVELS)[number];
+
+export const definition: CommandDefinition = {
+  description:
+    'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
+  exitCodes: {
+    1: 'not verified, not verified on every store, or not verified to the level that --level requires',
+    12: 'the key for encrypted backups is wrong, or missing even though --level needs it; only the stored bytes were checked',
+    13: 'a backup is damaged',
+  },
+  examples: [
+    ['etcd-warden verify --latest', 'the newest backup on every store'],
+    ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without an encryption key'],
+    ['etcd-warden verify ./snapshot.db', 'an etcdctl snapshot'],
+  ],
+  options: [
+    ['--latest', 'verify the newest backup (default)'],
+    ['--all', 'verify every backup'],
+    ['--store <name>', 'verify only the copies on this store'],
+    ['--level <level>', 'stored, content or proved (default: the highest possible level)'],
+    ['--repair-index', 'also rebuild the key index of each intact backup'],
+  ],
+  shows: ['identity-file'],
+  uses: ['stores'],
+  changes: true,
+  async run(invocation) {
+    const { options } = invocation;
+    const [reference] = invocation.arguments;
+    const level = choiceOption(invocation, 'level', LEVELS);
+    if ([reference, options['latest'], options['all']].filter((choice) => choice !== undefined).length > 1)
+      throw usageError('specify only one of a backup ID, --latest and --all');
+    const { isFileReference } = await import('../../../inspect/open.ts');
+    if (reference !== undefined && isFileReference(reference)) return verifyPlainFile(reference, invocation, level);
+    return verifyBackups(invocation, reference, level);
+  },
+};
+
+async function verifyBackups(invocation: Invocation, reference: string | undefined, level: Level | undefined): Promise<CommandResult> {
+  const { options, context } = invocation;
+  const [{ loadCatalog }, { verifyCopy }] = await Promise.all([import('../../../catalog/load.ts'), import('../../../verify/verify.ts')]);
+  return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
+    const stores = storesNamed(invocation, all);
+    const identities = await loadIdentities(settings);
+    const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments });
+    const lines: Line[] = [];
+    const unread: Anomaly[] = [];
+    for (const store of stores) {
+      const backups = selectBackups(catalog, store, reference, options['all'] === true);
+      unread.push(...unusableManifestsOn(store, catalog, backups, reference, options['all'] === true));
+      for (const backup of backups) {
+        const line = await verifyCopy(backup, store, level ?? 'proved', identities, context);
+        const index = options['repairIndex'] === true ? { index: await repairIndex(backup, line, store, identities, context) } : {};
+        lines.push({ ...line, ...index });
+      }
+    }
+    if (lines.length === 0)
+      throw new WardenError('nothing-found', `there is no backup of ${cluster} to verify`, { hint: 'see `etcd-warden list`' });
+    const unreachable = catalog.unreachable.map(({ store, error }) => ({ store, message: error.message }));
+    const unsigned = catalog.oddities.filter(
+      ({ kind, key, store }) => kind === 'not-signed' && lines.some((line) => line.store === store && line.id === idOfManifest(key)),
+    );
+    const notes = [
+      ...unsigned.map(
+        ({ store, key, detail }) =>
+          `the data of ${idOfManifest(key)} on store ${store} was compared with a manifest that no trusted key has signed: ${detail}`,
+      ),
+      ...unreachable.map(({ store, message }) => `nothing was checked on store ${store}, which could not be listed: ${message}`),
+      ...unread.map(
+        ({ store, key, detail }) =>
+          `${idOfManifest(key)} was not checked on store ${store}, because its manifest cannot be used: ${detail}`,
+      ),
+    ];
+    return {
+      exitCode: exitCodeOf(lines, level) || Number(unreachable.length + unread.length > 0),
+      json: {
+        cluster,
+        results: lines,
+        ...(unreachable.length === 0 ? {} : { unreachable }),
+        ...(unread.length === 0
+          ? {}
+          : { unread: unread.map(({ store, key, detail }) => ({ id: idOfManifest(key), store, message: detail })) }),
+      },
+      text: [table(COLUMNS, lines), labelled('note', notes)],
+    };
+  });
+}
+
+/** Selects per store, because the newest backup can differ between stores. */
+function selectBackups(catalog: Catalog, store: Store, reference: string | undefined, all: boolean): readonly Backup[] {
+  const here = catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store.name && copy.manifest === 'present'));
+  if (all) return here;
+  // A damaged backup counts too. Otherwise a second run would verify an older backup and report success.
+  if (reference === undefined || reference === 'latest') {
+    const newest = here.findLast((backup) => !isImported(backup)) ?? here.at(-1);
+    return newest === undefined ? [] : [newest];
+  }
+  const { id } = findBackup(catalog, reference);
+  return here.filter((backup) => backup.id === id);
+}
+
+/** Finds unusable manifests among the requested backups, so that a damaged or modified backup does not go unnoticed. */
+function unusableManifestsOn(
+  { name }: Store,
+  { backups, oddities }: Catalog,
+  checked: readonly Backup[],
+  reference: string | undefined,
+  all: boolean,
+): Anomaly[] {
+  const isWanted = (id: string): boolean => {
+    if (all) return true;
+    if (reference === undefined || reference === 'latest') return checked.every((backup) => backup.id < id);
+    return id.startsWith(reference);
+  };
+  return oddities.filter(({ store, key, kind }) => {
+    const id = idOfManifest(key);
+    if (store !== name || id === undefined || !isWanted(id)) return false;
+    const backup = backups.find((each) => each.id === id);
+    if (backup?.copies.some((copy) => copy.store === name && copy.manifest === 'present') === true) return false;
+    // Without any signed manifest, the backup is ignored, and `list` reports it.
+    return kind === 'unreadable-manifest' || (kind === 'not-signed' && backup !== undefined);
+  });
+}
+
+type Line = VerifyLine & { readonly index?: { readonly outcome: 'built' | 'failed' | 'skipped'; readonly error?: ErrorDetails } };
+
+/** Skips damaged copies, whose index would give wrong results. */
+async function repairIndex(
+  backup: Backup,
+  { outcome }: VerifyLine,
+  store: Store,
+  identities: readonly string[] | undefined,
+  context: Invocation['context'],
+): Promise<NonNullable<Line['index']>> {
+  if (outcome !== 'ok') return { outcome: 'skipped' };
+  try {
+    const { repairIndex: repair } = await import('../../../backup/key-index.ts');
+    await repair(backup, store, identities, context);
+    return { outcome: 'built' };
+  } catch (error) {
+    context.signal.throwIfAborted();
+    return { outcome: 'failed', error: errorDetails(error) };
+  }
+}
+
+/** If `--level` was given, a verification that did not reach this level is a failure. */
+function exitCodeOf(lines: readonly Line[], level: Level | undefined): number {
+  if (lines.some(({ outcome, files }) => outcome === 'failed' || files?.outcome === 'failed')) return 13;
+  const withoutKey = level !== undefined && level !== 'stored' && lines.some((line) => line.level === 'stored');
+  if (withoutKey || lines.some(({ code }) => code === 'key-missing')) return 12;
+  const error = lines.find(({ index }) => index?.error !== undefined)?.index?.error;
+  if (error !== undefined) return ERRORS[error.code].exit;
+  if (lines.some(({ files }) => files !== undefined && files.outcome !== 'ok')) return 1;
+  return lines.some((line) => line.outcome === 'inconclusive' || (level === 'proved' && line.level !== 'proved')) ? 1 : 0;
+}
+
+async function verifyPlainFile(path: string, { loaded, options, context }: Invocation, level: Level | undefined): Promise<CommandResult> {
+  const misplaced = ['store', 'repairIndex'].find((name) => options[name] !== undefined);
+  if (misplaced !== undefined) throw usageError(`--${flagOf(misplaced)} does not work with a file`, command('etcd-warden', 'verify', path));
+  const { verifyFile } = await import('../../../verify/verify-file.ts');
+  const found = await verifyFile(path, await loadIdentities(settingsForFile(loaded)), context);
+  const unproved = level === 'proved' && found.outcome === 'ok';
+  const reason = [found.reason, 'a file has no recorded member hash to compare with'].filter(Boolean).join('; ');
+  const result: VerifiedFile = unproved ? { ...found, reason, code: 'unproved' } : found;
+  return {
+    exitCode: result.outcome === 'failed' ? 13 : unproved ? 1 : 0,
+    json: result,
+    text: [table(FILE_COLUMNS, [result]), contentsText(result)],
+  };
+}
+
+/** Describes what a cluster restored from this file would contain besides its keys. */
+function contentsText({ contents }: VerifiedFile): Text {
+  if (contents === undefined) return undefined;
+  const { storageVersion, members, leaseCount, authEnabled, users, roles } = contents;
+  const names = (list: readonly string[]): string => list.join(', ') || 'none';
+  return [
+    '',
+    `members: ${names(members)}`,
+    `leases: ${leaseCount}`,
+    `authentication: ${authEnabled ? 'on' : 'off'}; users: ${names(users)}; roles: ${names(roles)}`,
+    storageVersion !== null && `storage version: ${storageVersion}`,
+  ];
+}
+
+const COLUMNS: readonly Column<Line>[] = [
+  { title: 'ID', value: 'id' },
+  { title: 'STORE', value: 'store' },
+  { title: 'LEVEL', value: 'level' },
+  { title: 'RESULT', value: 'outcome' },
+  { title: 'SIZE', type: 'bytes', value: 'bytes' },
+  { title: 'KEYS', type: 'number', spare: 1, value: 'keyCount' },
+  { title: 'FILES', value: ({ files }) => files?.outcome },
+  { title: 'INDEX', value: ({ index }) => index?.outcome },
+  {
+    title: 'REASON',
+    wrap: true,
+    value: ({ reason, files, index }) => [reason, files?.reason, index?.error?.message].filter(Boolean).join('; '),
+  },
+];
+
+const FILE_COLUMNS: readonly Column<VerifiedFile>[] = [
+  { title: 'FILE', value: 'file' },
+  { title: 'LEVEL', value: 'level' },
+  { title: 'RESULT', value: 'outcome' },
+  { title: 'SIZE', type: 'bytes', value: 'bytes' },
+  { title: 'KEYS', type: 'number', value: 'keyCount' },
+  { title: 'REVISION', type: 'number', value: 'revision' },
+  { title: 'COMPACTED', type: 'number', value: 'compactRevision' },
+  { title: 'HASHKV', type: 'number', value: 'hash' },
+  { title: 'REASON', wrap: true, value: 'reason' },
+];

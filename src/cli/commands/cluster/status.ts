@@ -1,0 +1,23 @@
+import { ETCD_FLAGS } from '../../flags.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.',
+  exitCodes: {
+    0: 'the cluster is healthy and has a recent verified backup',
+    1: 'a member is down, quorum is lost, an alarm is active, or the backups are missing, too old or invalid',
+  },
+  examples: [
+    ['etcd-warden status', 'with a configuration file'],
+    ['etcd-warden status --endpoints 127.0.0.1:2379 --from /var/backups/etcd', 'without a configuration file'],
+    ['etcd-warden status --endpoints 127.0.0.1:2379 --cluster-only', 'show only the cluster'],
+  ],
+  options: [
+    ['--cluster-only', 'do not read the stores, and ignore backups in the exit code'],
+    ['--watched', 'show the watched clusters instead of a configured cluster'],
+  ],
+  shows: [...ETCD_FLAGS, 'member'],
+  uses: ['etcd', 'stores'],
+  run: async (invocation) => (await import('../../status/status.ts')).status(invocation),
+};

@@ -1,0 +1,74 @@
+import { usageError } from '../../../errors.ts';
+import type { StoreTestResult } from '../../../store/connection-test.ts';
+import { hintLine } from '../../output/hint.ts';
+import { type Text, verbatim } from '../../output/text.ts';
+import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'check: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.',
+  exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
+  examples: [
+    ['etcd-warden config check --config ./config.yaml', 'before a restart'],
+    ['etcd-warden config check --connect', 'also test each store'],
+    ['etcd-warden config print', 'find out where a value comes from'],
+  ],
+  choices: ['check', 'print', 'docs'],
+  options: [['--connect', 'with `check`: write, read, list and delete a small object on each store']],
+  async run(invocation) {
+    const { arguments: args, loaded, options } = invocation;
+    if (args[0] === 'check') return check(invocation);
+    if (options['connect'] === true) throw usageError('--connect works only with `config check`');
+    // An invalid configuration has already failed the command at this point.
+    const { printConfig, printedConfig } = await import('../../../config/print.ts');
+    return { json: printedConfig(loaded), text: verbatim(printConfig(loaded).trimEnd()) };
+  },
+  withoutConfig: {
+    async docs() {
+      const { docsMarkdown } = await import('../../../config/options/docs.ts');
+      return { json: { markdown: docsMarkdown() }, text: verbatim(docsMarkdown().trimEnd()) };
+    },
+  },
+};
+
+async function check({ loaded, context, options }: Invocation): Promise<CommandResult> {
+  const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
+  const { file, ...config } = loaded.config;
+  const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
+  const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'all in the stores' : 'all others in the stores'];
+  const schedules = Object.values(config.clusters).flatMap((cluster) => {
+    const runs = nextRuns(cluster, context.now());
+    return runs === undefined ? [] : [{ cluster: cluster.name, ...runs }];
+  });
+  let tried: readonly StoreTestResult[] | undefined;
+  if (options['connect'] === true) {
+    const [{ withStores }, { testStores }] = await Promise.all([
+      import('../../../store/stores.ts'),
+      import('../../../store/connection-test.ts'),
+    ]);
+    tried = await withStores(loaded.config, stores, context.logger, (open) =>
+      // Watching backups needs only read access.
+      testStores(open, context, clusters.length === 0 ? ['list'] : undefined),
+    );
+  }
+  return {
+    exitCode: tried?.some(({ error }) => error !== undefined) === true ? 1 : 0,
+    json: { file: file ?? null, clusters, stores, schedules, tried, warnings: loaded.warnings },
+    text: [
+      `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
+      schedules.map((runs) => `${runs.cluster}: ${nextRunsText(runs)}`),
+      tried?.map(storeTestText),
+      tried && 'etcd was not contacted; use `etcd-warden status` to check it',
+    ],
+  };
+}
+
+function storeTestText({ store, location, done, error, remarks }: StoreTestResult): Text {
+  return [
+    error === undefined
+      ? `${store} (${location}): OK; ${done.includes('write') ? 'a small object was written, read, listed and deleted' : 'listing succeeded'}`
+      : `${store} (${location}): FAILED${done.length === 0 ? '' : ` after ${done.join(', ')}`}: ${error.message}`,
+    error?.hint !== undefined && hintLine(error.hint),
+    remarks.map(({ message }) => `warning: ${message}`),
+  ];
+}

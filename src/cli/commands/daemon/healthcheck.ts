@@ -1,0 +1,34 @@
+import { WardenError, usageError } from '../../../errors.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+const TIMEOUT_MS = 5000;
+
+export const definition: CommandDefinition = {
+  description: 'Requests /healthz from the daemon on this host. Intended for container images without a shell.',
+  exitCodes: { 0: 'the daemon is alive', 1: 'the daemon is unhealthy or unreachable' },
+  examples: [['etcd-warden healthcheck', 'in the HEALTHCHECK line of a Dockerfile']],
+  async run({ loaded, context }) {
+    const { listen } = loaded.config.http;
+    if (listen === undefined) throw usageError('http.listen is off, so the daemon serves no /healthz', 'set http.listen');
+    const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(listen) ?? [];
+    const address = host === '' || host === '0.0.0.0' ? '127.0.0.1' : host === '[::]' ? '[::1]' : host;
+    const url = `http://${address}:${port}/healthz`;
+    const status = await fetchStatus(url, AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)])).catch((cause: unknown) => {
+      context.signal.throwIfAborted();
+      throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint: 'start it with `etcd-warden run`', cause });
+    });
+    const ok = status === 200;
+    return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
+  },
+};
+
+/** Avoids `fetch`, which would use the proxy from the environment when NODE_USE_ENV_PROXY is set. */
+function fetchStatus(url: string, signal: AbortSignal): Promise<number | undefined> {
+  const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
+  const request = process.getBuiltinModule('node:http').get(url, { agent: false, signal }, (response) => {
+    response.resume();
+    resolve(response.statusCode);
+  });
+  request.on('error', reject);
+  return promise;
+}

@@ -1,0 +1,41 @@
+import { errorDetails, usageError } from '../../../errors.ts';
+import type { Notice } from '../../../notify/types.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
+  exitCodes: { 1: 'a receiver did not accept the notification' },
+  examples: [['etcd-warden notify test', 'after changing a receiver']],
+  choices: ['test'],
+  async run({ loaded: { config }, context }) {
+    const { receivers } = config.notify;
+    if (receivers.length === 0) throw usageError('no notification receiver is configured', 'set an option such as notify.webhookUrlFile');
+    const { send } = await import('../../../notify/send.ts');
+    const nowMs = context.now().getTime();
+    const notice: Notice = {
+      cluster: Object.keys(config.clusters)[0],
+      code: 'test',
+      severity: 'warning',
+      text: 'test notification from `etcd-warden notify test`; there is no problem',
+      resolved: false,
+      sinceMs: nowMs,
+    };
+    const sent = await Promise.all(
+      receivers.map(async (receiver) => {
+        try {
+          await send(receiver, [notice], nowMs, context.signal);
+          return { receiver: receiver.kind, outcome: 'sent' };
+        } catch (error) {
+          context.signal.throwIfAborted();
+          return { receiver: receiver.kind, outcome: 'failed', error: errorDetails(error) };
+        }
+      }),
+    );
+    return {
+      exitCode: sent.every(({ outcome }) => outcome === 'sent') ? 0 : 1,
+      json: { sent },
+      text: sent.map(({ receiver, error }) => `${receiver}: ${error === undefined ? 'sent' : `FAILED: ${error.message}`}`),
+    };
+  },
+};

@@ -1,0 +1,24 @@
+import { FROM_STORE, NAMESPACES, SHOW_SECRETS } from '../../flags.ts';
+import type { CommandDefinition } from '../../command.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Lists all changes to a key that a backup still contains, oldest first. etcd does not record timestamps, so WHEN is the interval between two backups.\nID can also be a file, such as ./snapshot.db.',
+  exitCodes: { 3: 'with --all: some backups could not be read', 10: 'there is no such key' },
+  examples: [
+    ['etcd-warden history latest /app/settings', 'changes in the newest backup'],
+    ['etcd-warden history latest deployment/web -n shop --all', 'changes to a Kubernetes object'],
+    ['etcd-warden history latest /app/settings --all --values', 'changes in all backups of this cluster, with the beginning of each value'],
+  ],
+  options: [
+    ['--all', 'search all backups of the same cluster'],
+    ['--values', 'show the beginning of each value'],
+    ...NAMESPACES,
+    SHOW_SECRETS,
+    ['--base64-key', 'the key is base64-encoded'],
+    FROM_STORE,
+  ],
+  shows: ['identity-file'],
+  uses: ['stores'],
+  run: async (invocation) => (await import('../../inspect/history.ts')).history(invocation),
+};

@@ -1,0 +1,125 @@
+/** The part of the change log that the arguments and flags of `changes` select. */
+import { loadIdentities } from '../../archive/age/identity.ts';
+import { periodOf } from '../../catalog/find.ts';
+import type { Dated } from '../../changes/dated-changes.ts';
+import { readChangesSince, type Gap } from '../../changes/changes-since.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { parseDuration } from '../../util/units.ts';
+import { usageError, WardenError } from '../../errors.ts';
+import { snapshotSide } from '../../inspect/diff.ts';
+import { isInRange, prefixRange } from '../../inspect/range.ts';
+import type { KeyRange } from '../../inspect/types.ts';
+import type { KeyValue } from '../../mvcc/key-value.ts';
+import type { Revision } from '../../mvcc/revision.ts';
+import { textOption } from '../options.ts';
+import { printNote } from '../output/terminal.ts';
+import { withChangeStores } from '../restore/change-stores.ts';
+import { storesNamed, withCatalog } from '../selection.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { resolveRanges, type Target } from './objects.ts';
+import { keyJson, type Sources, withSnapshot } from './shared.ts';
+
+export interface ChangeLogSelection {
+  /** The leading fields of the JSON output. */
+  readonly head: { readonly cluster: string; readonly since: string | null; readonly prefix: unknown };
+  readonly segments: readonly StoredSegment[];
+  /** Gaps are appended while `read` runs. */
+  readonly gaps: readonly Gap[];
+  /** @param keep receives each change of the selected keys as a view into a shared buffer, and returns the data to keep */
+  readonly read: <Kept>(keep: (revision: Revision, record: KeyValue) => Kept | undefined) => AsyncGenerator<Dated<Kept>>;
+}
+
+export interface ChangeQuery {
+  readonly target: Target;
+  readonly sinceMs: number | undefined;
+}
+
+/**
+ * @param work its `open` argument resolves the selected keys, and throws `nothing-found` for an unknown Kubernetes kind
+ * @throws WardenError `nothing-found` if there is no change log
+ */
+export async function withChangeLog(
+  invocation: Invocation,
+  { target, sinceMs }: ChangeQuery,
+  work: (open: () => Promise<ChangeLogSelection>) => Promise<CommandResult>,
+): Promise<CommandResult> {
+  const { output, context } = invocation;
+  const { signal } = context;
+  const { key: prefix = Buffer.alloc(0) } = target;
+  return withCatalog(invocation, async (read) =>
+    withChangeStores(invocation, read, async (all) => {
+      const { cluster, catalog, settings } = read;
+      const stores = storesNamed(invocation, all);
+      const { segments, unreachable } = await readStoredChanges(stores, cluster, signal);
+      for (const { store, error } of unreachable) printNote(output, `store ${store} could not be listed: ${error.message}`);
+      if (segments.length === 0)
+        throw new WardenError('nothing-found', `there is no change log for ${cluster}`, {
+          hint: 'the daemon records the change log if `changes.keep` is set',
+        });
+      const note = (sentence: string): void => printNote(output, sentence);
+      const identities = await loadIdentities(settings);
+      const sources = { cluster, catalog, stores: read.stores, changeStores: all, identities };
+      const gaps: Gap[] = [];
+      return work(async () => {
+        const ranges = target.certain ? await resolveObjectRanges(invocation, sources, target) : [prefixRange(prefix)];
+        return {
+          head: {
+            cluster,
+            since: sinceMs === undefined ? null : isoTime(sinceMs),
+            prefix: target.certain || prefix.length === 0 ? null : keyJson(prefix),
+          },
+          segments,
+          gaps,
+          read: (keep) =>
+            readChangesSince(
+              segments,
+              { lineages: catalog.generations.map(({ lineage }) => lineage), sinceMs },
+              { stores, identities, signal, note },
+              (revision, record) => (ranges.some((range) => isInRange(record.key, range)) ? keep(revision, record) : undefined),
+              (gap) => {
+                gaps.push(gap);
+                note(gapText(gap));
+              },
+            ),
+        };
+      });
+    }),
+  );
+}
+
+function gapText({ after, before, reason }: Gap): string {
+  return reason === 'other-history'
+    ? `after revision ${after}, the cluster was restored or replaced, and continued at revision ${before - 1n}`
+    : `the changes between revisions ${after} and ${before} are missing from the change log`;
+}
+
+/** Uses the newest backup to determine the keys under which objects of this kind are stored. */
+async function resolveObjectRanges(invocation: Invocation, sources: Sources, target: Target): Promise<readonly KeyRange[]> {
+  return withSnapshot(invocation, sources, 'latest', async ({ directory, held, snapshot }) => {
+    directory.expect?.({});
+    const side = { keys: snapshotSide(directory, held.last), name: snapshot.name };
+    return (await resolveRanges(target, [side], invocation.context.signal)).ranges;
+  });
+}
+
+/** Parses `--since`, which is a time or a duration before now. */
+export function sinceOption(invocation: Invocation): number | undefined {
+  const text = textOption(invocation, 'since');
+  if (text === undefined) return undefined;
+  const nowMs = invocation.context.now().getTime();
+  const agoMs = parseDuration(text);
+  const sinceMs = agoMs === undefined ? periodOf(text)?.fromMs : nowMs - agoMs;
+  if (sinceMs === undefined)
+    throw usageError(`--since must be a time such as 2026-11-22T10:00, or a duration such as 2h, not ${JSON.stringify(text)}`);
+  // The user may have meant local time. An empty result would then wrongly suggest that nothing has changed.
+  if (sinceMs > nowMs)
+    printNote(
+      invocation.output,
+      `--since ${isoTime(sinceMs)} is in the future: times are in UTC unless they end with an offset such as +01:00`,
+    );
+  return sinceMs;
+}
+
+export function isoTime(ms: number): string {
+  return new Date(ms).toISOString();
+}

@@ -1,0 +1,87 @@
+/** Summarizes write volume by writer, based on the live keys. */
+import { formatBytes } from '../../util/units.ts';
+import { WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
+import type { LiveLimits } from '../../etcd/kv/live-data.ts';
+import { LiveRange } from '../../etcd/kv/live-range.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import { liveSide } from '../../inspect/live.ts';
+import { prefixRange } from '../../inspect/range.ts';
+import type { KeyRange } from '../../inspect/types.ts';
+import { clusterOf } from '../../store/stores.ts';
+import type { LiveKeyRow } from '../../writers/live-key-tally.ts';
+import { tallyLiveKeys } from '../../writers/read-live-keys.ts';
+import { type Column, table } from '../output/table.ts';
+import { count, labelled, times } from '../output/text.ts';
+import { chosenCluster } from '../selection.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { resolveRanges, type Target } from './objects.ts';
+import { omittedText, originColumns, originJson } from './origins.ts';
+import { keyJson } from './shared.ts';
+import type { SummaryOptions } from './summary-options.ts';
+
+/** A user is waiting for the result. On larger clusters, whatever cannot be read in time is estimated. */
+const LIMITS: LiveLimits = { maxBytes: Infinity, maxMs: 60_000, prefixes: 5_000, estimateMs: 20_000 };
+
+/** @throws WardenError if the cluster cannot be queried */
+export async function summarizeLiveKeys(
+  { loaded, context }: Invocation,
+  target: Target,
+  { limit, depth, separator }: SummaryOptions,
+): Promise<CommandResult> {
+  const { signal, logger, config, progress } = context;
+  const access = accessOf(clusterOf(config, chosenCluster(loaded)));
+  const [source] = chooseMembers(await probeCluster(access, { signal, logger }), 'follower');
+  if (source === undefined) throw new WardenError('unreachable', `no member of ${access.name} responds`);
+  const { endpoint, name } = source.status;
+  progress({ step: 'read', message: `reading the live keys of ${name || endpoint}` });
+  const levels = { depth, separator: Buffer.from(separator) };
+  const ranges = await resolveLiveRanges(access, target, signal);
+  const { tally, amount } = await tallyLiveKeys(access, endpoint, { levels, limits: LIMITS, ranges }, signal);
+  const { rows, total } = tally.result();
+  const shown = rows.slice(0, limit);
+  const { key = Buffer.alloc(0), certain } = target;
+  return {
+    json: {
+      cluster: access.name,
+      source: 'live',
+      prefix: certain || key.length === 0 ? null : keyJson(key),
+      depth,
+      separator,
+      writers: shown.map(({ origin, ...counts }) => ({ ...originJson(origin), ...counts })),
+      more: rows.length > shown.length,
+      total,
+      estimated: !amount.whole,
+      missed: amount.missed,
+    },
+    text: [
+      table(COLUMNS, shown),
+      omittedText(rows.length - shown.length),
+      `${count(total.keys, 'key')} with ${formatBytes(total.bytes)}, written ${times(total.writes)}`,
+      labelled('note', [
+        ...(amount.whole ? [] : ['not all data could be read in time, so these numbers are estimated from a few keys of each prefix']),
+        ...(amount.missed === 0 ? [] : [`${count(amount.missed, 'key')} at the end of the range could not be included: specify a prefix`]),
+      ]),
+    ],
+  };
+}
+
+/** Kubernetes names can be resolved to key ranges only by reading keys from the cluster. */
+async function resolveLiveRanges(access: ClusterAccess, target: Target, signal: AbortSignal): Promise<readonly KeyRange[]> {
+  if (!target.certain) return [prefixRange(target.key ?? Buffer.alloc(0))];
+  const live = new LiveRange(access);
+  try {
+    return (await resolveRanges(target, [{ keys: liveSide(live), name: 'the cluster' }], signal)).ranges;
+  } finally {
+    live.close();
+  }
+}
+
+const COLUMNS: readonly Column<LiveKeyRow>[] = [
+  { title: 'WRITES', type: 'number', value: 'writes' },
+  { title: 'WRITTEN', type: 'bytes', value: 'writtenBytes' },
+  { title: 'SIZE', type: 'bytes', value: 'bytes' },
+  ...originColumns<LiveKeyRow>(),
+];

@@ -1,0 +1,63 @@
+/** Opens the data at a point in time between two backups, for the commands that inspect data. */
+import { findBackup } from '../../catalog/find.ts';
+import { isFileReference } from '../../inspect/open.ts';
+import { command } from '../../util/quote.ts';
+import { revisionOption, textOption } from '../options.ts';
+import { printNote } from '../output/terminal.ts';
+import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { isPut, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
+
+/** Opens the snapshot named by the first argument, or the point in time given by `--at` or `--revision`. */
+export async function inspect(
+  invocation: Invocation,
+  work: (opened: InspectedSnapshot, sources: Sources) => Promise<CommandResult>,
+): Promise<CommandResult> {
+  const [reference = ''] = invocation.arguments;
+  const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
+  return withSources(invocation, [reference], (sources) =>
+    withRecoveryPoint(invocation, sources, reference, selection, (opened) => work(opened, sources)),
+  );
+}
+
+/** @param reference the backup to open if no point in time is selected */
+export async function withRecoveryPoint<Result>(
+  invocation: Invocation,
+  sources: Sources,
+  reference: string,
+  selection: RecoveryPointSelector,
+  work: (opened: InspectedSnapshot) => Promise<Result>,
+): Promise<Result> {
+  const { catalog, stores, changeStores, identities, cluster } = sources;
+  const selector = selectorFor(reference, selection, catalog);
+  // A part of a backup has no checksum of its own, so data that is written to a cluster must come from a backup that was read in full.
+  const trust = isPut(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
+  if ((selector === undefined && trust === undefined) || catalog === undefined || cluster === undefined)
+    return withSnapshot(invocation, sources, reference, work);
+  const { context, output } = invocation;
+  const { signal } = context;
+  const { chooseRecoveryPoint } = await import('../../restore/changes/recovery-point-choice.ts');
+  const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
+  const note = (sentence: string): void => printNote(output, sentence);
+  const store = textOption(invocation, 'store');
+  const reading = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
+  const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
+  const named = selector ?? { reference: findBackup(catalog, reference).id };
+  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, { ...reading, now: context.now(), command: commandFor });
+  for (const each of chosen.notes) note(each);
+  const { backup, revision } = chosen;
+  const entireBackup = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };
+  const point = chosen.moment ?? entireBackup;
+  if (point === undefined)
+    return withSnapshot(invocation, sources, backup.id, (opened) =>
+      work(revision === undefined ? opened : { ...opened, held: { ...opened.held, last: revision } }),
+    );
+  const inputs = { stores, changeStores: reading.stores, identities, store, note };
+  const opened = await openRecoveryPoint(point, inputs, context);
+  try {
+    const compacted = BigInt(point.backup.manifest.compactRevision);
+    return await work({ ...opened, indexed: false, held: { first: compacted > 1n ? compacted : 1n, last: revision ?? point.revision } });
+  } finally {
+    await opened.close();
+  }
+}

@@ -1,0 +1,255 @@
+/** Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon. */
+import type { ClusterConfig } from '../../config/types.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import type { JobContext } from '../../context.ts';
+import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
+import { maintain, type MaintainRequest, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
+import type { Plan, Policy } from '../../maintenance/planner/types.ts';
+import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
+import type { ActionResult, RoundResult, Observation } from '../../maintenance/types.ts';
+import { command } from '../../util/quote.ts';
+import { clusterOf } from '../../store/stores.ts';
+import { confirm } from '../output/prompt.ts';
+import { hintLine } from '../output/hint.ts';
+import { pick } from '../output/json.ts';
+import { rulesTable } from '../output/rules.ts';
+import { type Column, table } from '../output/table.ts';
+import { count, render, type Text } from '../output/text.ts';
+import { withNextSteps } from '../next-steps.ts';
+import { chosenCluster } from '../selection.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { actionText, memberName, planJson, planText, refusalsText, outagesOf } from './plan.ts';
+
+/** Tests substitute their own implementation. */
+export interface MaintenanceJobs {
+  preview(request: MaintainRequest, context: JobContext): Promise<{ readonly observation: Observation; readonly plan: Plan }>;
+  maintain(request: MaintainRequest, context: JobContext): Promise<RoundResult>;
+}
+
+/** @throws WardenError `refused` without confirmation, `interrupted`, and the errors of the jobs */
+export async function runManualMaintenance(
+  invocation: Invocation,
+  work: ManualWork,
+  jobs: MaintenanceJobs = { preview: previewMaintenance, maintain },
+): Promise<CommandResult> {
+  const { context, loaded, options } = invocation;
+  const cluster = chosenCluster(loaded);
+  const request: MaintainRequest = { cluster, work, elected: false, manual: true };
+  context.progress({ step: 'look', message: `probing the members of ${cluster}` });
+  const { observation, plan } = await jobs.preview(request, context);
+  const yes = options['yes'] === true;
+  const { maintenance } = clusterOf(loaded.config, cluster);
+  const notices = [settleTimeText({ maintenance }, plan), warningsOf(request, observation, plan)];
+  const recoveryHint = noSpaceRecoveryText(request, observation, policyOf(maintenance, true));
+  if (options['dryRun'] === true) return dryRun(request, observation, plan, { yes, remarks: notices, nospaceRecovery: recoveryHint });
+  // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
+  if (plan.action === undefined && !(yes && isWorthWaiting(plan))) {
+    const outcome = plan.complete ? 'nothing' : 'refused';
+    const commandResult = roundCommandResult({ cluster, outcome, actions: [], plan, failure: undefined }, observation, recoveryHint);
+    return plan.complete ? commandResult : withNextSteps(commandResult, invocation);
+  }
+  await confirmPlan(invocation, observation, plan, notices);
+  // etcd finishes a defragmentation even if this command is interrupted.
+  let paused: string | undefined;
+  const progress: JobContext['progress'] = (event) => {
+    paused = event.step === 'defrag' && event.finished !== true ? (event.subject ?? 'a member') : undefined;
+    context.progress(event);
+  };
+  try {
+    return roundCommandResult(await jobs.maintain(request, { ...context, progress }), observation, recoveryHint);
+  } catch (error) {
+    throw context.signal.aborted ? interrupted(error, context.signal.reason, paused) : error;
+  }
+}
+
+/** Exits with code 14 or 11 if a rule blocks every step. */
+function dryRun(
+  request: MaintainRequest,
+  observation: Observation,
+  plan: Plan,
+  {
+    yes,
+    remarks: notices,
+    nospaceRecovery: recoveryHint,
+  }: { readonly yes: boolean; readonly remarks: Text; readonly nospaceRecovery: Text },
+): CommandResult {
+  const { cluster } = request;
+  const { state, notes } = observation;
+  const outcome =
+    plan.cannotEndNospace === true ? 'refused' : plan.action !== undefined ? 'planned' : plan.complete ? 'nothing' : 'refused';
+  const result = {
+    planned: plan.noSpace ? 'NOSPACE is active; this command would do the following' : 'this command would do the following',
+    nothing: 'nothing to do',
+    refused: plan.cannotEndNospace === true ? 'REFUSED, because this cannot clear NOSPACE' : 'REFUSED',
+  }[outcome];
+  return {
+    exitCode: outcome === 'refused' ? refusalCode(plan) : 0,
+    json: {
+      cluster,
+      clusterId: state.clusterId,
+      dryRun: true,
+      outcome,
+      plan: planJson(plan, state),
+      members: state.members.map((member) => ({
+        ...pick(member, 'id', 'name', 'voter', 'reachable', 'version', 'dbSize', 'dbSizeInUse'),
+        leader: member.id === member.leader,
+        quota: member.quota.bytes ?? null,
+        quotaSource: member.quota.source,
+        metricsError: member.gaugesError ?? null,
+      })),
+      notes,
+    },
+    text: [
+      `cluster ${cluster} (${state.clusterId}): ${result}`,
+      planText(observation, plan),
+      notices,
+      recoveryHint,
+      rulesTable(plan.gates),
+      !yes &&
+        plan.gates.some(({ verdict }) => verdict === 'overridden') && ['', 'rules marked `overridden` need your confirmation, or --yes'],
+    ],
+  };
+}
+
+async function confirmPlan(invocation: Invocation, observation: Observation, plan: Plan, notices: Text): Promise<void> {
+  const { options, json, output, context } = invocation;
+  const { state } = observation;
+  if (!json && !(options['yes'] === true && options['quiet'] === true))
+    output.err(render([planText(observation, plan), notices], output.errWidth));
+  const first = plan.action === undefined ? '' : actionText(plan.action, state);
+  const what = `${first}${plan.steps.length > 1 ? ` and ${count(plan.steps.length - 1, 'more step')}` : ''}`;
+  const outages = outagesOf(plan, state);
+  const paused = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [memberName(state, action.member)] : []));
+  const question = [
+    ...(outages.length === 0 ? [] : ['THE WHOLE CLUSTER WILL BE UNAVAILABLE (see above).']),
+    `${what}${paused.length === 0 ? '' : `, pausing ${paused.join(', then ')}`}?`,
+  ].join(' ');
+  await confirm(invocation, [what, ...outages].join('; '), question).catch((error: unknown) => {
+    throw context.signal.aborted ? interrupted(error, context.signal.reason, undefined) : error;
+  });
+}
+
+function isNoSpaceRecovery({ work }: MaintainRequest): boolean {
+  return work.kind === 'defrag' && work.members === 'all' && !work.worthwhile;
+}
+
+function hasNoSpace({ state }: Observation): boolean {
+  return state.alarms.some(({ type }) => type === 'NOSPACE');
+}
+
+/** Points to NOSPACE recovery. Otherwise a command could report only "nothing to do" while NOSPACE is active. */
+function noSpaceRecoveryText(request: MaintainRequest, observation: Observation, policy: Policy): Text {
+  if (request.work.kind === 'disarm' || isNoSpaceRecovery(request) || !hasNoSpace(observation)) return undefined;
+  const recovery = recoveryAdviceOf(observation.state, policy);
+  const hint =
+    recovery.kind === 'command'
+      ? `run \`${command('etcd-warden', ...recovery.args)}\`, which compacts, defragments and disarms`
+      : recovery.kind === 'decision' && recovery.refusals[0]?.message;
+  return [
+    'warning: NOSPACE is active, so etcd rejects writes. This command does not clear the alarm',
+    hint !== false && hint !== undefined && hintLine(hint),
+  ];
+}
+
+/** Announces the settle time, so that a wait of half a minute does not look like a hang. */
+function settleTimeText({ maintenance }: Pick<ClusterConfig, 'maintenance'>, plan: Plan): Text {
+  const ms = totalSettleMs(plan, policyOf(maintenance, true));
+  return ms > 0 && `note: the command waits between members for the cluster to settle, ${formatDurationShort(ms)} in total (--settle)`;
+}
+
+/** Kubernetes keeps at least the last five minutes. Few clients lag by more revisions than this. */
+const FEW_REVISIONS = 1_000;
+
+function warningsOf(request: MaintainRequest, observation: Observation, { steps }: Plan): Text {
+  const { work } = request;
+  if (work.kind === 'compact' && work.keep !== undefined && 'revisions' in work.keep && work.keep.revisions < FEW_REVISIONS)
+    return `warning: this keeps fewer than ${FEW_REVISIONS} revisions; slow watches and paginated lists will have to restart`;
+  if (!isNoSpaceRecovery(request)) return undefined;
+  if (!hasNoSpace(observation))
+    return work.kind === 'defrag' && work.degraded ? 'note: --degraded has no effect, because NOSPACE is not active' : undefined;
+  if (steps.length === 0 || steps.some(({ action }) => action.kind === 'disarm')) return undefined;
+  return 'warning: NOSPACE remains active after these steps; `etcd-warden disarm --dry-run` shows the reason';
+}
+
+function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
+  const { cluster, outcome, actions, plan, failure } = result;
+  const code = failure?.code ?? 'failed';
+  return {
+    exitCode:
+      outcome === 'refused'
+        ? refusalCode(plan)
+        : outcome === 'failed'
+          ? ERRORS[Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'failed'].exit
+          : 0,
+    json: {
+      cluster,
+      clusterId: observation.state.clusterId,
+      dryRun: false,
+      outcome,
+      actions: actions.map((action) => ({
+        ...pick(action, 'action', 'member', 'tookMs', 'predictedMs', 'beforeBytes', 'afterBytes', 'revision', 'message'),
+        reclaimedBytes: reclaimed(action) ?? null,
+      })),
+      plan: planJson(plan, observation.state),
+      failure,
+    },
+    text: [roundText(result), recoveryHint],
+  };
+}
+
+function refusalCode({ refusals }: Plan): number {
+  return ERRORS[refusals.some(({ rule }) => rule === 'lock-elsewhere') ? 'locked' : 'refused'].exit;
+}
+
+const OUTCOMES = {
+  done: 'done',
+  nothing: 'nothing to do',
+  refused: 'REFUSED',
+  failed: 'STOPPED after an unexpected result',
+} as const satisfies Record<RoundResult['outcome'], string>;
+
+function roundText({ cluster, outcome, actions, plan, failure }: RoundResult): Text {
+  const defrags = actions.filter(({ action }) => action === 'defrag');
+  const freed = defrags.reduce((sum, action) => sum + (reclaimed(action) ?? 0), 0);
+  const summary = [
+    ...(defrags.length === 0 ? [] : [`${count(defrags.length, 'member')} defragmented, ${formatBytes(freed)} freed`]),
+    ...(actions.some(({ action }) => action === 'disarm') ? ['NOSPACE disarmed'] : []),
+  ];
+  // The last plan still refers to the alarm that was just disarmed.
+  const refusals = plan.refusals.filter(({ rule }) => rule !== 'done' && !(outcome === 'done' && rule === 'not-armed'));
+  return [
+    table(COLUMNS, actions),
+    `cluster ${cluster}: ${[OUTCOMES[outcome], ...summary].join('; ')}`,
+    failure !== undefined && [`${failure.code}: ${failure.message}`, failure.hint !== undefined && hintLine(failure.hint)],
+    // After a failure, the last plan is out of date.
+    outcome !== 'failed' && refusalsText(refusals, outcome === 'refused' ? 'refused' : 'skipped'),
+  ];
+}
+
+function reclaimed({ beforeBytes, afterBytes }: ActionResult): number | undefined {
+  return beforeBytes === undefined || afterBytes === undefined ? undefined : beforeBytes - afterBytes;
+}
+
+const COLUMNS: readonly Column<ActionResult>[] = [
+  { title: 'ACTION', value: 'action' },
+  { title: 'MEMBER', value: 'member' },
+  { title: 'TOOK', type: 'duration', value: 'tookMs' },
+  { title: 'PREDICTED', type: 'duration', spare: 1, value: 'predictedMs' },
+  { title: 'BEFORE', type: 'bytes', value: 'beforeBytes' },
+  { title: 'AFTER', type: 'bytes', value: 'afterBytes' },
+  { title: 'FREED', type: 'bytes', value: reclaimed },
+  // For a defragmentation, the message repeats the numbers of the row.
+  { title: 'RESULT', wrap: true, value: ({ action, message }) => (action === 'defrag' ? undefined : message) },
+];
+
+function interrupted(error: unknown, reason: unknown, paused: string | undefined): unknown {
+  // The job's own error may describe the interruption better.
+  if (error instanceof WardenError && error.code === 'interrupted' && error !== reason) return error;
+  const stopped = reason instanceof Error ? reason.message : 'stopped';
+  if (paused === undefined)
+    return new WardenError('interrupted', `${stopped}; no further step was started`, { hint: 'rerun the same command to continue' });
+  return new WardenError('interrupted', `${stopped} during the defragmentation of ${paused}, which may still be unresponsive`, {
+    hint: 'do not defragment another member until `etcd-warden status` shows that this member responds',
+  });
+}

@@ -1,0 +1,180 @@
+/** Formats the candidates from which lost data could be restored, as text and JSON. */
+import { formatDurationShort } from '../../util/units.ts';
+import { USUAL_DATA_DIR } from '../../platform/data-dirs-in-use.ts';
+import { command } from '../../util/quote.ts';
+import { inspectDataDir } from '../../restore/from-data/inspect.ts';
+import { hostOf } from '../../restore/plan/shell.ts';
+import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
+import { rankSources } from '../../restore/candidates/rank.ts';
+import { inspectDisk } from '../../restore/candidates/collect.ts';
+import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
+import { type Step, stepJson } from '../../step.ts';
+import { nullable } from '../output/json.ts';
+import { stepsText } from '../output/steps.ts';
+import { table } from '../output/table.ts';
+import { labelled, type Text, verbatim } from '../output/text.ts';
+import type { CommandResult } from '../command.ts';
+import { narrow } from './plan-text.ts';
+
+/**
+ * @param warden builds a command that reads the same stores
+ * @param hasDisks whether members have disks on other hosts
+ */
+export function candidatesText(
+  { sources, why, open, best }: RankedSources,
+  warden: (...args: readonly string[]) => string,
+  hasDisks = true,
+): Text {
+  const backup = sources.find(({ kind }) => kind === 'backup');
+  const isMember = best?.kind === 'member' || best?.kind === 'disk';
+  return [
+    `This plan uses the newest data that was found: ${why}.`,
+    open.map(({ name, place }) => [
+      `warning: the disk of ${name} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
+      '',
+      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', place, '--plan')}`),
+    ]),
+    '',
+    table(
+      [
+        { title: 'SOURCE', value: candidateText },
+        { title: 'REVISION', type: 'number', value: revisionText },
+        { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} in term ${term}`), spare: 1 },
+        { title: 'TIME', value: 'time' },
+        { title: 'CAVEATS', wrap: true, value: ({ doubts }) => (doubts.length === 0 ? undefined : doubts.join('; ')) },
+      ],
+      sources,
+    ),
+    '',
+    isMember &&
+      backup !== undefined && [
+        'To roll back to the backup deliberately, for example because the newest data is wrong:',
+        '',
+        verbatim(`    ${warden('restore', backup.name, '--plan')}`),
+        '',
+      ],
+    hasDisks && [
+      'Disks on other hosts are not in this table. Run this command on each host, even while etcd is running. It prints a `--survivor ...` option: add it to the command that printed this plan. Change the data directory if etcd uses a different one on that host:',
+      '',
+      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', USUAL_DATA_DIR, '--preview')}`),
+      '',
+    ],
+  ];
+}
+
+/** The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk. */
+export function planOnOtherHost(ranked: RankedSources, source: DataSource, warden: (...args: readonly string[]) => string): CommandResult {
+  const { kind, name, place, host } = source;
+  const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
+  const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
+  const steps: Step[] = [
+    ...(kind === 'member'
+      ? [
+          {
+            title: `take a backup of ${name} while it is still running`,
+            why: 'the backup contains nearly everything, and preserves the data if a later step fails',
+            where: 'this host',
+            commands: [warden('backup')],
+            answer: '"complete"',
+          },
+        ]
+      : []),
+    {
+      title: 'print the plan on the host that has the newest data',
+      why: 'only that host can read the disk',
+      where: `${name} (${hostName})`,
+      commands: [command('etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
+      answer: 'the remaining steps; it changes nothing',
+      notes: [
+        'change the data directory if etcd uses a different one on that host',
+        `if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:\n${command('ssh', hostName, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY_DIRECTORY} && tar -C ${COPY_DIRECTORY} -xf -)`,
+      ],
+    },
+  ];
+  return {
+    json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
+  };
+}
+
+/**
+ * Only a backup can bring the data of one pod to the other volumes.
+ * @param replanCommand the command that makes a new plan from that backup
+ */
+export function planBackupFirst(ranked: RankedSources, { name }: DataSource, backup: string, replanCommand: string): CommandResult {
+  const steps: Step[] = [
+    {
+      title: `take a backup of ${name}, which is still running`,
+      why: ranked.why,
+      where: 'this host',
+      commands: [backup],
+      answer: '"complete"',
+    },
+    {
+      title: 'print the plan again, so that it uses this backup',
+      commands: [replanCommand],
+      answer: 'the remaining steps; it changes nothing',
+    },
+  ];
+  return {
+    json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps)]),
+  };
+}
+
+const COPY_DIRECTORY = '/var/tmp/etcd-warden-restore/copy';
+
+function candidateText({ kind, name, place, host }: DataSource): string {
+  if (kind === 'member') return `${name}, running at ${place}`;
+  if (kind === 'disk') return `disk of ${name}: ${host === undefined ? '' : `${host}:`}${place}`;
+  return kind === 'backup' ? `backup ${name}` : `backup ${name} plus the change log`;
+}
+
+function revisionText({ revision, waiting = 0 }: DataSource): string | undefined {
+  return revision === undefined || waiting === 0 ? revision : `${revision} + ${waiting}`;
+}
+
+export function candidatesJson({ sources, best, why }: RankedSources): Record<string, unknown> {
+  return {
+    why,
+    sources: sources.map(({ disk: _disk, foreign: _foreign, doubts, unfit = false, ...facts }) => ({
+      ...nullable({
+        host: undefined,
+        term: undefined,
+        index: undefined,
+        waiting: undefined,
+        memberId: undefined,
+        ...facts,
+      }),
+      doubts,
+      usable: !unfit,
+      newest: best !== undefined && best.kind === facts.kind && best.name === facts.name && best.place === facts.place,
+    })),
+  };
+}
+
+/** Implements `restore --from-data-dir DIR --preview`, which describes a local disk for a plan on another host. */
+export async function previewDisk(
+  disk: { readonly dataDir: string; readonly walDir: string | undefined },
+  signal: AbortSignal,
+): Promise<CommandResult> {
+  await inspectDataDir(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
+  const found = await inspectDisk(disk, signal);
+  const ranked = rankSources(found === undefined ? [] : [found]);
+  if (found === undefined || found.unfit === true)
+    return { exitCode: 1, json: { outcome: 'previewed', ...candidatesJson(ranked) }, text: found?.doubts.join('; ') };
+  const survivorArg = formatSurvivorArg(found, disk.dataDir);
+  const ageMs = found.time === undefined ? 0 : Math.max(0, Date.now() - Date.parse(found.time));
+  return {
+    json: { outcome: 'previewed', ...candidatesJson(ranked), survivor: survivorArg },
+    text: [
+      `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
+      `Its Raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting} log entries`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
+      labelled('note', found.doubts),
+      '',
+      'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',
+      '',
+      verbatim(`    --survivor ${survivorArg}`),
+    ],
+  };
+}

@@ -1,0 +1,155 @@
+/** Parses the flags of `restore`. The flags of `etcdutl snapshot restore` are also accepted. */
+import { resolve } from 'node:path';
+import type { ClusterConfig } from '../../config/types.ts';
+import { usageError } from '../../errors.ts';
+import { isFileReference } from '../../inspect/open.ts';
+import { PLATFORMS } from '../../platform/platform-table.ts';
+import type { DataDirOptions } from '../../restore/from-data/data-dir-source.ts';
+import type { RestoreOptions } from '../../restore/prepare.ts';
+import type { Content } from '../../restore/types.ts';
+import { choiceOption, flagOf, listOption, numberOption, revisionOption, textOption } from '../options.ts';
+import type { Invocation } from '../command.ts';
+
+type RestoreArgs = Pick<Invocation, 'arguments' | 'options'>;
+
+/** This covers one week at 1500 writes per second, which is more than any cluster writes between the backup and the restore. */
+const TYPICAL_BUMP = 1_000_000_000n;
+
+/**
+ * @param cluster provides the settings for flags that are not given
+ * @throws WardenError `usage`
+ */
+export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): RestoreOptions {
+  const { options } = given;
+  const settings = cluster?.restore;
+  const file = snapshotFileOf(given);
+  const revision = revisionOption(given);
+  const etcdutl = textOption(given, 'etcdutl') ?? settings?.etcdutl;
+  const member = memberDirectory(given, cluster, stateDir);
+  return {
+    source:
+      member !== undefined
+        ? { member, revision }
+        : file === undefined
+          ? { reference: given.arguments[0], latest: options['latest'] === true, at: textOption(given, 'at'), revision }
+          : { file, revision },
+    store: textOption(given, 'store'),
+    members: {
+      // A repeated flag is parsed as a list.
+      initialCluster: textOption(given, 'initialCluster') ?? (listOption(given, 'initialCluster').join(',') || settings?.initialCluster),
+      members: [...listOption(given, 'member'), ...listOption(given, 'name')],
+      advertised: textOption(given, 'initialAdvertisePeerUrls'),
+      planOnly: options['plan'] === true || options['preview'] === true,
+    },
+    token: tokenOf(given),
+    attempt: numberOption(given, 'attempt', 1) ?? 1,
+    dataDir: pathOf(given, 'dataDir') ?? settings?.dataDir,
+    walDir: pathOf(given, 'walDir') ?? settings?.walDir,
+    directory: process.cwd(),
+    content: {
+      only: prefixesOf(given, 'only'),
+      without: prefixesOf(given, 'without'),
+      defragmented: options['defragmented'] === true,
+      bump: bumpOf(given),
+    },
+    etcdVersion: textOption(given, 'etcdVersion') ?? settings?.etcdVersion,
+    builder: choiceOption(given, 'builder', ['auto', 'native', 'etcdutl']) ?? settings?.builder ?? 'auto',
+    etcdutl: resolveBinary(etcdutl),
+    platform: choiceOption(given, 'platform', ['auto', ...PLATFORMS, 'statefulset'] as const) ?? settings?.platform ?? 'auto',
+    replace: options['replace'] === true,
+    owner: textOption(given, 'owner'),
+    acceptSuspect: options['acceptSuspect'] === true,
+    skipHashCheck: options['skipHashCheck'] === true,
+  };
+}
+
+/** A name without a slash is looked up on the PATH. */
+function resolveBinary(name: string | undefined): string | undefined {
+  return name?.includes('/') === true ? resolve(name) : name;
+}
+
+/** Returns undefined without `--from-data-dir`. */
+function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): DataDirOptions | undefined {
+  const path = pathOf(given, 'fromDataDir');
+  const walDir = pathOf(given, 'fromWalDir');
+  const etcd = textOption(given, 'etcd');
+  if (path === undefined) {
+    const misplaced = ['fromWalDir', 'etcd', 'onto'].find((name) => given.options[name] !== undefined);
+    if (misplaced === undefined) return undefined;
+    throw usageError(
+      `--${flagOf(misplaced)} also needs --from-data-dir`,
+      '--from-data-dir specifies the data directory of a member that is no longer running',
+    );
+  }
+  const onto = textOption(given, 'onto');
+  const other = given.arguments[0] ?? ['latest', 'at', 'store'].find((name) => given.options[name] !== undefined);
+  if (other !== undefined)
+    throw usageError(
+      'two sources were specified for the restore',
+      `specify either --from-data-dir or ${given.arguments[0] ?? `--${other}`}`,
+    );
+  return {
+    path: resolve(path),
+    walDir: walDir === undefined ? undefined : resolve(walDir),
+    ...etcdFor(etcd, cluster, stateDir),
+    ...(onto === undefined ? {} : { onto }),
+    planned: given.options['plan'] === true,
+  };
+}
+
+/**
+ * Returns the etcd binary that applies a member's WAL, and its scratch directory.
+ * @param named the binary that the user specified
+ */
+export function etcdFor(
+  named: string | undefined,
+  cluster: ClusterConfig | undefined,
+  stateDir: string,
+): Pick<DataDirOptions, 'etcd' | 'directory'> {
+  return { etcd: resolveBinary(named ?? cluster?.drill.etcd), directory: cluster?.drill.folder ?? stateDir };
+}
+
+/** Returns the snapshot file to restore, or undefined if a backup is restored. */
+export function snapshotFileOf({ arguments: [reference], options }: RestoreArgs): string | undefined {
+  if (reference === undefined || !isFileReference(reference)) return undefined;
+  const other = ['latest', 'at', 'store'].find((name) => options[name] !== undefined);
+  if (other === undefined) return reference;
+  throw usageError(`--${other} does not work with a file`, `${reference} is treated as a file because it contains a slash or a dot`);
+}
+
+/** An empty prefix would match every key. */
+function prefixesOf(given: RestoreArgs, name: 'only' | 'without'): Buffer[] {
+  const prefixes = listOption(given, name);
+  if (prefixes.includes('')) throw usageError(`--${name} needs a prefix that is not empty`);
+  return prefixes.map((prefix) => Buffer.from(prefix));
+}
+
+function bumpOf(given: RestoreArgs): Content['bump'] {
+  const by = revisionOption(given, 'bumpRevision');
+  const mark = given.options['markCompacted'] === true;
+  if (given.options['bump'] === false) {
+    if (by === undefined && !mark) return 'none';
+    throw usageError(`--no-bump does not work with --${by === undefined ? 'mark-compacted' : 'bump-revision'}`);
+  }
+  if (by !== undefined) return { by };
+  // Bumped revisions are always marked as compacted, because watchers would otherwise wait forever.
+  if (mark) throw usageError('--mark-compacted also needs --bump-revision', `--bump-revision ${TYPICAL_BUMP} is a typical value`);
+  return 'auto';
+}
+
+function tokenOf(given: RestoreArgs): string | undefined {
+  const token = textOption(given, 'initialClusterToken');
+  if (token === undefined) return undefined;
+  if (token === '' || /[\s\0]/u.test(token))
+    throw usageError('--initial-cluster-token must not be empty or contain spaces', 'without this flag, every host derives the same token');
+  if (given.options['attempt'] !== undefined)
+    throw usageError('--attempt does not work with --initial-cluster-token', 'use a new token for each attempt');
+  return token;
+}
+
+/** An empty path, for example from an unset environment variable, would resolve to the current directory. */
+function pathOf(given: RestoreArgs, name: 'dataDir' | 'walDir' | 'fromDataDir' | 'fromWalDir'): string | undefined {
+  const path = textOption(given, name);
+  if (path !== '') return path;
+  throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');
+}

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import type { Holder } from '../../etcd/coordination/leased-key.ts';
+import { backupLockPurpose } from '../../format/released-texts.ts';
+import { firstBackupSince } from './holders.ts';
+
+const NOW = Date.parse('2026-11-22T12:00:00Z');
+const at = (time: string, purpose: string): Holder => ({ holder: 'host pid 7', purpose, since: `2026-11-22T${time}Z` });
+const since = (elected?: Holder, lock?: Holder): string | undefined => {
+  const ms = firstBackupSince({ elected, lock, error: undefined }, NOW);
+  return ms === undefined ? undefined : new Date(ms).toISOString().slice(11, 19);
+};
+
+test('the first backup is in progress if a process is taking it, or a daemon was just elected', () => {
+  expect(since(at('08:00:00.000', 'daemon'), at('11:59:00.000', backupLockPurpose('main')))).toBe('11:59:00');
+  expect(since(at('11:59:30.000', 'daemon'))).toBe('11:59:30');
+  expect(since(at('12:00:30.000', 'daemon'))).toBe('12:00:00');
+});
+
+test('the first backup is not in progress if the daemon has taken none for minutes', () => {
+  expect(since(at('11:50:00.000', 'daemon'))).toBeUndefined();
+  expect(since(undefined, at('11:59:00.000', 'maintenance of main'))).toBeUndefined();
+  expect(since(at('never', 'daemon'))).toBeUndefined();
+});

@@ -1,0 +1,78 @@
+/** Reports which etcd-warden processes are working on a cluster, for `status`. */
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError } from '../../errors.ts';
+import { accessOf, voterFallbackAccess } from '../../etcd/client/access.ts';
+import { openCoordination } from '../../etcd/coordination/coordination.ts';
+import { describeHolder, type Holder } from '../../etcd/coordination/leased-key.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { isBackupLockPurpose } from '../../format/released-texts.ts';
+import type { Text } from '../output/text.ts';
+
+export interface WorkReport {
+  /** The active daemon, which runs the schedule. */
+  readonly elected: Holder | undefined;
+  /** The process that holds the lock, for example for a backup or a defragmentation. */
+  readonly lock: Holder | undefined;
+  /** The reason why the holders are unknown. */
+  readonly error: string | undefined;
+}
+
+/** The timeout for reading two keys from one or two members. */
+const READ_TIMEOUT_MS = 3_000;
+
+/** Rejects only if the signal aborts. */
+export async function readHolders(
+  cluster: ClusterConfig,
+  { clusterId, members }: Pick<ClusterView, 'clusterId' | 'members'>,
+  { signal, logger }: Pick<JobContext, 'signal' | 'logger'>,
+): Promise<WorkReport> {
+  const configured = accessOf(cluster);
+  const access = voterFallbackAccess(
+    configured,
+    members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable })),
+  );
+  const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
+  const timeout = AbortSignal.timeout(READ_TIMEOUT_MS);
+  const readSignal = AbortSignal.any([signal, timeout]);
+  try {
+    return { ...(await coordination.holders(readSignal)), error: undefined };
+  } catch (error) {
+    signal.throwIfAborted();
+    const reason = timeout.aborted ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
+    return { elected: undefined, lock: undefined, error: reason };
+  } finally {
+    await coordination.close();
+  }
+}
+
+/** A newly elected daemon lists the stores before it takes a backup. */
+const STARTUP_GRACE_MS = 2 * 60_000;
+
+/**
+ * For a cluster without backups, returns since when a process has been taking the first backup, or a daemon has been
+ * about to, in Unix milliseconds. Returns undefined if neither is known.
+ */
+export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): number | undefined {
+  const sinceOf = (holder: Holder | undefined): number | undefined => {
+    const sinceMs = Date.parse(holder?.since ?? '');
+    return Number.isNaN(sinceMs) ? undefined : Math.min(sinceMs, nowMs);
+  };
+  if (lock !== undefined && isBackupLockPurpose(lock.purpose)) return sinceOf(lock);
+  const electedMs = sinceOf(elected);
+  return electedMs !== undefined && nowMs - electedMs < STARTUP_GRACE_MS ? electedMs : undefined;
+}
+
+/** Returns the JSON fields that docs/json.md describes. */
+export function describeWork({ elected, lock, error }: WorkReport): Record<keyof WorkReport, string | undefined> {
+  return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
+}
+
+/** @param isScheduled whether a daemon is expected to be running */
+export function workText(work: WorkReport, isScheduled: boolean): Text {
+  const { elected, lock, error } = describeWork(work);
+  if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
+  const none =
+    'NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: start `etcd-warden run`, or run `etcd-warden backup` from a timer';
+  return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
+}

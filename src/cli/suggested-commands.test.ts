@@ -1,0 +1,69 @@
+import { expect, test } from 'vitest';
+import { flagsOf, withFlags, type CurrentCommand } from './suggested-commands.ts';
+import { COMMANDS } from './commands.ts';
+
+const FILELESS = {
+  options: { from: ['/mnt/my backups'], endpoints: 'https://10.0.0.1:2379', cacert: 'ca.crt', json: false },
+  config: { file: undefined, clusters: {}, stores: {} },
+  cluster: undefined,
+  directory: '/srv',
+} satisfies CurrentCommand;
+const STORES = "--from '/mnt/my backups'";
+const ETCD = '--endpoints https://10.0.0.1:2379 --cacert /srv/ca.crt';
+
+test.each([
+  ['test a restore with `etcd-warden drill`', `test a restore with \`etcd-warden drill ${STORES}\``],
+  ['run `etcd-warden defrag --all --yes`!', `run \`etcd-warden defrag --all --yes ${ETCD}\`!`],
+  ['`etcd-warden get latest a --put`', `\`etcd-warden get latest a --put ${STORES} ${ETCD}\``],
+  ['`etcd-warden diff latest live`', `\`etcd-warden diff latest live ${STORES} ${ETCD}\``],
+  ['`etcd-warden status` shows more', `\`etcd-warden status ${STORES} ${ETCD}\` shows more`],
+  ['run `etcd-warden verify 2026 --from /mnt`', undefined],
+  ['let no client in before `etcd-warden restore --check` succeeds', undefined],
+  ['all is well; `etcdctl alarm list` agrees', undefined],
+])('a suggested command inherits the flags of the current command: %s', (printed, expected) => {
+  expect(withFlags(printed, flagsOf(FILELESS))).toBe(expected ?? printed);
+  expect(withFlags(printed, flagsOf({ ...FILELESS, options: {} }))).toBe(printed);
+});
+
+test('a suggested command names the configuration file and the cluster, even if environment variables selected them', () => {
+  const clusters = { a: undefined, b: undefined } as unknown as CurrentCommand['config']['clusters'];
+  const flagsFor = flagsOf({ ...FILELESS, options: {}, config: { file: '/srv/warden.yaml', clusters, stores: {} }, cluster: 'b' });
+  expect(withFlags('`etcd-warden disarm`', flagsFor)).toBe('`etcd-warden disarm --config /srv/warden.yaml --cluster b`');
+  expect(withFlags('`etcd-warden disarm --cluster b`', flagsFor)).toBe('`etcd-warden disarm --cluster b --config /srv/warden.yaml`');
+  const usual = flagsOf({ ...FILELESS, options: {}, config: { file: '/etc/etcd-warden/config.yaml', clusters: {}, stores: {} } });
+  expect(withFlags('`etcd-warden disarm`', usual)).toBe('`etcd-warden disarm`');
+});
+
+test('etcdctl gets the endpoints and certificates of the cluster, unless it is only mentioned', () => {
+  const main = { endpoints: ['https://10.0.0.1:2379'], tls: { caFile: '/my ca.crt' }, user: 'root' };
+  const clusters = { main } as unknown as CurrentCommand['config']['clusters'];
+  const flagsFor = flagsOf({ ...FILELESS, config: { file: undefined, clusters, stores: {} } });
+  const flags = "--endpoints=https://10.0.0.1:2379 --cacert '/my ca.crt' --user root";
+  expect(withFlags('`etcdctl alarm disarm` removes it', flagsFor)).toBe(`\`etcdctl alarm disarm ${flags}\` removes it`);
+  expect(withFlags('no\nhint: etcdctl user grant-role a root', flagsFor)).toBe(`no\nhint: etcdctl user grant-role a root ${flags}`);
+  for (const text of ['a file of `etcdctl snapshot save`', 'run `etcdctl --endpoints=x alarm list`'])
+    expect(withFlags(text, flagsFor)).toBe(text);
+});
+
+test('user and role commands run as root, because the current user may lack the permission', () => {
+  const main = { endpoints: ['http://10.0.0.1:2379'], tls: {}, user: 'ops' };
+  const clusters = { main } as unknown as CurrentCommand['config']['clusters'];
+  const flagsFor = flagsOf({ ...FILELESS, config: { file: undefined, clusters, stores: {} } });
+  const flags = '--endpoints=http://10.0.0.1:2379 --user';
+  expect(withFlags('no\nhint: etcdctl user grant-role ops root', flagsFor)).toBe(
+    `no\nhint: etcdctl user grant-role ops root ${flags} root`,
+  );
+  expect(withFlags('`etcdctl alarm disarm`', flagsFor)).toBe(`\`etcdctl alarm disarm ${flags} ops\``);
+  expect(withFlags('`etcdctl get --prefix PREFIX`', flagsFor)).toBe(`\`etcdctl get --prefix PREFIX ${flags} ops\``);
+});
+
+test('each command gets only the etcd and store flags that it uses', async () => {
+  const flagsFor = flagsOf(FILELESS);
+  for (const { name, load } of COMMANDS) {
+    const { uses } = (await load()).definition;
+    // `restore` can also query the old members, and `changes` the live keys.
+    if (uses === undefined || name === 'restore' || name === 'changes') continue;
+    expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
+    expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);
+  }
+});

@@ -1,0 +1,147 @@
+/** Builds the configuration of a cluster. */
+import { buildMaintenance } from './build-maintenance.ts';
+import { buildSigning } from './build-signing.ts';
+import { runGaps } from '../formats/cron.ts';
+import { isLoopback } from '../formats/endpoint.ts';
+import { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import type { Section } from './section.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
+import { ambiguousZone } from '../formats/time-zone.ts';
+import { formatDuration } from '../../util/units.ts';
+
+/** Allows for the duration of the backup itself. */
+const AGE_MARGIN_MS = 15 * 60_000;
+
+const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
+
+export function buildCluster(name: string, section: Section) {
+  const { context } = section;
+  const get = section.get.bind(section);
+  const secure = get('tls.caFile') !== undefined || get('tls.certFile') !== undefined || context.forceTls;
+  const endpoints = (get<readonly string[] | undefined>('endpoints') ?? []).map((endpoint) => withScheme(endpoint, secure));
+  // `config print` shows the addresses with their scheme.
+  section.entries.set('endpoints', { ...section.entry('endpoints'), value: endpoints });
+  const stores = storesOf('backup.stores', context.stores, section);
+  for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, stores, section);
+  for (const path of ['backup.timeZone', 'retention.timeZone']) warnAboutTimeZone(path, section);
+  section.setDefault('retention.timeZone', get('backup.timeZone'));
+  const isAgeKnown = checkAge(section);
+  const values = section.values(CLUSTER_OPTIONS, (path) => path !== 'password' || get('user') !== undefined);
+  section.checkPair('tls.certFile', 'tls.keyFile');
+  checkAuthentication(name, section, endpoints);
+  checkRetention(section);
+  const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
+  if (values.changes.keepMs === undefined && ineffective !== undefined)
+    section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
+  if (values.tls.insecureSkipVerify)
+    section.warn('tls.insecureSkipVerify', 'certificates are not verified, so an attacker on the network can read everything');
+  if ((values.backup.files ?? []).length > 0 && (values.encryption.recipients ?? []).length === 0)
+    section.problem('backup.files', 'encryption.recipients as well', {
+      suggestion: 'these files contain private keys, so they are never stored unencrypted; generate a key with `age-keygen`',
+    });
+  return {
+    ...values,
+    name,
+    /** `leader`, `follower`, `learner`, or an endpoint. */
+    member: memberChoice(section, endpoints, secure),
+    backup: {
+      ...values.backup,
+      /**
+       * False if neither a schedule nor `maxAge` is set. Without a daemon, the limit is then derived from the intervals
+       * between backups.
+       */
+      isAgeKnown,
+    },
+    maintenance: buildMaintenance(section, values),
+    restore: { ...values.restore, dataDir: values.restore.dataDir ?? values.dataDir },
+    signing: buildSigning(section, values.signing),
+  };
+}
+
+function storesOf(path: string, fallback: readonly string[], section: Section): readonly string[] {
+  const { stores: known } = section.context;
+  section.setDefault(path, fallback);
+  const stores = section.get<readonly string[]>(path);
+  if (stores === fallback) return stores;
+  for (const store of stores.filter((candidate) => !known.includes(candidate))) {
+    section.problem(path, `store names (${known.join(', ') || 'the configuration has none'})`, {
+      value: JSON.stringify(store),
+      suggestion: didYouMean(closest(store, known)),
+    });
+  }
+  return stores;
+}
+
+/**
+ * Computes the default of `backup.maxAge`.
+ * @returns whether the user has set it, or a schedule from which it is derived
+ */
+function checkAge(section: Section): boolean {
+  const { fileless, now } = section.context;
+  const cron = section.get<string | undefined>('backup.schedule') ?? 'off';
+  const gaps = cron === 'off' ? undefined : runGaps(cron, now);
+  const isGiven = (path: string): boolean => section.entry(path).origin.kind !== 'default';
+  // Without a configuration file, no daemon follows the default schedule.
+  const isScheduled = gaps !== undefined && (!fileless || isGiven('backup.schedule'));
+  // One missed backup should not fail /readyz, hence twice the interval.
+  section.setDefault('backup.maxAge', isScheduled ? 2 * gaps.longestMs + AGE_MARGIN_MS : AGE_WITHOUT_SCHEDULE_MS);
+  const [jitterMs, maxAgeMs] = [section.get<number>('backup.jitter'), section.get<number>('backup.maxAge')];
+  if (gaps !== undefined && jitterMs >= gaps.shortestMs) {
+    const value = formatDuration(jitterMs);
+    section.problem('backup.jitter', `less than the ${formatDuration(gaps.shortestMs)} between two backups`, { value });
+  }
+  if (gaps !== undefined && maxAgeMs < gaps.longestMs) {
+    const [age, gap] = [formatDuration(maxAgeMs), formatDuration(gaps.longestMs)];
+    section.warn('backup.maxAge', `/readyz will fail before each backup, because ${age} is less than the ${gap} between two backups`);
+  }
+  return isGiven('backup.maxAge') || (isGiven('backup.schedule') && gaps !== undefined);
+}
+
+function checkRetention(section: Section): void {
+  const rules = [...section.entries.values()].filter(({ option }) => option.path.startsWith('retention.keep'));
+  if (section.context.fileless || section.get('backup.schedule') === 'off' || rules.some(({ value }) => value !== 0)) return;
+  const group = rules[0]!.path.replace(/\.\w+$/, '');
+  section.context.warnings.push(`${group}: no retention rule is set, so etcd-warden removes no backup and the stores will fill up`);
+}
+
+function memberChoice(section: Section, endpoints: readonly string[], secure: boolean): string {
+  const choice = section.get<string | undefined>('member') ?? 'leader';
+  if (['leader', 'follower', 'learner'].includes(choice)) return choice;
+  const endpoint = withScheme(choice, secure);
+  if (!endpoints.includes(endpoint) && section.get('discover') === false && endpoints.length > 0) {
+    section.problem('member', `leader, follower, learner or one of ${endpoints.join(', ')}`, { value: JSON.stringify(choice) });
+  }
+  return endpoint;
+}
+
+function checkAuthentication(name: string, section: Section, endpoints: readonly string[]): void {
+  const { warnings } = section.context;
+  const secrets = ['password', 'passwordFile'].filter((path) => section.get(path) !== undefined);
+  if (section.get('user') === undefined) {
+    for (const path of secrets) {
+      const { origin } = section.entry(path);
+      if (origin.kind === 'environment' && origin.name.startsWith('ETCDCTL_'))
+        warnings.push(`${origin.name} is ignored without a user (ETCDCTL_USER or --user)`);
+      else section.problem(path, 'user as well');
+    }
+    return;
+  }
+  // A restore must work without the password, which may be lost with the cluster.
+  if (secrets.length === 0 && section.context.check) {
+    const suggestion = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
+    section.problem('user', 'passwordFile as well', { suggestion });
+  }
+  const unencrypted = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
+  if (unencrypted.length > 0) section.warn('user', `the password will be sent unencrypted to ${unencrypted.join(', ')}`);
+}
+
+/** This is only a warning, because an error would stop the backups of configurations that used to work. */
+function warnAboutTimeZone(path: string, section: Section): void {
+  const { path: fullPath, origin, value } = section.entry(path);
+  const warning = typeof value === 'string' ? ambiguousZone(value) : undefined;
+  if (warning !== undefined) section.context.warnings.push(`${origin.kind === 'flag' ? `--${origin.name}` : fullPath}: ${warning}`);
+}
+
+function withScheme(endpoint: string, secure: boolean): string {
+  return /^https?:\/\//.test(endpoint) ? endpoint : `${secure ? 'https' : 'http'}://${endpoint}`;
+}

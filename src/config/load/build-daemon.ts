@@ -1,0 +1,45 @@
+/** Builds the top level of the configuration. */
+import { isLoopback } from '../formats/endpoint.ts';
+import { DAEMON_OPTIONS } from '../options/daemon.ts';
+import type { Section } from './section.ts';
+import type { Secret } from '../values.ts';
+
+export const NOTIFY_KINDS = ['webhook', 'alertmanager', 'slack', 'dingtalk', 'feishu', 'wecom'] as const;
+
+export interface Receiver {
+  readonly kind: (typeof NOTIFY_KINDS)[number];
+  /** This is a secret because the URL often contains a key. */
+  readonly url: Secret;
+  /** The bearer token of a webhook, or the signing secret of a chat bot. */
+  readonly secret: Secret | undefined;
+}
+
+export function buildDaemon(section: Section) {
+  const { notify, ...values } = section.values(DAEMON_OPTIONS, (path) => !path.startsWith('notify.'));
+  const { http, api } = values;
+  section.checkPair('api.certFile', 'api.keyFile');
+  if (api.listen !== undefined) {
+    if (api.token === undefined) section.problem('api.listen', 'api.tokenFile as well: without a token, anyone could start backups');
+    if (!isLoopback(api.listen) && api.certFile === undefined)
+      section.problem('api.listen', 'a loopback address, or api.certFile and api.keyFile as well');
+    if (api.listen === http.listen && !api.listen.endsWith(':0')) section.problem('api.listen', 'an address that differs from http.listen');
+  }
+  return { ...values, notify: { receivers: buildReceivers(section), afterMs: notify.afterMs, repeatMs: notify.repeatMs } };
+}
+
+/** Some receivers verify a token or a signature on each notification. */
+const RECEIVER_SECRETS: Readonly<Record<string, string>> = {
+  webhook: 'notify.webhookToken',
+  dingtalk: 'notify.dingtalkSecret',
+  feishu: 'notify.feishuSecret',
+};
+
+function buildReceivers(section: Section): readonly Receiver[] {
+  return NOTIFY_KINDS.flatMap((kind) => {
+    const url = section.secret(`notify.${kind}Url`);
+    const path = RECEIVER_SECRETS[kind];
+    if (url !== undefined) return [{ kind, url, secret: path === undefined ? undefined : section.secret(path) }];
+    for (const each of path === undefined ? [] : [path, `${path}File`]) section.allowOnlyIf(false, each, `notify.${kind}Url as well`);
+    return [];
+  });
+}

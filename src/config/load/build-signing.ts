@@ -1,0 +1,57 @@
+/** Builds the signing configuration. */
+import { createPublicKey } from 'node:crypto';
+import { publicKeyLine, RAW_KEY_LENGTH } from '../../util/ssh-fields.ts';
+import { readFailure } from './file-access.ts';
+import type { SIGNING_OPTIONS } from '../options/signing.ts';
+import type { Section } from './section.ts';
+import { parsePrivateKey, parsePublicKeys, UnusableKey } from '../formats/signing-keys.ts';
+import type { Values } from '../values.ts';
+
+type Signing = Values<typeof SIGNING_OPTIONS>['signing'];
+
+export function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {
+  const trusted = trustedKeys(section, listed);
+  // A host that only restores may have the same configuration file, but not the key.
+  if (section.context.uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
+    const own = attempt(() => publicLineOf(key.read()));
+    if (own !== undefined && !trusted.includes(own))
+      section.problem('signing.trusted', 'the public key of signing.key as well', {
+        suggestion: `add '${own}', otherwise the backups of this host are not trusted`,
+      });
+  }
+  return { key, trusted };
+}
+
+/** An unreadable file stays in the list: it matches no key, whereas an empty list would trust every backup. */
+function trustedKeys(section: Section, listed: readonly string[] = []): readonly string[] {
+  const { files, uses } = section.context;
+  const keys = listed.flatMap((item) => {
+    if (item.startsWith('ssh-')) return [item];
+    try {
+      return parsePublicKeys(files.read(item));
+    } catch (error) {
+      if (!uses.includes('stores')) return [item];
+      if (error instanceof UnusableKey) section.problem('signing.trusted', `${error.message}, in ${item}`);
+      else
+        section.problem('signing.trusted', 'readable public key files', {
+          value: JSON.stringify(item),
+          suggestion: readFailure(error),
+        });
+      return [item];
+    }
+  });
+  return [...new Set(keys)];
+}
+
+function publicLineOf(text: string): string {
+  return publicKeyLine(createPublicKey(parsePrivateKey(text)).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH));
+}
+
+/** An unusable key has already been reported. */
+function attempt(work: () => string): string | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}

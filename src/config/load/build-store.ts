@@ -1,0 +1,61 @@
+/** Builds the configuration of a store. */
+import { checkAmazonBucket } from '../formats/store-address.ts';
+import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from '../options/store.ts';
+import type { Section } from './section.ts';
+
+export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore> {
+  /** Why a daemon job must not touch this store. Set only in the configuration of such a job. */
+  readonly closed?: string;
+}
+export interface S3StoreConfig extends ReturnType<typeof buildS3Store> {}
+export interface AzureStoreConfig extends ReturnType<typeof buildAzureStore> {}
+export type StoreConfig = LocalStoreConfig | S3StoreConfig | AzureStoreConfig;
+
+export function buildStore(name: string, type: StoreConfig['type'], section: Section): StoreConfig {
+  return { local: buildLocalStore, s3: buildS3Store, azure: buildAzureStore }[type](name, section);
+}
+
+function buildLocalStore(name: string, section: Section) {
+  return { ...section.values(LOCAL_STORE_OPTIONS), type: 'local' as const, name };
+}
+
+function buildS3Store(name: string, section: Section) {
+  const get = section.get.bind(section);
+  const bucket = get<string>('bucket') ?? '';
+  const endpoint = get<string | undefined>('endpoint');
+  const isSseC = get('encryption') === 'sse-c';
+  section.setDefault('pathStyle', endpoint !== undefined || bucket.includes('.'));
+  const store = { ...section.values(S3_STORE_OPTIONS, (path) => path !== 'customerKey' || isSseC), type: 's3' as const, name };
+  const { env } = section.context;
+  const onAmazon = endpoint === undefined && ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].every((variable) => (env[variable] ?? '') === '');
+  const wrong = onAmazon ? checkAmazonBucket(bucket) : undefined;
+  if (wrong !== undefined) section.problem('bucket', `${wrong}, or the endpoint of a service other than Amazon S3`);
+  section.allowOnlyIf(store.encryption === 'sse-kms', 'kmsKeyId', 'encryption: sse-kms as well');
+  for (const path of ['customerKey', 'customerKeyFile']) section.allowOnlyIf(isSseC, path, 'encryption: sse-c as well');
+  if (isSseC && store.customerKey === undefined) section.problem('encryption', 'customerKeyFile as well for sse-c');
+  if ((store.accessKeyId === undefined) !== (store.secretAccessKey === undefined)) {
+    const [set, other] = store.accessKeyId === undefined ? ['secretAccessKey', 'accessKeyId'] : ['accessKeyId', 'secretAccessKey'];
+    section.problem(get(`${set}File`) === undefined ? set : `${set}File`, `${other} or ${other}File as well`);
+  }
+  return store;
+}
+
+function buildAzureStore(name: string, section: Section) {
+  const store = { ...section.values(AZURE_STORE_OPTIONS), type: 'azure' as const, name };
+  // `accountKey`, `sasToken` and `connectionString` are mutually exclusive.
+  const credentials = (['accountKey', 'sasToken', 'connectionString'] as const).filter((path) => store[path] !== undefined);
+  if (credentials.length > 1) section.problem(credentials[1]!, `only one of ${credentials.join(' and ')}`);
+  const { env } = section.context;
+  const isNamed = [
+    store.account,
+    store.endpoint,
+    store.connectionString,
+    env['AZURE_STORAGE_ACCOUNT'],
+    env['AZURE_STORAGE_CONNECTION_STRING'],
+  ];
+  if (isNamed.every((value) => value === undefined || value === ''))
+    section.problem('account', 'the name of the storage account', {
+      suggestion: section.context.fileless ? 'add --azure-account' : 'set account, endpoint or connectionString',
+    });
+  return store;
+}

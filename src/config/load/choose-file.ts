@@ -1,0 +1,63 @@
+/** Chooses and reads the configuration file. */
+import { resolve } from 'node:path';
+import { command } from '../../util/quote.ts';
+import { readFailure, type FileAccess } from './file-access.ts';
+import type { Environment, Flags } from './given-values.ts';
+import { envNameOfFlag, type Origin } from '../options/option.ts';
+import type { ConfigProblem } from './problems.ts';
+
+export const DEFAULT_FILE = '/etc/etcd-warden/config.yaml';
+
+export interface ChosenFile {
+  /** An absolute path. */
+  readonly path: string;
+  /** Undefined if the file is unreadable, which has already been reported. */
+  readonly text: string | undefined;
+}
+
+/** Uses `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag specifies a cluster or store. */
+export function chooseFile(
+  flags: Flags,
+  env: Environment,
+  cwd: string,
+  files: FileAccess,
+  problems: ConfigProblem[],
+): ChosenFile | undefined {
+  const named = namedFile(flags, env);
+  if (named === undefined) {
+    const direct = ['endpoints', 'to', 'from'].some((flag) => flags[flag] !== undefined);
+    if (direct || files.stat(DEFAULT_FILE) === undefined) return undefined;
+  }
+  const path = named === undefined ? DEFAULT_FILE : resolve(cwd, named.path);
+  const origin: Origin = named?.origin ?? { kind: 'file', path, line: 0 };
+  try {
+    const text = files.read(path);
+    if (!text.includes('\0')) return { path, text };
+    problems.push({ path: '', origin, expected: 'a configuration file in UTF-8, or in UTF-16 with a byte order mark' });
+    return { path, text: undefined };
+  } catch (error) {
+    problems.push({
+      path: '',
+      origin,
+      value: JSON.stringify(path),
+      expected: 'a readable configuration file',
+      suggestion: isDenied(error)
+        ? `${readFailure(error)}; run ${command('chmod', '0644', path)}, and keep secrets in separate files or credentials`
+        : readFailure(error),
+    });
+    return { path, text: undefined };
+  }
+}
+
+function namedFile(flags: Flags, env: Environment): { path: string; origin: Origin } | undefined {
+  if (typeof flags['config'] === 'string') return { path: flags['config'], origin: { kind: 'flag', name: 'config' } };
+  const name = envNameOfFlag('config');
+  const variable = env[name];
+  return variable === undefined || variable === '' ? undefined : { path: variable, origin: { kind: 'environment', name } };
+}
+
+/** Often only root can read the file, but the service runs as another user. */
+function isDenied(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === 'EACCES' || code === 'EPERM';
+}

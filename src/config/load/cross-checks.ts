@@ -1,0 +1,163 @@
+/** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
+import { command } from '../../util/quote.ts';
+import { azureEndpoint } from '../formats/store-address.ts';
+import { DEFAULT_FILE, type ChosenFile } from './choose-file.ts';
+import type { FileAccess } from './file-access.ts';
+import { givenNames, INSECURE_TRANSPORT, type Environment, type Flags } from './given-values.ts';
+import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';
+import { OPTIONS } from '../options/table.ts';
+import { WATCHED } from '../options/watched.ts';
+import type { ConfigProblem } from './problems.ts';
+import type { Entry } from './schema.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
+import type { Config, StoreConfig } from '../types.ts';
+import type { FileContent } from './yaml-file.ts';
+
+const OBJECT_STORES = ['s3', 'azure'] as const;
+
+interface LoadContext {
+  readonly flags: Flags;
+  readonly overFile: readonly Option[];
+  readonly env: Environment;
+  readonly files: FileAccess;
+  readonly problems: ConfigProblem[];
+  readonly warnings: string[];
+}
+
+export function checkWithFile(
+  loading: LoadContext,
+  content: FileContent,
+  file: ChosenFile,
+  { clusters, stores, watched }: Pick<Config, 'clusters' | 'stores' | 'watched'>,
+  cluster: { name: string; origin: Origin } | undefined,
+): void {
+  const { problems, flags, env, warnings } = loading;
+  const origin: Origin = { kind: 'file', path: file.path, line: 0 };
+  // An earlier error in the same part already explains the problem.
+  const hasProblem = (part: RegExp): boolean => problems.some(({ path }) => part.test(path));
+  if (content.clusters.size === 0 && watched === undefined && !hasProblem(/^(clusters?|watch)\b/i))
+    problems.push({
+      path: 'clusters',
+      origin,
+      expected: 'at least one cluster, such as "main: {endpoints: [https://10.0.0.1:2379]}"',
+      suggestion: 'or set `watch: true` to watch the clusters that other processes back up to the stores',
+    });
+  const [unused] = [...content.daemon.given].filter(([path]) => path.startsWith(WATCHED));
+  if (unused !== undefined && watched === undefined)
+    problems.push({ path: unused[0], origin: unused[1].origin, expected: '`watch: true` as well' });
+  if (content.stores.size === 0 && Object.keys(stores).length === 0 && !hasProblem(/^stores?\b/i))
+    problems.push({ path: 'stores', origin, expected: 'at least one store, such as "local: {type: local, path: /var/backups/etcd}"' });
+  // Watched clusters are not named in the configuration.
+  if (cluster !== undefined && !Object.hasOwn(clusters, cluster.name) && watched === undefined) {
+    const names = Object.keys(clusters);
+    problems.push({
+      path: '--cluster',
+      origin: cluster.origin,
+      value: JSON.stringify(cluster.name),
+      expected: `one of ${names.join(', ')}`,
+      suggestion: didYouMean(closest(cluster.name, names)),
+    });
+  }
+  checkStoreLocations(content, stores, problems);
+  const refuse = (name: string, suggestion: string): void => {
+    const expected = `no --${name} with a configuration file (${file.path})`;
+    problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected, suggestion });
+  };
+  const ignored: string[] = [];
+  // Object store flags apply to a store that --to or --from specifies by address.
+  const adHoc = Object.values(stores).filter((store) => !content.stores.has(store.name));
+  const scopes = OBJECT_STORES.filter((type) => adHoc.every((store) => store.type !== type));
+  const allowed = loading.overFile.map(flagName);
+  for (const scope of ['cluster', ...scopes] as const) {
+    const names = givenNames(OPTIONS[scope], env, flags);
+    const alternative = file.path === DEFAULT_FILE ? ', or use --endpoints, --to or --from to work without the file' : '';
+    for (const name of names.flags) if (!allowed.includes(name)) refuse(name, `set the option in the file${alternative}`);
+    ignored.push(...names.variables);
+  }
+  if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'prefix the endpoints in the file with http:// or https://');
+  ignored.push(...['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''));
+  for (const name of ignored) warnings.push(`${name} is ignored because there is a configuration file`);
+}
+
+/** Reports object store flags that are given without such a store. */
+export function checkWithoutFile(loading: LoadContext, stores: Config['stores']): void {
+  for (const type of OBJECT_STORES) {
+    if (Object.values(stores).some((store) => store.type === type)) continue;
+    const expected = `--to ${type === 's3' ? 's3://bucket' : 'azure://container'}/prefix as well`;
+    for (const name of givenNames(OPTIONS[type], {}, loading.flags).flags)
+      loading.problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected });
+  }
+}
+
+/** The state directory may be deleted at any time, but the change log may not have been uploaded yet. */
+export function warnAboutChangesDirectory({ warnings }: LoadContext, clusters: Config['clusters'], stateDir: string): void {
+  for (const { name, changes } of Object.values(clusters))
+    if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
+      warnings.push(`clusters.${name}.changes.folder: choose a directory outside of stateDir, which is only a cache`);
+}
+
+/** With two names for one location, one copy would count as two. */
+function checkStoreLocations(content: FileContent, stores: Config['stores'], problems: ConfigProblem[]): void {
+  const seen = new Map<string, string>();
+  for (const store of Object.values(stores)) {
+    const location = locationOf(store);
+    const other = seen.get(location);
+    const section = content.stores.get(store.name);
+    if (other !== undefined && section !== undefined)
+      problems.push({
+        path: `stores.${store.name}`,
+        origin: section.origin,
+        expected: `a location that differs from that of stores.${other}`,
+      });
+    seen.set(location, store.name);
+  }
+}
+
+function locationOf(store: StoreConfig): string {
+  if (store.type === 'local') return store.path;
+  if (store.type === 's3') return `${store.endpoint ?? ''} ${store.bucket}/${store.prefix}`;
+  // Stores in two accounts may differ only in their secret connection strings.
+  const account = store.endpoint ?? (store.account === undefined ? store.connectionString?.origin : azureEndpoint(store.account));
+  return `azure ${account ?? ''} ${store.container}/${store.prefix}`;
+}
+
+/** Reports a configuration file that contains secrets and is world-readable. */
+export function checkFileAccess(loading: LoadContext, path: string, secrets: readonly Entry[]): void {
+  const fileInfo = loading.files.stat(path);
+  if (fileInfo === undefined || (fileInfo.mode & 0o004) === 0) return;
+  const names = secrets.map((entry) => entry.path).join(', ');
+  loading.problems.push({
+    path: '',
+    origin: { kind: 'file', path, line: 0 },
+    expected: `a file that other users cannot read, because it contains ${names}`,
+    suggestion: `run \`${command('chmod', '600', path)}\`, or move the secret into its own file (${secrets[0]!.option.path}File)`,
+  });
+}
+
+/** Environment variables of etcdctl 3.4 to 3.7 that are not in the option table. */
+const ETCDCTL_VARIABLES =
+  'API AUTH_JWT_TOKEN DEBUG DISCOVERY_SRV DISCOVERY_SRV_NAME HEX INSECURE_DISCOVERY INSECURE_TRANSPORT KEEPALIVE_TIME KEEPALIVE_TIMEOUT MAX_RECV_BYTES MAX_REQUEST_BYTES WATCH_KEY WATCH_RANGE_END WRITE_OUT'
+    .split(' ')
+    .map((name) => `ETCDCTL_${name}`);
+
+/** Warns about misspelled environment variables, which would have no effect. */
+export function warnAboutTypos(loading: LoadContext, fileless: boolean): void {
+  const ours = [
+    ...Object.values(OPTIONS).flatMap((options) => options.flatMap((option) => envName(option) ?? [])),
+    ...['config', 'cluster', 'to', 'from'].map(envNameOfFlag),
+  ];
+  warnAboutSimilarNames(loading, envNameOfFlag(''), ours);
+  if (fileless)
+    warnAboutSimilarNames(loading, 'ETCDCTL_', [...OPTIONS.cluster.flatMap(({ etcdctl }) => etcdctl ?? []), ...ETCDCTL_VARIABLES]);
+}
+
+/** Ignores names that resemble no known name, because other tools of this project have their own environment variables. */
+function warnAboutSimilarNames(loading: LoadContext, prefix: string, names: readonly string[]): void {
+  const known = new Set(names);
+  const suffixes = [...known].map((name) => name.slice(prefix.length));
+  for (const name of Object.keys(loading.env)) {
+    if (!name.startsWith(prefix) || known.has(name)) continue;
+    const suggestion = closest(name.slice(prefix.length), suffixes);
+    if (suggestion !== undefined) loading.warnings.push(`${name} is unknown; did you mean ${prefix}${suggestion}?`);
+  }
+}

@@ -1,0 +1,264 @@
+/** Loads the configuration from the file, the environment and the flags. All errors are reported together. */
+import { dirname, isAbsolute, join } from 'node:path';
+import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
+import { buildCluster } from './build-cluster.ts';
+import { buildDaemon } from './build-daemon.ts';
+import { buildStore } from './build-store.ts';
+import { chooseFile, DEFAULT_FILE } from './choose-file.ts';
+import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
+import { realFiles, type FileAccess } from './file-access.ts';
+import type { FormatContext } from '../formats/value-formats.ts';
+import { etcdctlForcesTls, etcdctlGiven, mergeGiven, type Environment, type Flags } from './given-values.ts';
+import { envNameOfFlag, type Option, type Origin, type Use } from '../options/option.ts';
+import { OPTIONS } from '../options/table.ts';
+import { WATCHED, watchedGiven } from '../options/watched.ts';
+import { ConfigError, type ConfigProblem } from './problems.ts';
+import { resolveSection, type Entry, type Given, type GivenValue } from './schema.ts';
+import { isPlain, UNIT_CREDENTIALS } from './secret.ts';
+import { Section } from './section.ts';
+import { nameFor, readStoreChoices, storeAt, type StoreChoice } from './store-selection.ts';
+import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
+import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
+
+export interface LoadInput {
+  /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
+  readonly flags?: Flags;
+  readonly env?: Environment;
+  readonly cwd?: string;
+  readonly files?: FileAccess;
+  readonly now?: Date;
+  readonly uid?: number;
+  /** Set for the `copy` command, in which `--from` and `--to` differ. */
+  readonly copy?: boolean;
+  /** Accept the flags of {@link MAINTENANCE_FLAGS} with a configuration file. */
+  readonly maintenanceFlags?: boolean;
+  /** Default: all. */
+  readonly uses?: readonly Use[];
+}
+
+export interface LoadedConfig {
+  readonly config: Config;
+  /** Every option of every section, in the order of the table. */
+  readonly entries: readonly Entry[];
+  /** By full path, such as `clusters.prod.endpoints`. */
+  readonly origins: Readonly<Record<string, Origin>>;
+  readonly warnings: readonly string[];
+  readonly selected: {
+    /** The value of `--cluster`. */
+    readonly cluster: string | undefined;
+    /** The store names from `--from` and `--to`. Both lists are equal, except for `copy`. */
+    readonly from: readonly string[];
+    readonly to: readonly string[];
+  };
+}
+
+/** Flags that override the file in `compact`, `defrag` and `disarm`: the right values for an emergency differ from those of the daemon. */
+const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
+
+/** State that the loading steps share. */
+interface LoadContext {
+  readonly flags: Flags;
+  /** Cluster options whose flags override the file. */
+  readonly overFile: readonly Option[];
+  readonly env: Environment;
+  readonly cwd: string;
+  readonly files: FileAccess;
+  readonly now: Date;
+  readonly uses: readonly Use[];
+  readonly problems: ConfigProblem[];
+  readonly warnings: string[];
+  readonly entries: Entry[];
+}
+
+/** @throws ConfigError with all errors */
+export function loadConfig(input: LoadInput = {}): LoadedConfig {
+  const loading: LoadContext = {
+    flags: input.flags ?? {},
+    overFile: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
+    env: input.env ?? process.env,
+    cwd: input.cwd ?? process.cwd(),
+    files: input.files ?? realFiles,
+    now: input.now ?? new Date(),
+    uses: input.uses ?? ['etcd', 'stores', 'daemon'],
+    problems: [],
+    warnings: [],
+    entries: [],
+  };
+  const { flags, env, cwd, problems } = loading;
+  const copy = input.copy === true;
+  const file = chooseFile(flags, env, cwd, loading.files, problems);
+  const named = file?.path === DEFAULT_FILE ? undefined : file?.path;
+  const content = file === undefined ? undefined : readYaml(file.text ?? '', file.path, problems);
+  const daemon = loadDaemon(loading, content, input.uid ?? process.getuid?.() ?? 0);
+  // Further errors would only result from the unreadable file.
+  if (file !== undefined && (file.text === undefined || content?.readable === false)) throw new ConfigError(problems, named);
+  const configured = content === undefined ? undefined : [...content.stores.keys()];
+  const choices = readStoreChoices(flags, env, cwd, configured, copy, problems);
+  const stores = loadStores(loading, content);
+  const from = choices.from.map((choice) => chosenStore(loading, choice, stores, content));
+  const to = copy ? choices.to.map((choice) => chosenStore(loading, choice, stores, content)) : from;
+  const cluster = clusterName(loading);
+  const names = from.length + to.length > 0 ? unique([...from, ...to]) : Object.keys(stores);
+  const chosen = !copy && from.length > 0 ? { value: from, origin: choices.from[0]!.origin } : undefined;
+  const clusters = loadClusters(loading, content, cluster?.name, chosen, names);
+  const watched = daemon.watch ? loadWatched(loading, content, Object.keys(stores)) : undefined;
+  warnAboutTypos(loading, content === undefined);
+  warnAboutChangesDirectory(loading, clusters, daemon.stateDir);
+  if (content === undefined) checkWithoutFile(loading, stores);
+  else checkWithFile(loading, content, file!, { clusters, stores, watched }, cluster);
+  const plain = loading.entries.filter(isPlain);
+  if (file !== undefined && plain.length > 0) checkFileAccess(loading, file.path, plain);
+  // Two checks can report the same mistake.
+  if (problems.length > 0) throw new ConfigError([...new Map(problems.map((one) => [JSON.stringify(one), one])).values()], named);
+  return {
+    config: { file: file?.path, clusters, watched, stores, ...daemon },
+    entries: loading.entries,
+    origins: Object.fromEntries(loading.entries.map((entry) => [entry.path, entry.origin])),
+    warnings: unique(loading.warnings),
+    selected: { cluster: cluster?.name, from, to },
+  };
+}
+
+function loadDaemon(loading: LoadContext, content: FileContent | undefined, uid: number): ReturnType<typeof buildDaemon> {
+  const { env, flags } = loading;
+  const given = mergeGiven(OPTIONS.daemon, { ...(content === undefined ? {} : { file: content.daemon.given }), env, flags });
+  // systemd sets this environment variable for StateDirectory=.
+  const state = (env['STATE_DIRECTORY'] ?? '').split(':')[0]!;
+  if (state !== '' && !given.has('stateDir'))
+    given.set('stateDir', { value: state, origin: { kind: 'environment', name: 'STATE_DIRECTORY' } });
+  const section = openSection(loading, 'daemon', undefined, given, { use: 'daemon', fileless: content === undefined, stores: [] });
+  section.setDefault('stateDir', defaultStateDir(env, uid));
+  const daemon = buildDaemon(section);
+  const isShown = ({ option, origin }: Entry): boolean => daemon.watch || origin.kind !== 'default' || !option.path.startsWith(WATCHED);
+  loading.entries.push(...[...section.entries.values()].filter(isShown));
+  return daemon;
+}
+
+/** Loads the settings for all clusters that are known only from the stores. */
+function loadWatched(loading: LoadContext, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
+  const given = watchedGiven(content?.daemon.given ?? new Map());
+  const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
+  return { ...buildCluster('watched', section), endpoints: [] };
+}
+
+/** An empty or relative `XDG_STATE_HOME` counts as unset (XDG Base Directory Specification). */
+function defaultStateDir({ XDG_STATE_HOME: state = '', HOME: home = '' }: Environment, uid: number): string {
+  const directory = [state, home && join(home, '.local/state')].find(isAbsolute);
+  return uid === 0 || directory === undefined ? '/var/lib/etcd-warden' : join(directory, 'etcd-warden');
+}
+
+function loadStores(loading: LoadContext, content: FileContent | undefined): Record<string, StoreConfig> {
+  const stores: Record<string, StoreConfig> = {};
+  for (const [name, { scope, given }] of content?.stores ?? []) {
+    if (scope === 'local' || scope === 's3' || scope === 'azure') stores[name] = loadStore(loading, name, scope, given, false);
+  }
+  return stores;
+}
+
+function loadStore(loading: LoadContext, name: string, scope: StoreConfig['type'], given: Given, fileless: boolean): StoreConfig {
+  const section = openSection(loading, scope, name, given, { use: 'stores', fileless, stores: [] });
+  const store = buildStore(name, scope, section);
+  loading.entries.push(...section.entries.values());
+  return store;
+}
+
+/** Returns the name of a selected store. A store that is not configured is added to `stores`. */
+function chosenStore(
+  loading: LoadContext,
+  { address, origin }: StoreChoice,
+  stores: Record<string, StoreConfig>,
+  content: FileContent | undefined,
+): string {
+  if (address.kind === 'name') return address.name;
+  const known = storeAt(address, stores);
+  if (known !== undefined) return known.name;
+  const name = nameFor(address, { ...stores, ...Object.fromEntries(content?.stores ?? []) });
+  const { kind, ...location } = address;
+  const file = new Map<string, GivenValue>(Object.entries({ type: kind, ...location }).map(([path, value]) => [path, { value, origin }]));
+  const given = kind === 'local' ? file : mergeGiven(OPTIONS[kind], { file, env: loading.env, flags: loading.flags });
+  stores[name] = loadStore(loading, name, kind, given, true);
+  return name;
+}
+
+function loadClusters(
+  loading: LoadContext,
+  content: FileContent | undefined,
+  named: string | undefined,
+  chosen: { value: readonly string[]; origin: Origin } | undefined,
+  stores: readonly string[],
+): Record<string, ClusterConfig> {
+  const clusters: Record<string, ClusterConfig> = {};
+  const fileless = content === undefined;
+  // The destination of `copy` is not a backup store.
+  const defaultStores = chosen?.value ?? (fileless ? stores : [...content.stores.keys()]);
+  for (const [name, section] of content?.clusters ?? [[named ?? 'default', filelessCluster(loading)]]) {
+    const given = new Map(section.given);
+    if (chosen !== undefined) given.set('backup.stores', chosen);
+    const selected = !fileless && (name === named || content.clusters.size === 1);
+    if (selected) for (const [path, value] of mergeGiven(loading.overFile, { env: {}, flags: loading.flags })) given.set(path, value);
+    const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
+    clusters[name] = buildCluster(name, opened);
+    loading.entries.push(...opened.entries.values());
+  }
+  return clusters;
+}
+
+function filelessCluster(loading: LoadContext): FileSection {
+  const { env, flags, problems } = loading;
+  const etcdctl = etcdctlGiven(OPTIONS.cluster, env, {
+    problems: flags['endpoints'] === undefined ? problems : [],
+    warnings: loading.uses.includes('etcd') ? loading.warnings : [],
+  });
+  const given = mergeGiven(OPTIONS.cluster, { etcdctl, env, flags });
+  if (!given.has('endpoints')) given.set('endpoints', { value: '127.0.0.1:2379', origin: { kind: 'default' } });
+  return { scope: 'cluster', given, origin: { kind: 'default' } };
+}
+
+function clusterName(loading: LoadContext): { name: string; origin: Origin } | undefined {
+  const variable = envNameOfFlag('cluster');
+  const flag = loading.flags['cluster'];
+  const name = typeof flag === 'string' ? flag : (loading.env[variable] ?? '');
+  if (name === '' && typeof flag !== 'string') return undefined;
+  const origin: Origin = typeof flag === 'string' ? { kind: 'flag', name: 'cluster' } : { kind: 'environment', name: variable };
+  if (NAME.test(name)) return { name, origin };
+  loading.problems.push({ path: '--cluster', origin, value: JSON.stringify(name), expected: NAME_EXPECTED });
+  return undefined;
+}
+
+function openSection(
+  loading: LoadContext,
+  scope: keyof typeof OPTIONS,
+  name: string | undefined,
+  given: Given,
+  {
+    use,
+    fileless,
+    stores,
+    prefix = name === undefined ? '' : `${scope === 'cluster' ? 'clusters' : 'stores'}.${name}.`,
+  }: { readonly use: Use; readonly fileless: boolean; readonly stores: readonly string[]; readonly prefix?: string },
+): Section {
+  const { env, files, problems, warnings, now, uses } = loading;
+  const context = (origin: Origin): FormatContext => ({
+    now,
+    directory: origin.kind === 'file' ? dirname(origin.path) : loading.cwd,
+    credentials: env['CREDENTIALS_DIRECTORY'] ?? UNIT_CREDENTIALS,
+    origin,
+  });
+  return new Section(resolveSection(OPTIONS[scope], prefix, given, context, problems), {
+    env,
+    files,
+    problems,
+    warnings,
+    name,
+    check: uses.includes(use),
+    uses,
+    now,
+    stores,
+    forceTls: fileless && etcdctlForcesTls(env, loading.flags),
+    fileless,
+  });
+}
+
+function unique(items: readonly string[]): string[] {
+  return [...new Set(items)];
+}

@@ -1,0 +1,125 @@
+/**
+ * Validates one section of the configuration (the top level, a cluster or a store) with convict: defaults, parsing, checks.
+ * given-values.ts merges file, environment and flags, because convict does not track where a value comes from. Its own error
+ * messages are not used, because they would print all values around a wrong one, including secrets.
+ */
+import convict from 'convict';
+import { BadValue, FORMATS, type FormatContext } from '../formats/value-formats.ts';
+import type { FormatName, Option, Origin, RawValue } from '../options/option.ts';
+import { showValue, type ConfigProblem } from './problems.ts';
+
+export interface GivenValue {
+  readonly value: RawValue;
+  readonly origin: Origin;
+}
+
+/** The given values by option path. */
+export type Given = ReadonlyMap<string, GivenValue>;
+
+/** An option of a section with its final value. */
+export interface Entry {
+  readonly option: Option;
+  /** Full path, such as `clusters.prod.backup.maxAge`. */
+  readonly path: string;
+  /** Undefined if the option is unset or invalid. */
+  readonly value: unknown;
+  readonly origin: Origin;
+}
+
+/** An option in convict's schema. `report` is not part of convict, but survives its deep copy. */
+interface Leaf {
+  format: FormatName;
+  default: RawValue | null;
+  nullable: boolean;
+  sensitive: boolean;
+  report: (value: unknown) => void;
+}
+
+for (const [name, format] of Object.entries(FORMATS)) {
+  convict.addFormat({
+    name,
+    validate: (value: unknown, leaf: convict.SchemaObj) => (leaf as unknown as Leaf).report(value),
+    coerce: (value: string) => (format.coerce === undefined ? value : format.coerce(value)),
+  });
+}
+
+/**
+ * Adds invalid values to `problems`.
+ * @param prefix the path of the section with its trailing dot, or ''
+ */
+export function resolveSection(
+  options: readonly Option[],
+  prefix: string,
+  given: Given,
+  context: (origin: Origin) => FormatContext,
+  problems: ConfigProblem[],
+): Map<string, Entry> {
+  const entries = new Map<string, Entry>();
+  const tree: Record<string, unknown> = {};
+  const unexpected: unknown[] = [];
+  for (const option of options) {
+    const from = given.get(option.path);
+    const origin: Origin = from?.origin ?? { kind: 'default' };
+    const path = prefix + option.path;
+    entries.set(option.path, { option, path, value: undefined, origin });
+    if (option.required === true && from === undefined) {
+      problems.push({ path, origin, expected: FORMATS[option.format].expected, suggestion: 'this option is required' });
+    }
+    const leaf: Leaf = {
+      format: option.format,
+      default: option.default ?? null,
+      nullable: true,
+      sensitive: option.format === 'secret',
+      report: (value) => {
+        try {
+          entries.set(option.path, { option, path, value: FORMATS[option.format].check(value, option, context(origin)), origin });
+        } catch (error) {
+          if (!(error instanceof BadValue)) {
+            unexpected.push(error);
+            throw error;
+          }
+          const value = hidden(option) || from === undefined ? undefined : showValue(from.value);
+          problems.push({ path: describePath(path, origin), value, origin, expected: error.expected, suggestion: error.suggestion });
+          throw error;
+        }
+      },
+    };
+    setNested(tree, option.path, leaf);
+  }
+  const before = problems.length;
+  try {
+    // Without `args` and `env`, convict would read those of the process.
+    const config = convict(tree as convict.Schema<Record<string, unknown>>, { args: [], env: {} });
+    config.load(unflatten(given)).validate({ allowed: 'strict' });
+  } catch (error) {
+    // `report` has already added each error to `problems`.
+    if (unexpected.length > 0) throw unexpected[0];
+    if (problems.length === before) throw error;
+  }
+  return entries;
+}
+
+/** Never show these values in errors. `user` may contain `user:password`. */
+function hidden(option: Option): boolean {
+  return option.format === 'secret' || option.format === 'user';
+}
+
+function describePath(path: string, origin: Origin): string {
+  return origin.kind === 'flag' ? `--${origin.name}` : path;
+}
+
+function unflatten(given: Given): Record<string, unknown> {
+  const tree: Record<string, unknown> = {};
+  // Converted to a string, a number passes the same checks as a quoted value.
+  for (const [path, { value }] of given) setNested(tree, path, typeof value === 'number' ? String(value) : value);
+  return tree;
+}
+
+/** Sets `a.b.c` in a tree of objects. */
+export function setNested(tree: Record<string, unknown>, path: string, value: unknown): void {
+  const keys = path.split('.');
+  const last = keys.pop()!;
+  let node = tree;
+  for (const key of keys) node = (node[key] ??= {}) as Record<string, unknown>;
+  node[last] = value;
+}

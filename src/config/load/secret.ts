@@ -1,0 +1,210 @@
+/**
+ * Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are
+ * checked during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
+ */
+import { dirname, join, resolve } from 'node:path';
+import { WardenError } from '../../errors.ts';
+import { command } from '../../util/quote.ts';
+import { readFailure, type FileAccess } from './file-access.ts';
+import type { SecretValidator } from '../formats/secret-validators.ts';
+import type { Origin } from '../options/option.ts';
+import type { ConfigProblem } from './problems.ts';
+import type { Entry } from './schema.ts';
+import type { Secret } from '../values.ts';
+
+export interface SecretContext {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly files: FileAccess;
+  readonly problems: ConfigProblem[];
+  readonly warnings: string[];
+  /** False for commands that do not use the secret. */
+  readonly check: boolean;
+  /** Without a configuration file, the secrets of the service belong to other clusters and stores. */
+  readonly fileless?: boolean;
+}
+
+export interface SecretRequest {
+  readonly entries: Map<string, Entry>;
+  readonly path: string;
+  /** Names of systemd credentials to try if the option is unset. */
+  readonly credentials: readonly string[];
+  readonly validate: SecretValidator | undefined;
+  /** Whether to trim spaces at both ends. */
+  readonly trimSpaces: boolean;
+}
+
+/** The secret was read, but its content is invalid. */
+export class UnusableSecret extends WardenError {
+  readonly expected: string;
+
+  constructor(expected: string, origin: string) {
+    super('config-invalid', `the secret from ${origin} cannot be used: expected ${expected}`);
+    this.expected = expected;
+  }
+}
+
+export function resolveSecret(request: SecretRequest, context: SecretContext): Secret | undefined {
+  const found = find(request, context);
+  if (found === undefined) return undefined;
+  const { entry } = found;
+  const secret = checked(found.secret, request);
+  if (!context.check) return secret;
+  const { path, origin } = entry;
+  try {
+    secret.read();
+  } catch (error) {
+    context.problems.push(
+      error instanceof UnusableSecret
+        ? { path, origin, expected: `${error.expected} in ${secret.origin}` }
+        : { path, origin, expected: 'a readable secret', suggestion: (error as Error).message },
+    );
+  }
+  return secret;
+}
+
+/** Editors and `echo` add line breaks, and Windows adds a byte order mark. */
+const SURROUNDING_LINE_BREAKS = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
+const SURROUNDING_WHITESPACE = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
+
+function checked(secret: Secret, { validate, trimSpaces }: SecretRequest): Secret {
+  const { origin, file } = secret;
+  return {
+    origin,
+    file,
+    read() {
+      const text = secret.read().replaceAll(trimSpaces ? SURROUNDING_WHITESPACE : SURROUNDING_LINE_BREAKS, '');
+      if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
+      // Bytes that are not UTF-8 become U+FFFD. UTF-16 without a byte order mark contains zeros.
+      if (/[\0\uFFFD]/.test(text)) throw new UnusableSecret('UTF-8 text', origin);
+      const expected = validate?.(text);
+      if (expected !== undefined) throw new UnusableSecret(expected, origin);
+      return text;
+    },
+  };
+}
+
+function find(request: SecretRequest, context: SecretContext): { secret: Secret; entry: Entry } | undefined {
+  const direct = request.entries.get(request.path)!;
+  const byFile = request.entries.get(`${request.path}File`)!;
+  const [text, path] = [textOf(direct), textOf(byFile)];
+  if (text !== undefined && path !== undefined && rank(direct.origin) === rank(byFile.origin)) {
+    const expected = `only one of ${direct.option.path} and ${byFile.option.path}`;
+    context.problems.push({ path: direct.path, origin: byFile.origin, expected });
+    return undefined;
+  }
+  if (path !== undefined && (text === undefined || rank(byFile.origin) > rank(direct.origin))) {
+    if (context.check) warnWhenReadable(path, byFile.path, context);
+    return { secret: fileSecret(path, context.files), entry: byFile };
+  }
+  if (text !== undefined) {
+    const secret = reference(text, direct, context);
+    return secret === undefined ? undefined : { secret, entry: direct };
+  }
+  const name = request.credentials.find((candidate) => credentialFile(candidate, context) !== undefined);
+  if (name === undefined) return undefined;
+  const entry: Entry = { ...direct, value: `credential:${name}`, origin: { kind: 'credential', name } };
+  request.entries.set(request.path, entry);
+  return { secret: credentialSecret(name, context), entry };
+}
+
+function textOf({ value }: Entry): string | undefined {
+  return typeof value === 'string' ? value : undefined;
+}
+
+/** Only the configuration file may refer to another source, as in `env:NAME`. The value of an environment variable is the secret itself. */
+function reference(text: string, entry: Entry, context: SecretContext): Secret | undefined {
+  if (entry.origin.kind === 'environment') return environmentSecret(entry.origin.name, context.env, text);
+  const match = /^(env|file|credential):(.+)$/s.exec(text);
+  if (match === null) return { origin: 'the configuration file', read: () => text };
+  const name = match[2]!.trim();
+  if (match[1] === 'env') return environmentSecret(name, context.env);
+  if (match[1] === 'file') {
+    const path = entry.origin.kind === 'file' ? resolve(dirname(entry.origin.path), name) : resolve(name);
+    if (context.check) warnWhenReadable(path, entry.path, context);
+    return fileSecret(path, context.files);
+  }
+  if (!/[/\p{Cc}]|^\.\.?$/u.test(name)) return credentialSecret(name, context);
+  const expected = 'credential:NAME with the name of a file in the credentials directory';
+  context.problems.push({ path: entry.path, origin: entry.origin, expected });
+  return undefined;
+}
+
+/** Whether the configuration file contains this secret in plaintext. */
+export function isPlain(entry: Entry): boolean {
+  return (
+    entry.origin.kind === 'file' &&
+    entry.option.format === 'secret' &&
+    typeof entry.value === 'string' &&
+    !/^(env|file|credential):./s.test(entry.value)
+  );
+}
+
+function fileSecret(path: string, files: FileAccess, credentialOrigin?: string): Secret {
+  const origin = credentialOrigin ?? `file ${path}`;
+  let cached: string | undefined;
+  return {
+    origin,
+    file: credentialOrigin === undefined ? path : undefined,
+    read() {
+      if (cached !== undefined) return cached;
+      let text: string;
+      try {
+        text = files.read(path);
+      } catch (error) {
+        return fail(origin, readFailure(error));
+      }
+      if (files.stat(path)?.kind === 'stream') cached = text;
+      return text;
+    },
+  };
+}
+
+/** The systemd credentials directory of the service. Commands outside the service check it too. */
+export const UNIT_CREDENTIALS = '/run/credentials/etcd-warden.service';
+/**
+ * Where LoadCredential= looks up a name without a path (systemd.exec). Only root can read these directories, but they
+ * also exist while the service is stopped.
+ */
+const CREDENTIAL_STORES = ['/etc/credstore', '/run/credstore', '/usr/lib/credstore'];
+
+function credentialFile(name: string, { env, files, fileless }: SecretContext): string | undefined {
+  const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
+  const outside =
+    fileless === true ? [] : [join(UNIT_CREDENTIALS, name), ...CREDENTIAL_STORES.map((store) => join(store, `etcd-warden.${name}`))];
+  return (directory === '' ? outside : [join(directory, name)]).find((path) => files.stat(path)?.kind === 'file');
+}
+
+function credentialSecret(name: string, context: SecretContext): Secret {
+  const { env, files } = context;
+  const origin = `credential ${name}`;
+  const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
+  const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
+  if (path !== undefined) return fileSecret(path, files, origin);
+  // The error is deferred, because commands that do not use the secret must work outside the service.
+  const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} is missing or not accessible to this user`;
+  return { origin, read: () => fail(origin, reason) };
+}
+
+/** @param text the secret, if it is only part of the environment variable (`ETCDCTL_USER=root:secret`) */
+function environmentSecret(name: string, env: SecretContext['env'], text?: string): Secret {
+  const origin = `environment ${name}`;
+  return { origin, read: () => text ?? env[name] ?? fail(origin, 'the environment variable is not set') };
+}
+
+function fail(origin: string, reason: string): never {
+  throw new WardenError('config-invalid', `the secret from ${origin} cannot be read: ${reason}`);
+}
+
+/** This is only a warning, because Kubernetes mounts Secrets with mode 0644 by default. */
+function warnWhenReadable(path: string, option: string, context: SecretContext): void {
+  const fileInfo = context.files.stat(path);
+  if (fileInfo?.kind === 'file' && (fileInfo.mode & 0o004) !== 0) {
+    context.warnings.push(`${option}: every user on this host can read ${path}; run \`${command('chmod', '600', path)}\``);
+  }
+}
+
+/** Flags override environment variables, which override the file, as for other options. */
+function rank(origin: Origin): number {
+  if (origin.kind === 'environment') return origin.name.startsWith('ETCDCTL_') ? 1 : 2;
+  return origin.kind === 'flag' ? 3 : 0;
+}

@@ -1,0 +1,105 @@
+/** Finds the stores for `--to` and `--from`. */
+import { createHash } from 'node:crypto';
+import { resolve } from 'node:path';
+import { azureEndpoint, parseStoreAddress, STORE_ADDRESSES, type StoreAddress } from '../formats/store-address.ts';
+import type { Environment, Flags } from './given-values.ts';
+import { envNameOfFlag, type Origin } from '../options/option.ts';
+import { maskText, type ConfigProblem } from './problems.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
+import type { StoreConfig } from '../types.ts';
+
+export interface StoreChoice {
+  readonly address: StoreAddress;
+  readonly origin: Origin;
+}
+
+/**
+ * @param configured the names of the stores in the configuration file; undefined without a file
+ * @param copy true for the `copy` command; elsewhere `--from` and `--to` mean the same
+ */
+export function readStoreChoices(
+  flags: Flags,
+  env: Environment,
+  cwd: string,
+  configured: readonly string[] | undefined,
+  copy: boolean,
+  problems: ConfigProblem[],
+): { readonly from: readonly StoreChoice[]; readonly to: readonly StoreChoice[] } {
+  const read = (flag: 'from' | 'to'): StoreChoice[] =>
+    given(flag, flags, configured === undefined ? env : {}).flatMap(
+      ({ text, origin }) => readChoice(text, origin, cwd, configured, problems) ?? [],
+    );
+  const from = read('from');
+  const to = read('to');
+  if (copy) return { from, to };
+  if (from.length > 0 && to.length > 0) {
+    problems.push({
+      path: '--from',
+      origin: { kind: 'flag', name: 'from' },
+      expected: 'only one of --from and --to, because they mean the same here',
+    });
+  }
+  const both = from.length > 0 ? from : to;
+  return { from: both, to: both };
+}
+
+function given(flag: 'from' | 'to', flags: Flags, env: Environment): { text: string; origin: Origin }[] {
+  const value = flags[flag];
+  const origin: Origin = { kind: 'flag', name: flag };
+  if (typeof value === 'string') return [{ text: value, origin }];
+  if (Array.isArray(value)) return value.filter((text) => typeof text === 'string').map((text) => ({ text, origin }));
+  const name = envNameOfFlag(flag);
+  const text = env[name];
+  return text === undefined || text === '' ? [] : [{ text, origin: { kind: 'environment', name } }];
+}
+
+function readChoice(
+  text: string,
+  origin: Origin,
+  cwd: string,
+  configured: readonly string[] | undefined,
+  problems: ConfigProblem[],
+): StoreChoice | undefined {
+  const path = origin.kind === 'flag' ? `--${origin.name}` : '';
+  const address = parseStoreAddress(text, cwd);
+  if (address.kind === 'bad') {
+    problems.push({ path, origin, value: JSON.stringify(maskText(text)), expected: address.expected, suggestion: address.suggestion });
+    return undefined;
+  }
+  if (address.kind !== 'name' || configured?.includes(address.name) === true) return { address, origin };
+  if (configured === undefined) return { address: { kind: 'local', path: resolve(cwd, text) }, origin };
+  problems.push({
+    path,
+    origin,
+    value: JSON.stringify(text),
+    expected: `a store name (${configured.join(', ') || 'the configuration has none'}), ${STORE_ADDRESSES}`,
+    suggestion: didYouMean(closest(text, configured)) ?? `for a directory, write ./${text}`,
+  });
+  return undefined;
+}
+
+/** Finds the configured store at an address. Its credentials and settings then apply. */
+export function storeAt(address: StoreAddress, stores: Readonly<Record<string, StoreConfig>>): StoreConfig | undefined {
+  return Object.values(stores).find((store) => {
+    if (address.kind === 'name') return store.name === address.name;
+    if (address.kind === 'local') return store.type === 'local' && store.path === address.path;
+    if (address.kind === 's3') return store.type === 's3' && store.bucket === address.bucket && store.prefix === address.prefix;
+    const isSame = store.type === 'azure' && store.container === address.container && store.prefix === address.prefix;
+    return isSame && (address.endpoint === undefined || address.endpoint === (store.endpoint ?? azureEndpoint(store.account ?? '')));
+  });
+}
+
+/**
+ * Names a store that is not configured. The same address must always get the same name, because manifests contain the
+ * names of the intended stores.
+ */
+export function nameFor(address: Exclude<StoreAddress, { kind: 'name' }>, taken: Readonly<Record<string, unknown>>): string {
+  if (!Object.hasOwn(taken, address.kind)) return address.kind;
+  return `${address.kind}-${createHash('sha256').update(locationOf(address)).digest('hex').slice(0, 6)}`;
+}
+
+function locationOf(address: Exclude<StoreAddress, { kind: 'name' }>): string {
+  if (address.kind === 'local') return address.path;
+  if (address.kind === 's3') return `${address.bucket}/${address.prefix}`;
+  return `${address.endpoint ?? ''}/${address.container}/${address.prefix}`;
+}

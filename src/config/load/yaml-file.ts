@@ -1,0 +1,251 @@
+/** Reads a configuration file and reports unknown keys and structural errors. schema.ts validates the values. */
+import { createRequire } from 'node:module';
+import type { Document, ErrorCode, LineCounter, Node, YAMLMap } from 'yaml';
+import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
+import { LISTS, type Option, type Origin } from '../options/option.ts';
+import { OPTIONS, type Scope } from '../options/table.ts';
+import { STORE_TYPES } from '../options/store.ts';
+import type { ConfigProblem } from './problems.ts';
+import type { GivenValue } from './schema.ts';
+import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
+
+const require = createRequire(import.meta.url);
+
+/** Loads the YAML library only when needed: its 70 modules take longer to load than all others of a command without a file. */
+export function yaml(): typeof import('yaml') {
+  return require('yaml') as typeof import('yaml');
+}
+
+export interface FileSection {
+  /** Undefined for a store of unknown type, which has already been reported. */
+  readonly scope: Scope | undefined;
+  readonly given: ReadonlyMap<string, GivenValue>;
+  readonly origin: Origin;
+}
+
+export interface FileContent {
+  /** False if the file is not valid YAML. The other fields are then meaningless. */
+  readonly readable: boolean;
+  readonly daemon: FileSection;
+  readonly clusters: ReadonlyMap<string, FileSection>;
+  readonly stores: ReadonlyMap<string, FileSection>;
+}
+
+/** These replace the library's messages, which quote the file and could reveal a password. */
+const YAML_ERRORS: Partial<Record<ErrorCode, string>> = {
+  DUPLICATE_KEY: 'each key only once',
+  TAB_AS_INDENT: 'spaces instead of tabs at the start of a line',
+  BAD_INDENT: 'lines of one map or list to start in the same column',
+  BAD_ALIAS: 'the name of an anchor after *; quote a string that starts with *',
+  BAD_SCALAR_START: 'quotes around a string that starts with @, ` or %',
+  TAG_RESOLVE_FAILED: 'no tag; quote a string that starts with !',
+  MISSING_CHAR: 'a matching quote or bracket, or a space or comma',
+  MULTIPLE_DOCS: 'one document, without --- in the middle',
+  BAD_DQ_ESCAPE: 'a valid escape after \\ in double quotes; in single quotes, \\ is literal',
+  BLOCK_AS_IMPLICIT_KEY: 'one "key: value" per line; quote a string that contains ": "',
+  MULTILINE_IMPLICIT_KEY: '"key: value" on one line',
+};
+
+/**
+ * Web pages and word processors put such spaces and invisible characters into pasted lines. Chinese input methods
+ * produce the full-width space and colon.
+ */
+const LOOK_ALIKES = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;
+
+/** @returns what was expected, if the line has a look-alike or invisible character */
+function checkLookAlikes(line: string): string | undefined {
+  const [found] = LOOK_ALIKES.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
+  if (found === undefined) return undefined;
+  const appearance = found === '\uff1a' ? 'a colon' : /[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found) ? 'nothing' : 'a space';
+  return `no character that only looks like ${appearance} (U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`;
+}
+
+export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
+  const { LineCounter, parseDocument } = yaml();
+  const lines = new LineCounter();
+  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, uniqueKeys: true, strict: true, version: '1.2' });
+  return new FileReader(path, lines, document, problems).read(text);
+}
+
+/** Keys that contain sections instead of an option. */
+type Nested = Readonly<Record<string, (node: Node | null, origin: Origin) => void>>;
+
+class FileReader {
+  readonly #path: string;
+  readonly #lines: LineCounter;
+  readonly #document: Document;
+  readonly #problems: ConfigProblem[];
+
+  constructor(path: string, lines: LineCounter, document: Document, problems: ConfigProblem[]) {
+    this.#path = path;
+    this.#lines = lines;
+    this.#document = document;
+    this.#problems = problems;
+  }
+
+  read(text: string): FileContent {
+    const before = this.#problems.length;
+    const content = this.#read(text);
+    // A line with a look-alike character does not mean what its author sees.
+    const lines = text.split('\n');
+    for (const [index, problem] of this.#problems.entries()) {
+      const expected = index < before || problem.origin.kind !== 'file' ? undefined : checkLookAlikes(lines[problem.origin.line - 1] ?? '');
+      if (expected !== undefined) this.#problems[index] = { ...problem, value: undefined, expected, suggestion: 'retype this line' };
+    }
+    return content;
+  }
+
+  #read(text: string): FileContent {
+    const { errors, warnings, contents } = this.#document;
+    for (const { code, pos } of [...errors, ...warnings]) {
+      const key = code === 'DUPLICATE_KEY' ? /^[\w-]{1,40}/.exec(text.slice(pos[0]))?.[0] : undefined;
+      const expected = YAML_ERRORS[code] ?? `valid YAML (${code.toLowerCase().replaceAll('_', ' ')})`;
+      this.#problems.push({ path: key ?? '', origin: this.#at(pos[0]), expected });
+    }
+    const given = new Map<string, GivenValue>();
+    const clusters = new Map<string, FileSection>();
+    const stores = new Map<string, FileSection>();
+    const origin: Origin = { kind: 'file', path: this.#path, line: 0 };
+    // After any other error the rest of the file may be misread.
+    const readable = [...errors, ...warnings].every(({ code }) => code === 'DUPLICATE_KEY');
+    const root = readable ? this.#asMap(contents, '', 'a map of options', origin) : undefined;
+    if (root !== undefined)
+      this.#readGroup(root, '', '', OPTIONS.daemon, given, {
+        clusters: (node, at) => this.#readSections(node, at, 'clusters', clusters, () => 'cluster'),
+        stores: (node, at) => this.#readSections(node, at, 'stores', stores, (map) => this.#storeScope(map)),
+      });
+    return { readable, daemon: { scope: 'daemon', given, origin }, clusters, stores };
+  }
+
+  /** Reads the options below `group` into `given` and reports unknown keys. */
+  #readGroup(
+    map: YAMLMap,
+    prefix: string,
+    group: string,
+    options: readonly Option[],
+    given: Map<string, GivenValue>,
+    nested: Nested = {},
+  ): void {
+    const known = new Set(
+      options.filter((option) => option.path.startsWith(group)).map((option) => option.path.slice(group.length).split('.')[0]!),
+    );
+    for (const pair of map.items) {
+      const key = keyText(pair.key);
+      const path = prefix + group + key;
+      const [keyAt, valueAt] = [startOf(pair.key), startOf(pair.value)];
+      const origin = this.#at(keyAt ?? valueAt ?? 0);
+      const node = this.#resolveAlias(pair.value as Node | null);
+      const option = options.find((candidate) => candidate.path === group + key);
+      if (Object.hasOwn(nested, key)) nested[key]!(node, origin);
+      else if (option !== undefined) {
+        const value = this.#readValue(node, option, path, this.#at(valueAt ?? keyAt ?? 0));
+        if (value !== undefined) given.set(option.path, value);
+      } else if (known.has(key)) {
+        const child = this.#asMap(node, path, 'a map of options', origin);
+        if (child !== undefined) this.#readGroup(child, prefix, `${group}${key}.`, options, given);
+      } else {
+        const names = [...known, ...Object.keys(nested)];
+        // The key may be right but in the wrong group.
+        const suggestion = closest(key, names) ?? options.find((candidate) => candidate.path.split('.').at(-1) === key)?.path;
+        // The value is not shown: for a misspelled `passwrod`, it is a password.
+        const expected = suggestion === undefined ? `one of ${names.toSorted().join(', ')}` : 'a known key';
+        this.#problems.push({ path, origin, expected, suggestion: didYouMean(suggestion) });
+      }
+    }
+  }
+
+  #readSections(
+    node: Node | null,
+    origin: Origin,
+    prefix: string,
+    sections: Map<string, FileSection>,
+    scopeOf: (map: YAMLMap) => Scope | undefined,
+  ): void {
+    if (yaml().isSeq(node)) {
+      this.#problems.push({ path: prefix, origin, expected: `a map by name, such as "${prefix}: {main: {…}}"`, value: 'a list' });
+      return;
+    }
+    for (const pair of this.#asMap(node, prefix, `a map of ${prefix} by name`, origin)?.items ?? []) {
+      const name = keyText(pair.key);
+      const location = this.#at(startOf(pair.key) ?? 0);
+      const path = `${prefix}.${name}`;
+      if (!NAME.test(name)) {
+        this.#problems.push({ path, origin: location, expected: NAME_EXPECTED });
+        continue;
+      }
+      const map = this.#asMap(this.#resolveAlias(pair.value as Node | null), path, 'a map of options', location);
+      const scope = map === undefined ? undefined : scopeOf(map);
+      const given = new Map<string, GivenValue>();
+      // An invalid section keeps its name, so that references to it cause no further errors.
+      sections.set(name, { scope, given, origin: location });
+      if (map === undefined) continue;
+      if (scope === undefined) this.#reportType(map, path, location);
+      else this.#readGroup(map, `${path}.`, '', OPTIONS[scope], given);
+    }
+  }
+
+  #storeScope(map: YAMLMap): Scope | undefined {
+    const type = this.#resolveAlias(map.get('type', true) as Node | null);
+    return yaml().isScalar(type) ? STORE_TYPES.find((name) => name === type.value) : undefined;
+  }
+
+  #reportType(store: YAMLMap, path: string, location: Origin): void {
+    const type = store.items.find((item) => keyText(item.key) === 'type');
+    const name = yaml().isScalar(type?.value) && typeof type.value.value === 'string' ? type.value.value : undefined;
+    this.#problems.push({
+      path: `${path}.type`,
+      origin: type === undefined ? location : this.#at(startOf(type.value) ?? 0),
+      value: name === undefined ? undefined : JSON.stringify(name),
+      expected: oneOf(STORE_TYPES),
+      suggestion: name === undefined ? undefined : didYouMean(closest(name, STORE_TYPES)),
+    });
+  }
+
+  #readValue(node: Node | null, { format }: Option, path: string, origin: Origin): GivenValue | undefined {
+    const isList = yaml().isSeq(node);
+    const takesList = LISTS.has(format);
+    const nodes = isList && takesList ? node.items.map((item) => this.#resolveAlias(item as Node | null)) : [];
+    // Templates leave empty items behind.
+    const items = nodes.filter((item) => item !== null && !(yaml().isScalar(item) && item.value === null)).map(scalarValue);
+    const value = isList ? (takesList && items.every((item) => typeof item === 'string') ? items : undefined) : scalarValue(node);
+    if (value !== undefined) return { value, origin };
+    const kind = yaml().isMap(node) ? 'a map' : isList ? 'a list of other values' : 'nothing';
+    const suggestion = kind === 'nothing' ? 'remove the key to use its default' : undefined;
+    this.#problems.push({ path, origin, value: kind, expected: takesList ? 'a list of strings' : 'a single value', suggestion });
+    return undefined;
+  }
+
+  /** Accepts an empty value, as in `tls:` with all lines below commented out. */
+  #asMap(node: Node | null, path: string, expected: string, origin: Origin): YAMLMap | undefined {
+    if (yaml().isMap(node)) return node;
+    const empty = node === null || node === undefined || (yaml().isScalar(node) && node.value === null);
+    // The value is not shown, because it may be a secret in the wrong place.
+    if (!empty) this.#problems.push({ path, origin, expected, value: yaml().isSeq(node) ? 'a list' : 'a single value' });
+    return undefined;
+  }
+
+  #resolveAlias(node: Node | null): Node | null {
+    return yaml().isAlias(node) ? ((node.resolve(this.#document) as Node | undefined) ?? null) : node;
+  }
+
+  #at(offset: number): Origin {
+    const { line, col } = this.#lines.linePos(offset);
+    return { kind: 'file', path: this.#path, line, column: col };
+  }
+}
+
+/** Keeps numbers as strings: the password `007` must not become `7`. */
+function scalarValue(node: Node | null): string | boolean | undefined {
+  if (!yaml().isScalar(node)) return undefined;
+  if (typeof node.value === 'number' || typeof node.value === 'bigint') return node.source ?? String(node.value);
+  return typeof node.value === 'string' || typeof node.value === 'boolean' ? node.value : undefined;
+}
+
+function keyText(key: unknown): string {
+  if (!yaml().isScalar(key)) return '(a key that is not a string)';
+  return typeof key.value === 'string' ? key.value : (key.source ?? String(key.value));
+}
+
+function startOf(node: unknown): number | undefined {
+  return (node as { range?: readonly [number, number, number] | null } | null | undefined)?.range?.[0];
+}

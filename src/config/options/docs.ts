@@ -1,0 +1,136 @@
+/** Generates docs/configuration.md, which `config docs` also prints. */
+import { placeholder } from './flags.ts';
+import { envName, flagName, type Option } from './option.ts';
+import { OPTIONS } from './table.ts';
+import { WATCHED, WATCHED_OPTIONS } from './watched.ts';
+
+const INTRODUCTION = `# Configuration
+
+<!-- Generated from src/config: \`bin/etcd-warden config docs > docs/configuration.md\` -->
+
+Start with the example \`config/etcd-warden.yaml\`. Then check it:
+
+    etcd-warden config check     # lists every error
+    etcd-warden config print     # shows every value and its origin, but no secrets
+
+## Configuration file and precedence
+
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`. Without a file, flags and environment variables describe one cluster and one store:
+
+    etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
+    etcd-warden list --from s3://etcd-backups/production
+
+Flags override environment variables, environment variables override the file, and the file overrides defaults. The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
+
+With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags.
+
+\`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. Without a file, a single word is a directory. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
+
+## etcdctl flags and environment variables
+
+Flags can come before or after the command, and \`--flag=true\` and \`--flag=false\` work for every boolean flag, as with etcdctl. The etcdctl environment variables apply only without a configuration file.
+
+| etcdctl | etcd-warden |
+|---|---|
+| \`--endpoints\`, \`--cacert\`, \`--cert\`, \`--key\`, \`--dial-timeout\`, \`--command-timeout\`, \`--insecure-skip-tls-verify\`, \`--insecure-transport\` | the same |
+| \`--user\` | the same, but without a password. \`ETCDCTL_USER\` may be \`user:password\` |
+| \`--password\` | \`--password-file\` or \`ETCDCTL_PASSWORD\`, because every user on the host can read the command line |
+| \`--auth-jwt-token\` | not supported: use a password or a client certificate |
+| \`--discovery-srv\`, \`--discovery-srv-name\`, \`--insecure-discovery\` | not supported: pass one member with \`--endpoints\`, and etcd-warden discovers the others |
+| \`--write-out\`, \`--hex\` | \`--json\` |
+| \`--debug\` | \`--log-level debug\` |
+| \`--keepalive-time\`, \`--keepalive-timeout\`, \`--max-recv-bytes\`, \`--max-request-bytes\` | not needed |
+
+## How values are written
+
+| value | examples and rules |
+|---|---|
+| duration | \`500ms\`, \`30s\`, \`5m\`, \`6h\`, \`1d12h\`, \`2w\`. Units are case-sensitive |
+| size | \`8GiB\` (powers of 1024), \`500MB\` (powers of 1000), or a number of bytes |
+| cron | \`30 2 * * *\`: minute, hour, day of month, month, weekday; or \`off\`. Specify a day of month or a weekday, not both. \`@daily\`, \`@hourly\` and \`@every 6h\` work too, but not \`L\`, \`W\`, \`#\` and \`?\`. With six fields, the first is seconds, which is meant for tests |
+| zone | \`Europe/Berlin\`. If a clock change skips a fixed time, the job runs right after the change. If the time occurs twice, the job runs once |
+| list | a YAML list, or \`a,b\`, also on several lines. A flag can be repeated |
+| path | relative to the directory of the configuration file; in flags and environment variables, relative to the working directory |
+| file | a path, or \`credential:NAME\` for a systemd credential (\`LoadCredential=\`) |
+| name | the name of a cluster or store: 1 to 40 lower-case letters, digits and hyphens. The name is part of object keys, so existing backups stay under the old name after a rename |
+
+Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them. YAML anchors and aliases work. Tags, merge keys (\`<<\`) and multiple documents in one file are not supported.
+
+## Secrets
+
+Provide a secret \`X\` in one of these ways:
+
+* a file: \`XFile: PATH\`, or its flag or environment variable
+* the environment variable for \`X\`, such as \`ETCD_WARDEN_PASSWORD\`
+* \`X: env:NAME\` or \`X: credential:NAME\` in the configuration file
+* \`X: TEXT\` in the configuration file, if other users cannot read it (\`chmod 600\`)
+* a systemd credential with the name listed below, which needs no configuration. \`main.etcd-password\` applies only to the cluster \`main\`
+
+etcd-warden re-reads a secret for each use, so you can rotate it at any time. Leading and trailing line breaks are ignored. So are leading and trailing spaces, except in passwords.
+
+| secret | credential |
+|---|---|
+| \`password\` | \`etcd-password\` |
+| \`encryption.identity\` | \`age-identity\` |
+| \`signing.key\` | \`signing-key\` |
+| \`api.token\` | \`api-token\` |
+| \`backup.heartbeatUrl\` | \`heartbeat-url\` |
+| \`notify.webhookUrl\`, \`notify.dingtalkSecret\` and so on | \`notify-webhook-url\`, \`notify-dingtalk-secret\` and so on |
+| \`accessKeyId\`, \`secretAccessKey\`, \`sessionToken\`, \`customerKey\` | \`s3-access-key-id\`, \`s3-secret-access-key\`, \`s3-session-token\`, \`s3-customer-key\` |
+| \`accountKey\`, \`sasToken\`, \`connectionString\` | \`azure-account-key\`, \`azure-sas-token\`, \`azure-connection-string\` |
+`;
+
+export function docsMarkdown(): string {
+  return [
+    INTRODUCTION,
+    section(
+      'Top level',
+      OPTIONS.daemon.filter(({ path }) => !path.startsWith(WATCHED)),
+    ),
+    watchedSection(),
+    section('`clusters.NAME`', OPTIONS.cluster),
+    section('`stores.NAME` with `type: local`', OPTIONS.local),
+    section('`stores.NAME` with `type: s3`', OPTIONS.s3),
+    section('`stores.NAME` with `type: azure`', OPTIONS.azure),
+  ].join('\n');
+}
+
+function watchedSection(): string {
+  const names = WATCHED_OPTIONS.map(({ path }) => `\`${path.slice(WATCHED.length)}\``);
+  return `## \`watched\`
+
+With \`watch: true\`, these options of \`clusters.NAME\` can also be set under \`watched\`, where they apply to all clusters that are known only from the stores: ${names.join(', ')}.
+
+There, both schedules are \`off\` by default, and \`backup.maxAge\` is derived from the recent backups of each cluster ([watch.md](watch.md)).
+`;
+}
+
+function section(title: string, options: readonly Option[]): string {
+  const secrets = new Set(options.filter(({ format }) => format === 'secret').map(({ path }) => path));
+  const rows = options.filter(({ path }) => !secrets.has(path.replace(/File$/, '')) || secrets.has(path)).map(row);
+  return [`## ${title}\n`, '| option | value | default | flag | description |', '|---|---|---|---|---|', ...rows, ''].join('\n');
+}
+
+function row(option: Option): string {
+  const fallback = option.computed ?? (option.required === true ? 'required' : defaultText(option));
+  const example = option.example === undefined ? '' : ` Example: \`${option.example}\``;
+  return `| \`${option.path}\` | ${valueText(option)} | ${fallback} | ${flagText(option)} | ${option.doc}${example} |`;
+}
+
+function valueText(option: Option): string {
+  if (option.choices !== undefined) return option.choices.map((choice) => `\`${choice}\``).join(', ');
+  if (option.format === 'boolean') return '`true`, `false`';
+  const { min, max } = option;
+  const bounds = min !== undefined && max !== undefined ? `, ${min} to ${max}` : max === undefined ? '' : `, at most ${max}`;
+  return placeholder(option) + bounds;
+}
+
+function defaultText({ default: value }: Option): string {
+  return value === undefined || value === '' || Array.isArray(value) ? '' : `\`${String(value)}\``;
+}
+
+function flagText(option: Option): string {
+  const flag = option.format === 'secret' && option.flag !== undefined ? `${option.flag}-file` : flagName(option);
+  if (flag === undefined) return option.env === undefined ? '' : `\`${envName(option)}\``;
+  return option.default === true ? `\`--no-${flag}\`` : `\`--${flag}\``;
+}

@@ -1,0 +1,16 @@
+/** All options. Flags, environment variables, validation, `config print` and docs/configuration.md use this table. */
+import { withSecretFiles, type Option } from './option.ts';
+import { CLUSTER_OPTIONS } from './cluster.ts';
+import { DAEMON_OPTIONS } from './daemon.ts';
+import { WATCHED_OPTIONS } from './watched.ts';
+import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from './store.ts';
+
+export type Scope = 'daemon' | 'cluster' | 'local' | 's3' | 'azure';
+
+export const OPTIONS: Readonly<Record<Scope, readonly Option[]>> = {
+  daemon: withSecretFiles([...DAEMON_OPTIONS, ...WATCHED_OPTIONS]),
+  cluster: withSecretFiles(CLUSTER_OPTIONS),
+  local: withSecretFiles(LOCAL_STORE_OPTIONS),
+  s3: withSecretFiles(S3_STORE_OPTIONS),
+  azure: withSecretFiles(AZURE_STORE_OPTIONS),
+};

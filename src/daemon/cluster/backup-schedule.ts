@@ -1,0 +1,339 @@
+/** Takes the backups of one cluster, on schedule and on API request. */
+import type { BackupResult } from '../../backup/backup.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { asError, WardenError, type ErrorCode } from '../../errors.ts';
+import { sendHeartbeat } from '../../notify/heartbeat.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import type { PostBackupTasks } from './post-backup-tasks.ts';
+import { retryDelayMs } from '../clock.ts';
+import { failureAt, type ClusterContext, type Failure } from './context.ts';
+import type { Submitted } from '../jobs/queue.ts';
+import { isActive } from './leader-election.ts';
+import { recordBackup, recordFailure } from './job-metrics.ts';
+import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
+import type { StateFile } from './state-files.ts';
+
+export interface ScheduleContext extends ClusterContext {
+  readonly postBackupTasks: PostBackupTasks;
+  readonly stateFile: StateFile<SlotState>;
+  /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
+  readonly onNoSpace: () => void;
+}
+
+/** Times are in Unix milliseconds. */
+export interface ScheduleStatus {
+  readonly maxAgeMs: number;
+  readonly nextSlotMs: number | undefined;
+  readonly running: { readonly slotMs: number; readonly attempt: number; readonly sinceMs: number } | undefined;
+  readonly consecutiveFailures: number;
+  readonly lastError: Failure | undefined;
+}
+
+/** These errors persist until an operator changes something or the daemon restarts. */
+const NON_RETRYABLE_CODES: ReadonlySet<ErrorCode> = new Set(['config-invalid', 'usage', 'refused', 'interrupted', 'permission-denied']);
+/**
+ * A backup abandons slow stores this long before the next slot, because it needs time to remove what it has uploaded.
+ * For short intervals, the share of the interval applies instead.
+ */
+const DEADLINE_MARGIN_MS = 10_000;
+const DEADLINE_MARGIN_SHARE = 0.25;
+/** The timeout for slow stores if there is no next slot. */
+const UNSCHEDULED_TIMEOUT_MS = 60 * 60_000;
+/** On shutdown, the daemon waits this long for the heartbeat of the last backup. */
+const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = 3_000;
+
+interface ActiveBackup {
+  readonly job: Submitted<'backup'>;
+  readonly error: Promise<WardenError | undefined>;
+}
+
+interface SlotRun {
+  readonly slotMs: number;
+  readonly sinceMs: number;
+  attempt: number;
+}
+
+export class BackupSchedule {
+  readonly #context: ScheduleContext;
+  #config: ClusterConfig;
+  #slots: Slots | undefined;
+  #state: SlotState = EMPTY_SLOT_STATE;
+  #saving: Promise<void> = Promise.resolve();
+  #active: ActiveBackup | undefined;
+  /** The slot in progress, including its retries. */
+  #run: SlotRun | undefined;
+  #running: Promise<void> | undefined;
+  #heartbeat: Promise<void> = Promise.resolve();
+  readonly #heartbeatTimeout = new AbortController();
+  /** Aborted by a reload. */
+  #reloaded = new AbortController();
+  #failures = 0;
+  #lastError: Failure | undefined;
+
+  constructor(config: ClusterConfig, context: ScheduleContext) {
+    this.#context = context;
+    this.#config = config;
+    this.configure(config);
+  }
+
+  /** Loads the saved state. Call this before the first tick. */
+  async open(): Promise<void> {
+    const { state, problem } = await this.#context.stateFile.read();
+    this.#state = state;
+    if (problem !== undefined)
+      this.#context.logger.warn(
+        { reason: problem, error: problem },
+        'cannot load the schedule state; the daemon determines from the stores which backups were taken',
+      );
+  }
+
+  /** Resets the state after the stores have changed: in an empty store, no slot has been served. */
+  reset(): void {
+    this.#state = EMPTY_SLOT_STATE;
+  }
+
+  /** A running backup keeps its old configuration. A failed backup is retried immediately, because the reload may have fixed the cause. */
+  configure(config: ClusterConfig): void {
+    this.#reloaded.abort();
+    this.#reloaded = new AbortController();
+    const { metrics } = this.#context;
+    const { schedule, maxAgeMs } = config.backup;
+    const before = this.#config.backup.schedule;
+    // No slot of the new schedule can have been missed yet.
+    if (before.cron !== schedule.cron || before.timeZone !== schedule.timeZone) this.#state = { ...this.#state, lastDueMs: undefined };
+    this.#config = config;
+    this.#slots = slotsOf(schedule);
+    const cluster = config.name;
+    metrics.set('etcd_warden_backup_max_age_seconds', { cluster }, maxAgeMs / 1000);
+    metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, this.#failures);
+    if (this.#slots !== undefined) return;
+    metrics.remove('etcd_warden_backup_interval_seconds', { cluster });
+    metrics.remove('etcd_warden_backup_next_timestamp_seconds', { cluster });
+  }
+
+  /** Starts a backup if a slot is due. @returns when to call this again */
+  tick(nowMs: number): number {
+    const { postBackupTasks, leadership, random, stopping } = this.#context;
+    if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
+    const { schedule, catchUpMs } = this.#config.backup;
+    const before = this.#state;
+    const decision = decideSlot(this.#slots, before, {
+      nowMs,
+      running: this.#run !== undefined,
+      standby: !isActive(leadership()),
+      newestBackupMs: postBackupTasks.stored.newest?.timeMs,
+      catchUpMs,
+      jitterMs: schedule.jitterMs,
+      random,
+    });
+    this.#state = decision.state;
+    this.#recordMetrics(decision, this.#slots, nowMs);
+    if (decision.start !== undefined) this.#start(decision.start);
+    else if (this.#run === undefined && before.handled !== decision.state.handled) this.#save();
+    return decision.wakeAtMs;
+  }
+
+  /** Starts a backup, or joins the one that is already queued or running. */
+  backupNow(): { joined: boolean; job: Submitted<'backup'> } {
+    if (this.#active !== undefined) return { joined: true, job: this.#active.job };
+    const { job, error } = this.#backup(undefined);
+    void error.then(() => this.#context.postBackupTasks.start());
+    return { joined: false, job };
+  }
+
+  status(): ScheduleStatus {
+    const nowMs = this.#context.clock.now();
+    return {
+      maxAgeMs: this.#config.backup.maxAgeMs,
+      nextSlotMs: clockIsSet(nowMs) ? this.#slots?.next(nowMs) : undefined,
+      running: this.#run && { ...this.#run },
+      consecutiveFailures: this.#failures,
+      lastError: this.#lastError,
+    };
+  }
+
+  /** Waits for the running backup. */
+  async close(): Promise<void> {
+    await Promise.allSettled([this.#active?.error, this.#running]);
+    const timer = setTimeout(() => this.#heartbeatTimeout.abort(), SHUTDOWN_HEARTBEAT_TIMEOUT_MS);
+    await this.#heartbeat;
+    clearTimeout(timer);
+    await this.#saving;
+  }
+
+  #recordMetrics({ missed, skipped, standbySlots, start, caughtUp }: Decision, slots: Slots, nowMs: number): void {
+    const { logger, metrics } = this.#context;
+    const cluster = this.#config.name;
+    const started = start === undefined ? 0 : 1;
+    const counts = { missed, skipped, standby: standbySlots, caught_up: caughtUp ? started : 0, started: caughtUp ? 0 : started };
+    for (const [outcome, count] of Object.entries(counts))
+      if (count > 0) metrics.add('etcd_warden_backup_slots_total', { cluster, outcome }, count);
+    if (missed > 0) logger.warn({ slots: missed }, 'scheduled backups were missed');
+    if (skipped > 0) logger.warn({}, LOG_MESSAGES.backupSkipped);
+    const next = slots.next(nowMs);
+    if (next === undefined) return;
+    metrics.set('etcd_warden_backup_next_timestamp_seconds', { cluster }, next / 1000);
+    const afterNext = slots.next(next);
+    if (afterNext !== undefined) metrics.set('etcd_warden_backup_interval_seconds', { cluster }, (afterNext - next) / 1000);
+  }
+
+  #start(slotMs: number): void {
+    const { postBackupTasks, clock, logger, stopping, wake } = this.#context;
+    const run: SlotRun = { slotMs, attempt: 1, sinceMs: clock.now() };
+    this.#run = run;
+    this.#running = this.#runSlot(run)
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during a scheduled backup'))
+      .finally(() => {
+        this.#run = undefined;
+        // The daemon was stopped during the backup, and will take it after the restart.
+        if (stopping.aborted && !this.#isServed(slotMs) && this.#slots !== undefined)
+          this.#state = withoutSlot(this.#state, this.#slots, slotMs);
+        this.#save();
+        postBackupTasks.start();
+        wake();
+      });
+  }
+
+  /** Takes the backup for a slot, and retries failed attempts until the next slot. */
+  async #runSlot(run: SlotRun): Promise<void> {
+    const { clock, leadership, logger, random, stopping } = this.#context;
+    const slot = new Date(run.slotMs).toISOString();
+    for (;;) {
+      const error = await (this.#active ?? this.#backup(run.slotMs)).error;
+      const { retries, retryDelayMs: firstMs } = this.#config.backup;
+      if (error === undefined || stopping.aborted || NON_RETRYABLE_CODES.has(error.code)) return;
+      if (run.attempt > retries) {
+        logger.error({ slot, attempts: run.attempt, error }, 'no scheduled backup was taken: all attempts failed');
+        return;
+      }
+      const delayMs = retryDelayMs(firstMs, run.attempt, random);
+      const nextMs = this.#slots?.next(run.slotMs) ?? Infinity;
+      if (clock.now() + delayMs >= nextMs) {
+        logger.warn({ slot, error }, 'not retrying the failed backup, because the next scheduled backup comes first');
+        return;
+      }
+      logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will retry the backup');
+      await clock.sleep(delayMs, AbortSignal.any([stopping, this.#reloaded.signal]));
+      // In the meantime, another daemon may have been elected, or the API may have started a backup.
+      if (stopping.aborted || !isActive(leadership()) || this.#isServed(run.slotMs)) return;
+      run.attempt += 1;
+    }
+  }
+
+  /** A backup dated in the future comes from a wrong clock, so it does not count. */
+  #isServed(slotMs: number): boolean {
+    const { postBackupTasks, clock } = this.#context;
+    const newestMs = postBackupTasks.stored.newest?.timeMs;
+    return newestMs !== undefined && newestMs >= slotMs && newestMs <= clock.now();
+  }
+
+  #backup(slotMs: number | undefined): ActiveBackup {
+    const { clock, queue } = this.#context;
+    const { name, backup } = this.#config;
+    const fromMs = slotMs ?? clock.now();
+    const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
+    const job = queue.submit({
+      verb: 'backup',
+      request: {
+        cluster: name,
+        label: backup.label,
+        acceptCluster: false,
+        onNewGeneration: 'open',
+        slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
+        leaveBy: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
+        // A separate job builds the index, so that the next backup can start sooner.
+        index: 'later',
+      },
+    });
+    const error = job.done.then((result) => {
+      this.#active = undefined;
+      return this.#handleResult(result);
+    });
+    this.#active = { job, error };
+    return this.#active;
+  }
+
+  /** @returns the error of a failed backup */
+  #handleResult(result: BackupResult | WardenError): WardenError | undefined {
+    const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
+    const cluster = this.#config.name;
+    if (!(result instanceof WardenError)) {
+      this.#failures = 0;
+      this.#lastError = undefined;
+      recordBackup(metrics, cluster, result);
+      this.#handleSuccess(result);
+      return undefined;
+    }
+    if (result.code === 'no-space') onNoSpace();
+    if (result.code === 'interrupted') {
+      logger.warn({ error: result }, LOG_MESSAGES.backupStopped);
+      return result;
+    }
+    if (result.code === 'job-crashed' || result.code === 'job-stalled') postBackupTasks.requireSweep();
+    // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
+    // backup age raises one.
+    const isPostponed = result.code === 'locked';
+    if (!isPostponed) this.#failures += 1;
+    this.#lastError = failureAt(clock.now(), result);
+    recordFailure(metrics, cluster, result, this.#failures);
+    if (isPostponed) logger.warn({ error: result }, 'the backup was not taken, because another process holds the lock');
+    else logger.error({ error: result, failures: this.#failures }, 'the backup failed');
+    return result;
+  }
+
+  #handleSuccess(result: BackupResult): void {
+    const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
+    const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, member, role, warnings } = result;
+    if (warnings.some(({ code }) => code === 'nospace-armed')) onNoSpace();
+    if (outcome === 'skipped') {
+      logger.info({}, 'another daemon has already taken this scheduled backup');
+      postBackupTasks.requireInventory();
+      return;
+    }
+    postBackupTasks.backupTaken(result, { id, timeMs: clock.now() - durationMs, revision, plainBytes, storedBytes, suspect, kubernetes });
+    if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
+    if (result.disagreement !== undefined)
+      logger.error({ id, ...result.disagreement }, 'cluster members have different data: one of them is corrupt');
+    if (suspect !== undefined) logger.error({ id, reason: suspect }, 'the backup is suspect');
+    if (result.newGeneration !== undefined) {
+      const { lineage, reason, accepted } = result.newGeneration;
+      if (accepted) logger.info({ id, lineage, reason }, 'the backup starts a new generation, as announced by a restore');
+      else
+        logger.error(
+          { id, lineage, reason },
+          'the backup starts a new generation: this is a different cluster, or its history was rolled back; no old backups are pruned until you run `etcd-warden accept-cluster`',
+        );
+    }
+    const missing = result.stores
+      .filter((store) => store.outcome === 'failed')
+      .map(({ store, error }) => ({ store, code: error?.code, message: error?.message }));
+    for (const { store } of missing.filter(({ code }) => code === 'store-slow')) {
+      metrics.add('etcd_warden_backup_stores_deferred_total', { cluster: this.#config.name, store });
+      logger.warn({ id, store }, 'the backup did not wait for a slow store; it will be copied there later');
+    }
+    const fields = { id, revision, bytes: plainBytes, storedBytes, durationMs, member, role };
+    if (outcome === 'complete') logger.info(fields, 'backup complete');
+    else logger.warn({ ...fields, missing }, 'backup partial: some stores do not have it');
+  }
+
+  async #sendHeartbeat(): Promise<void> {
+    const { heartbeatUrl } = this.#config.backup;
+    if (heartbeatUrl === undefined) return;
+    const { logger, metrics } = this.#context;
+    const error = await sendHeartbeat(heartbeatUrl, this.#heartbeatTimeout.signal);
+    metrics.add('etcd_warden_messages_total', { receiver: 'heartbeat', outcome: error === undefined ? 'ok' : 'failed' });
+    if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');
+  }
+
+  /** Saves the state without the slot of the running backup, so that the daemon retakes this backup after a crash. */
+  #save(): void {
+    const { logger, stateFile } = this.#context;
+    const state =
+      this.#run === undefined || this.#slots === undefined ? this.#state : withoutSlot(this.#state, this.#slots, this.#run.slotMs);
+    this.#saving = this.#saving
+      .then(() => stateFile.write(state))
+      .catch((error: unknown) =>
+        logger.warn({ error: asError(error) }, 'cannot save the schedule state; after a restart, the daemon will read the stores instead'),
+      );
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
+ * the daemon also evaluates, verifies and drills their backups.
+ */
+import { gapsOf, madeProgress, hasInventory, type OtherClustersResult } from '../../backup/inventory/found-clusters.ts';
+import type { Config } from '../../config/types.ts';
+import type { Finding } from '../../doctor/types.ts';
+import { asError, WardenError } from '../../errors.ts';
+import type { ClusterContext } from './context.ts';
+import type { ClusterStatus } from './controller.ts';
+import { DiscoveredCluster } from './discovered-cluster.ts';
+import { NO_CLUSTER } from '../jobs/registry.ts';
+import { knownClustersFile } from './known-clusters.ts';
+import type { StateFile } from './state-files.ts';
+
+const INTERVAL_MS = 60 * 60_000;
+const WATCH_INTERVAL_MS = 15 * 60_000;
+const RETRY_MS = 60_000;
+/** Configured clusters are listed first, but only for this long, because their stores may hang. */
+const FIRST_WAIT_MS = 60_000;
+/** This many names fit into the state file. A bucket with more contains unrelated directories, or has another writer. */
+const MAX_CLUSTERS = 5_000;
+
+/** Why some clusters may be unknown until the first scan finishes. */
+export const FIRST_SCAN_MESSAGE = 'the stores are being listed';
+
+type Ports = Omit<ClusterContext, 'leadership' | 'stopping'>;
+
+export class ClusterDiscovery {
+  readonly #ports: Ports;
+  readonly #openedMs: number;
+  readonly #discovered = new Map<string, DiscoveredCluster>();
+  /** Per cluster: the marker of its last inventory. Empty for clusters that are known only from before a restart. */
+  #marks: Readonly<Record<string, string>> = {};
+  #config: Config | undefined;
+  #settings = '';
+  #stateFile: StateFile<readonly string[]> | undefined;
+  /** On the monotonic clock. */
+  #dueMs = -Infinity;
+  #pendingScan: Promise<void> | undefined;
+  #stopped = false;
+  /** Why some clusters may be unknown. Undefined if all stores were listed. */
+  #gap: string | undefined = FIRST_SCAN_MESSAGE;
+  /** The number of consecutive incomplete scans. A single one is not reported, because it is retried right away. */
+  #gaps = Infinity;
+
+  constructor(ports: Ports) {
+    this.#ports = ports;
+    this.#openedMs = ports.clock.monotonicMs();
+  }
+
+  /** Call this before the controllers of the configured clusters start. */
+  async configure(config: Config): Promise<void> {
+    const { stateDir, watched, clusters } = config;
+    const isFirst = this.#config === undefined;
+    this.#config = config;
+    // After a reload, a store may be new, or a cluster may have been removed from the configuration.
+    this.#dueMs = -Infinity;
+    for (const name of [...this.#discovered.keys()].filter((name) => Object.hasOwn(clusters, name) || watched === undefined))
+      this.#drop(name);
+    for (const cluster of this.#discovered.values()) await cluster.configure(config);
+    // Changed options or stores can affect every inventory.
+    const settings = JSON.stringify([watched, config.stores]);
+    if (settings !== this.#settings) this.#marks = Object.fromEntries(Array.from(this.#discovered.keys(), (name) => [name, '']));
+    this.#settings = settings;
+    if (watched === undefined) return;
+    this.#stateFile ??= knownClustersFile(stateDir);
+    if (isFirst) this.#marks = Object.fromEntries((await this.#stateFile.read()).state.map((name) => [name, '']));
+  }
+
+  /** Includes the clusters that the daemon only lists. */
+  statuses(): ClusterStatus[] {
+    const nowMs = this.#ports.clock.now();
+    return Array.from(this.#discovered.values())
+      .filter(({ isDismissed }) => !isDismissed)
+      .map((cluster) => cluster.status(nowMs));
+  }
+
+  /** Returns the clusters that are treated like configured clusters. */
+  watched(): ClusterStatus[] {
+    return this.#config?.watched === undefined ? [] : this.statuses();
+  }
+
+  get dismissed(): readonly string[] {
+    return Array.from(this.#discovered).flatMap(([name, { isDismissed }]) => (isDismissed ? [name] : []));
+  }
+
+  /**
+   * Returns the problems of the discovery itself.
+   * @param config the daemon's configuration, because readiness probes arrive before `configure` is called
+   */
+  findings(config = this.#config): Finding[] {
+    if (config?.watched === undefined || this.#gap === undefined || this.#gaps < 2) return [];
+    return [{ code: 'watch-incomplete', measured: this.#gap }];
+  }
+
+  /** @param areListed whether the stores of all configured clusters were listed */
+  tick(areListed: boolean): void {
+    const { clock, logger } = this.#ports;
+    if (this.#config === undefined || this.#stopped) return;
+    const [nowMs, { http, watched }] = [clock.now(), this.#config];
+    for (const [cluster, found] of this.#discovered) {
+      try {
+        found.tick(nowMs);
+      } catch (error) {
+        logger.error({ cluster, error: asError(error) }, 'unexpected error in a task for this cluster; all other tasks continue');
+      }
+    }
+    // Without `watch`, only the status page shows them.
+    if (watched === undefined && http.listen === undefined) return;
+    const atMs = clock.monotonicMs();
+    if (this.#pendingScan !== undefined || atMs < this.#dueMs) return;
+    if (!areListed && atMs - this.#openedMs < FIRST_WAIT_MS) return;
+    this.#dueMs = atMs + (watched === undefined ? INTERVAL_MS : WATCH_INTERVAL_MS);
+    this.#pendingScan = this.#scan(this.#config)
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while discovering clusters'))
+      .finally(() => {
+        this.#pendingScan = undefined;
+        this.#ports.wake();
+      });
+  }
+
+  /** Waits for the scan in progress. */
+  async waitForScan(): Promise<void> {
+    await this.#pendingScan;
+  }
+
+  async close(): Promise<void> {
+    this.#stopped = true;
+    await this.#pendingScan;
+    await Promise.all(Array.from(this.#discovered.values(), (cluster) => cluster.close()));
+  }
+
+  async #scan(config: Config): Promise<void> {
+    const { queue, logger, clock } = this.#ports;
+    const request = { cluster: NO_CLUSTER, configured: Object.keys(config.clusters), known: this.#marks } as const;
+    const result = await queue.submit({ verb: 'others', request }).done;
+    // After a reload, the next scan lists the right stores.
+    if (this.#config !== config) return;
+    if (!(result instanceof WardenError)) await this.#applyScan(result, config);
+    else if (result.code !== 'interrupted') {
+      this.#reportGap(result.message);
+      logger.warn({ error: result }, 'cannot scan the stores for clusters that are not in the configuration');
+    }
+    if (this.#gap !== undefined && config.watched !== undefined) this.#dueMs = Math.min(this.#dueMs, clock.monotonicMs() + RETRY_MS);
+  }
+
+  async #applyScan(result: OtherClustersResult, config: Config): Promise<void> {
+    const { clusters, failed, isCut } = result;
+    const { logger } = this.#ports;
+    const { watched } = config;
+    const isNew = ({ name }: { readonly name: string }): boolean => !this.#discovered.has(name);
+    const opening = clusters
+      .filter(hasInventory)
+      .filter(isNew)
+      .slice(0, MAX_CLUSTERS - this.#discovered.size)
+      .map(async (scanned): Promise<[string, DiscoveredCluster]> => {
+        const cluster = new DiscoveredCluster(scanned, { ...this.#ports, logger: logger.child({ cluster: scanned.name }) });
+        await cluster.configure(config);
+        return [scanned.name, cluster];
+      });
+    const added = await Promise.all(opening);
+    if (this.#config !== config) {
+      await Promise.all(added.map(([, cluster]) => cluster.close()));
+      return;
+    }
+    for (const scanned of clusters) this.#discovered.get(scanned.name)?.update(scanned, Object.keys(failed));
+    for (const [name, cluster] of added) this.#discovered.set(name, cluster);
+    const names = new Set(clusters.map(({ name }) => name));
+    const problems = gapsOf(result, config.stores);
+    // A watched cluster that has lost all its backups is still included in the result.
+    if (watched === undefined && !isCut && Object.keys(failed).length === 0)
+      for (const name of [...this.#discovered.keys()].filter((name) => !names.has(name))) this.#drop(name);
+    this.#marks = { ...this.#marks, ...Object.fromEntries(clusters.map(({ name, mark }) => [name, mark])) };
+    if (isCut) {
+      problems.push(`${this.#discovered.size} clusters have been discovered so far, and the scan continues`);
+      if (madeProgress(clusters)) this.#dueMs = -Infinity;
+    }
+    if (names.size > MAX_CLUSTERS) problems.push(`there are more than ${MAX_CLUSTERS} clusters`);
+    this.#reportGap(problems.length === 0 ? undefined : problems.join('; '));
+    await this.#saveNames();
+  }
+
+  /** Logs each reason once. */
+  #reportGap(gap: string | undefined): void {
+    const { logger } = this.#ports;
+    if (gap !== this.#gap && this.#config?.watched !== undefined) {
+      if (gap !== undefined) logger.warn({ reason: gap }, 'not all clusters in the stores can be watched');
+      else logger.info({ clusters: this.#discovered.size, dismissed: this.dismissed.length }, 'all clusters in the stores are watched');
+    }
+    this.#gap = gap;
+    this.#gaps = gap === undefined ? 0 : this.#gaps + 1;
+  }
+
+  #drop(name: string): void {
+    const { metrics } = this.#ports;
+    const found = this.#discovered.get(name);
+    this.#discovered.delete(name);
+    this.#marks = Object.fromEntries(Object.entries(this.#marks).filter(([each]) => each !== name));
+    metrics.forgetCluster(name);
+    // A drill may keep running for hours, and set metrics when it finishes.
+    void found?.close().then(() => {
+      if (!this.#discovered.has(name) && !Object.hasOwn(this.#config?.clusters ?? {}, name)) metrics.forgetCluster(name);
+    });
+  }
+
+  async #saveNames(): Promise<void> {
+    if (this.#stateFile === undefined) return;
+    await this.#stateFile
+      .write([...this.#discovered.keys()])
+      .catch((error: unknown) => this.#ports.logger.debug({ error: asError(error) }, 'cannot save the names of the watched clusters'));
+  }
+}

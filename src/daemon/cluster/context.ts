@@ -1,0 +1,36 @@
+import type { WardenError } from '../../errors.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { Metrics } from '../../telemetry/metrics.ts';
+import type { Clock } from '../clock.ts';
+import type { JobQueue } from '../jobs/queue.ts';
+import type { LeadershipState } from './leader-election.ts';
+
+/** The dependencies shared by all parts of a cluster's controller. */
+export interface ClusterContext {
+  readonly queue: JobQueue;
+  readonly clock: Clock;
+  /** Adds the cluster name to each log line. */
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Undefined until the daemon knows whether it was elected. */
+  readonly leadership: () => LeadershipState | undefined;
+  /** Returns a number from 0 to 1. */
+  readonly random: () => number;
+  /** Makes the scheduler call `tick` now. */
+  readonly wake: () => void;
+  /** Aborted when the daemon stops or the cluster is removed. No new work may start after that. */
+  readonly stopping: AbortSignal;
+}
+
+/** Why the last job of a kind failed. */
+export interface Failure {
+  /** In Unix milliseconds. */
+  readonly atMs: number;
+  readonly code: string;
+  readonly message: string;
+  readonly hint: string | undefined;
+}
+
+export function failureAt(atMs: number, { code, message, hint }: WardenError): Failure {
+  return { atMs, code, message, hint };
+}

@@ -1,0 +1,265 @@
+/** Runs all scheduled work for one cluster, and monitors its members. */
+import type { ClusterConfig } from '../../config/types.ts';
+import type { DoctorRun } from '../../doctor/types.ts';
+import { asError } from '../../errors.ts';
+import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
+import { samplesFile } from '../../maintenance/samples.ts';
+import { BackupSchedule, type ScheduleStatus } from './backup-schedule.ts';
+import { PostBackupTasks, type StoredBackups } from './post-backup-tasks.ts';
+import type { ClusterContext } from './context.ts';
+import { DrillSchedule, type DrillStatus } from './drill-schedule.ts';
+import type { ElectionCounter } from '../raft-election-counter.ts';
+import { DoctorSchedule } from './doctor-schedule.ts';
+import type { Submitted } from '../jobs/queue.ts';
+import { LeaderChanges, leaderHistoryFile, type LeaderCounts } from './raft-leader-changes.ts';
+import { type ElectionState, isActive, type LeadershipState, type StartLeadership } from './leader-election.ts';
+import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
+import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
+import type { ReadQuota } from './quota-cache.ts';
+import { RecorderSupervisor, type RecordingStatus } from './recorder-supervisor.ts';
+import { drillStateFile, slotStateFile } from './state-files.ts';
+import { VerificationSchedule } from './verification-schedule.ts';
+import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
+
+export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
+  readonly startLeadership: StartLeadership;
+  readonly observe: Observe;
+  readonly readQuota: ReadQuota;
+  readonly electionCounter?: ElectionCounter | undefined;
+}
+
+/** The input for readiness, the API, notifications and `systemctl status`. */
+export interface ClusterStatus extends ScheduleStatus, StoredBackups {
+  readonly cluster: string;
+  /** Set if the cluster was discovered in a store and is not configured. See discovered-cluster.ts. */
+  readonly isDiscovered?: true;
+  /** The configuration file, for suggested commands. Set only with `isDiscovered`. */
+  readonly file?: string | undefined;
+  readonly leadership: LeadershipState | undefined;
+  readonly maintenance: MaintenanceStatus;
+  readonly drills: DrillStatus;
+  /** Undefined without `changes.keep`. */
+  readonly recording?: RecordingStatus | undefined;
+  readonly observation: Observation | undefined;
+  readonly forecast: QuotaForecast | undefined;
+  /** Undefined before the first doctor run, and after a failed run. */
+  readonly doctorRun: DoctorRun | undefined;
+  readonly leaderChanges: LeaderCounts;
+  /** When the backups last changed between healthy and unhealthy. */
+  readonly protectionSinceMs: number | undefined;
+}
+
+export class ClusterController {
+  readonly #ports: ControllerPorts;
+  readonly #stopping = new AbortController();
+  readonly #postBackupTasks: PostBackupTasks;
+  readonly #schedule: BackupSchedule;
+  readonly #verification: VerificationSchedule;
+  readonly #drills: DrillSchedule;
+  readonly #recording: RecorderSupervisor;
+  readonly #maintenance: MaintenanceSchedule;
+  readonly #leaders: LeaderChanges;
+  readonly #observer: Observer;
+  readonly #doctorRuns: DoctorSchedule;
+  readonly #protection: ProtectionTracker;
+  #config: ClusterConfig;
+  #leadership: LeadershipState | undefined;
+  #resign: () => Promise<void> = () => Promise.resolve();
+
+  constructor(config: ClusterConfig, stateDir: string, ports: ControllerPorts) {
+    const { name } = config;
+    const context: ClusterContext = { ...ports, leadership: () => this.#leadership, stopping: this.#stopping.signal };
+    this.#ports = ports;
+    this.#config = config;
+    this.#postBackupTasks = new PostBackupTasks(config, context);
+    this.#schedule = new BackupSchedule(config, {
+      ...context,
+      postBackupTasks: this.#postBackupTasks,
+      stateFile: slotStateFile(stateDir, name),
+      onNoSpace: () => void this.observe(),
+    });
+    this.#verification = new VerificationSchedule(config, context, () => this.#postBackupTasks.start());
+    this.#drills = new DrillSchedule(config, { ...context, stateFile: drillStateFile(stateDir, name) });
+    this.#recording = new RecorderSupervisor(config, context, {
+      backupNow: () => this.#schedule.backupNow(),
+      changed: () => this.#postBackupTasks.start(),
+    });
+    // The forecast restarts after a defragmentation, so it needs a sample immediately.
+    this.#maintenance = new MaintenanceSchedule(
+      config,
+      context,
+      () => void this.#observer.probe(true),
+      () => this.#schedule.backupNow().job.done,
+    );
+    this.#leaders = new LeaderChanges(name, {
+      ...context,
+      stateFile: leaderHistoryFile(stateDir, name),
+      movedMs: () => this.#maintenance.leaderMovedMs,
+      countChanges: ports.electionCounter?.(() => this.#config, this.#stopping.signal),
+    });
+    this.#doctorRuns = new DoctorSchedule(config, context);
+    this.#protection = new ProtectionTracker({ ...context, state: protectionStateFile(stateDir, name) });
+    this.#observer = new Observer(config, {
+      ...context,
+      observe: ports.observe,
+      readQuota: ports.readQuota,
+      samples: samplesFile(stateDir, name),
+      onSignals: (signals) => {
+        this.#maintenance.onSignals(signals);
+        this.#doctorRuns.onSignals(signals);
+      },
+      onView: (view) => this.#leaders.observe(view),
+    });
+  }
+
+  /** Call this before the first tick. */
+  async open(): Promise<void> {
+    await this.#schedule.open();
+    await this.#drills.open();
+    await Promise.all([this.#leaders.open(), this.#protection.open()]);
+    this.#campaign();
+  }
+
+  /**
+   * Applies a reloaded configuration. Running jobs keep their old configuration.
+   * @param otherStores whether the locations of the cluster's stores have changed
+   * @param otherSettings whether a setting or a secret of the cluster or of its stores has changed
+   */
+  async configure(config: ClusterConfig, { otherStores = false, otherSettings = true } = {}): Promise<void> {
+    const accessChanged = accessKey(config) !== accessKey(this.#config);
+    if (accessChanged) await this.#resign();
+    this.#config = config;
+    const parts = [
+      this.#schedule,
+      this.#postBackupTasks,
+      this.#verification,
+      this.#drills,
+      this.#maintenance,
+      this.#observer,
+      this.#doctorRuns,
+    ];
+    for (const part of parts) part.configure(config);
+    this.#recording.configure(config, otherSettings);
+    if (otherStores) {
+      this.#schedule.reset();
+      this.#postBackupTasks.reset();
+    }
+    if (accessChanged) this.#doctorRuns.reset();
+    if (accessChanged) this.#campaign();
+  }
+
+  /**
+   * Starts all work that is due. Never throws: a bug in one part must not stop the other parts or other clusters.
+   * @returns when to call this again
+   */
+  tick(): number {
+    const nowMs = this.#ports.clock.now();
+    const stored = (): StoredBackups => this.#postBackupTasks.stored;
+    const isDecided = this.#leadership !== undefined;
+    const parts: Readonly<Record<string, () => number>> = {
+      chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
+      backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
+      protection: () => {
+        this.#protection.tick(this.status(), nowMs);
+        return Infinity;
+      },
+      verification: () => this.#verification.tick(nowMs, stored().inventory),
+      drills: () => this.#drills.tick(nowMs, stored().inventory),
+      recording: () => this.#recording.tick(nowMs),
+      maintenance: () => this.#maintenance.tick(nowMs),
+      examinations: () => this.#doctorRuns.tick(nowMs, stored()),
+    };
+    return Math.min(
+      ...Object.entries(parts).map(([part, tick]) => {
+        try {
+          return tick();
+        } catch (error) {
+          this.#ports.logger.error(
+            { part, error: asError(error) },
+            'unexpected error in a task for this cluster; all other tasks continue',
+          );
+          return Infinity;
+        }
+      }),
+    );
+  }
+
+  /** Never rejects. */
+  observe(): Promise<void> {
+    return this.#observer.probe();
+  }
+
+  onStoreRecovered(store: string): void {
+    if (this.#config.backup.stores.includes(store)) this.#postBackupTasks.start();
+    if (this.#config.changes.stores.includes(store)) this.#recording.restart('a store is responding again');
+  }
+
+  backupNow(): { joined: boolean; job: Submitted<'backup'> } {
+    return this.#schedule.backupNow();
+  }
+
+  status(): ClusterStatus {
+    return {
+      cluster: this.#config.name,
+      leadership: this.#leadership,
+      ...this.#schedule.status(),
+      ...this.#postBackupTasks.stored,
+      disagreement: unrepaired(this.#postBackupTasks.stored.disagreement, this.#observer.observation?.view),
+      maintenance: this.#maintenance.status(),
+      drills: this.#drills.status(),
+      recording: this.#recording.status(),
+      observation: this.#observer.observation,
+      forecast: this.#observer.forecast,
+      doctorRun: this.#doctorRuns.last,
+      leaderChanges: this.#leaders.counts(),
+      protectionSinceMs: this.#protection.sinceMs,
+    };
+  }
+
+  /** Lets a standby take over immediately. */
+  async resign(): Promise<void> {
+    await this.#resign();
+  }
+
+  /** Starts no new work, and waits for the running jobs. */
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    const parts = [
+      this.#schedule,
+      this.#postBackupTasks,
+      this.#verification,
+      this.#drills,
+      this.#recording,
+      this.#maintenance,
+      this.#doctorRuns,
+    ];
+    await Promise.all([...parts, this.#leaders, this.#protection].map((part) => part.close()));
+  }
+
+  #campaign(): void {
+    const { logger, startLeadership } = this.#ports;
+    this.#resign = startLeadership(this.#config, logger, (state) => this.#setRole(state));
+  }
+
+  #setRole(state: ElectionState): void {
+    const { logger, metrics, wake } = this.#ports;
+    const cluster = this.#config.name;
+    // While this daemon was a standby, the active daemon took backups.
+    if (isActive(state) && !isActive(this.#leadership)) this.#postBackupTasks.requireInventory();
+    this.#leadership = state;
+    metrics.set('etcd_warden_leader', { cluster }, isActive(state) ? 1 : 0);
+    metrics.set('etcd_warden_coordinated', { cluster }, state.role === 'alone' ? 0 : 1);
+    if (state.role === 'leader') logger.info({}, 'elected: this daemon takes the backups');
+    else if (state.role === 'standby') logger.info({ leader: state.leader }, 'standby: another daemon takes the backups');
+    else logger.warn({ reason: state.reason }, 'no leader election: this daemon takes the backups without coordination');
+    // NOSPACE prevents elections, and a newly active daemon must know the alarms.
+    void this.observe();
+    wake();
+  }
+}
+
+/** Changes whenever the cluster, or the etcd user for the election, may be different. */
+function accessKey(cluster: ClusterConfig): string {
+  const { endpoints, tls, user, password, coordinate, keyPrefix, dialTimeoutMs, requestTimeoutMs, discover } = cluster;
+  return JSON.stringify([endpoints, tls, user, password?.origin, coordinate, keyPrefix, dialTimeoutMs, requestTimeoutMs, discover]);
+}

@@ -1,0 +1,133 @@
+import { describe, expect, test } from 'vitest';
+import { clusterConfig, fakeContext, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
+import { WardenError } from '../../errors.ts';
+import type { StoredBackups } from './post-backup-tasks.ts';
+import { DoctorSchedule } from './doctor-schedule.ts';
+
+const MINUTE = 60_000;
+const START = Date.parse('2026-11-22T12:07:00.000Z');
+const EVERY_QUARTER = { schedule: { cron: '*/15 * * * *', timeZone: 'UTC', jitterMs: 0 } };
+const OFF = { schedule: { cron: undefined, timeZone: 'UTC', jitterMs: 0 } };
+const EXPIRY = Date.parse('2026-12-01T00:00:00Z');
+
+const listed = { inventory: inventoryResult(START), newest: inventoryResult(START).newest } as StoredBackups;
+const unlisted = { inventory: undefined, newest: undefined } as StoredBackups;
+
+function doctorResult(...codes: string[]): object {
+  const findings = codes.map((code) => ({ code, subject: 'm1', measured: 'it expired' }));
+  const check = { check: 'certificates', verdict: 'bad', measured: 'read 3', findings, gaps: [], expiries: { server: EXPIRY } };
+  return { cluster: 'prod', atMs: START, checks: [check], memory: { learned: {}, figures: { a: { atMs: 1 } } } };
+}
+
+function doctorSchedule(doctor = EVERY_QUARTER) {
+  const { context, jobs, ...rest } = fakeContext(START);
+  return { it: new DoctorSchedule(clusterConfig({ doctor }), context), jobs, ...rest };
+}
+
+describe('scheduled doctor runs', () => {
+  test('start once the stores are listed, and follow the schedule', async () => {
+    const { it, jobs } = doctorSchedule();
+    expect(it.tick(START, unlisted)).toBe(START + 8 * MINUTE);
+    expect(jobs.started).toHaveLength(0);
+    it.tick(START, listed);
+    await settle();
+    expect(jobs.started[0]!.job).toEqual({ verb: 'doctor', request: { cluster: 'prod', newestBackup: 'x', memory: undefined } });
+    jobs.started[0]!.resolve(doctorResult());
+    await settle();
+    it.tick(START + 7 * MINUTE, listed);
+    expect(jobs.started).toHaveLength(1);
+    it.tick(START + 8 * MINUTE, listed);
+    expect(jobs.started[1]!.job.request).toMatchObject({ memory: { figures: { a: { atMs: 1 } } } });
+  });
+
+  test('start soon after an alarm is raised, because they determine how to clear it', async () => {
+    const { it, jobs } = doctorSchedule();
+    it.tick(START, listed);
+    await settle();
+    jobs.started[0]!.resolve(doctorResult());
+    await settle();
+    it.onSignals({ noSpace: true, corrupt: false });
+    it.tick(START + 1000, listed);
+    await settle();
+    jobs.started[1]!.resolve(doctorResult());
+    await settle();
+    it.onSignals({ noSpace: true, corrupt: false });
+    it.tick(START + 2000, listed);
+    expect(jobs.started).toHaveLength(2);
+  });
+
+  test('do not wait for a store that hangs', async () => {
+    const { it, jobs, clock } = doctorSchedule();
+    await clock.advance(MINUTE);
+    it.tick(clock.now(), unlisted);
+    expect(jobs.started).toHaveLength(1);
+  });
+
+  test('are less frequent on a standby', async () => {
+    const { it, jobs, lead } = doctorSchedule();
+    lead({ role: 'standby', leader: 'other' });
+    it.tick(START, listed);
+    jobs.started[0]!.resolve(doctorResult());
+    await settle();
+    it.tick(START + 40 * MINUTE, listed);
+    expect(jobs.started).toHaveLength(1);
+    it.tick(START + 60 * MINUTE, listed);
+    expect(jobs.started).toHaveLength(2);
+  });
+
+  test('log each problem once, and log when it is resolved', async () => {
+    const { it, jobs, lines, metrics } = doctorSchedule();
+    const results = [doctorResult('certificate-expired'), doctorResult('certificate-expired'), doctorResult()];
+    for (const [index, result] of results.entries()) {
+      it.tick(START + index * 15 * MINUTE, listed);
+      jobs.started[index]!.resolve(result);
+      await settle();
+    }
+    expect(lines.map(({ level, message }) => [level, message])).toEqual([
+      ['error', 'doctor: a certificate has expired'],
+      ['info', 'doctor: resolved: a certificate has expired'],
+    ]);
+    expect(await metrics.text()).toContain(
+      `etcd_warden_certificate_expires_timestamp_seconds{cluster="prod",certificate="server"} ${EXPIRY / 1000}`,
+    );
+  });
+
+  test('leave no old findings after a failure, which is logged once', async () => {
+    const { it, jobs, lines, metrics } = doctorSchedule();
+    it.tick(START, listed);
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
+    await settle();
+    expect(it.last?.checks[0]?.findings).toHaveLength(1);
+    for (const index of [1, 2]) {
+      it.tick(START + index * 15 * MINUTE, listed);
+      jobs.started[index]!.reject(new WardenError('unreachable', 'no member responds'));
+      await settle();
+    }
+    expect(it.last).toBeUndefined();
+    expect(lines.filter(({ level }) => level === 'warn')).toHaveLength(1);
+    // The certificate expires anyway.
+    expect(await metrics.text()).toContain('etcd_warden_certificate_expires_timestamp_seconds{');
+  });
+
+  test('can be disabled', async () => {
+    const { it, jobs } = doctorSchedule();
+    it.tick(START, listed);
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
+    await settle();
+    it.configure(clusterConfig({ doctor: OFF }));
+    expect(it.tick(START + 60 * MINUTE, listed)).toBe(Infinity);
+    expect(it.last).toBeUndefined();
+    expect(jobs.started).toHaveLength(1);
+  });
+
+  test('of a previously configured cluster do not count', async () => {
+    const { it, jobs } = doctorSchedule();
+    it.tick(START, listed);
+    it.reset();
+    jobs.started[0]!.resolve(doctorResult('certificate-expired'));
+    await settle();
+    expect(it.last).toBeUndefined();
+    it.tick(START + 1000, listed);
+    expect(jobs.started).toHaveLength(2);
+  });
+});

@@ -1,0 +1,136 @@
+/**
+ * Runs the checks of `etcd-warden doctor` on a schedule. Every daemon does this, because each has its own certificate
+ * and its own status page. Standbys do it less often.
+ */
+import type { ClusterConfig } from '../../config/types.ts';
+import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
+import { WardenError } from '../../errors.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import type { StoredBackups } from './post-backup-tasks.ts';
+import type { ClusterContext } from './context.ts';
+import { isActive } from './leader-election.ts';
+import { recordDoctorRun } from './job-metrics.ts';
+import { ScheduledTask } from './scheduled-task.ts';
+import type { ClusterSignals } from './observer.ts';
+
+/** The first doctor run waits this long for the inventory, so that it does not have to list the stores itself. */
+const INVENTORY_WAIT_MS = 60_000;
+const STANDBY_INTERVAL_MS = 60 * 60_000;
+
+export class DoctorSchedule {
+  readonly #context: ClusterContext;
+  readonly #openedMs: number;
+  readonly #work: ScheduledTask;
+  #config: ClusterConfig;
+  #startedMs = -Infinity;
+  #last: DoctorRun | undefined;
+  #state: DoctorState | undefined;
+  /** The alarms last seen. Only a doctor run can determine how to clear them. */
+  #alarms = '';
+  #runSoon = false;
+  /** The message of the last failure, which is logged once. */
+  #failure: string | undefined;
+  /** Incremented when the endpoints may point to a different cluster. */
+  #epoch = 0;
+
+  constructor(config: ClusterConfig, context: ClusterContext) {
+    this.#context = context;
+    this.#config = config;
+    this.#openedMs = context.clock.monotonicMs();
+    this.#work = new ScheduledTask(config.doctor.schedule, context, context.wake);
+  }
+
+  configure(config: ClusterConfig): void {
+    this.#config = config;
+    this.#work.configure(config.doctor.schedule);
+    if (!this.#work.isScheduled) this.reset();
+  }
+
+  /** Discards the findings, because they are about a different cluster. */
+  reset(): void {
+    this.#epoch += 1;
+    this.#last = undefined;
+    this.#state = undefined;
+    this.#startedMs = -Infinity;
+  }
+
+  /** Schedules a doctor run soon after an alarm is raised. */
+  onSignals({ noSpace, corrupt }: Pick<ClusterSignals, 'noSpace' | 'corrupt'>): void {
+    const alarms = `${noSpace} ${corrupt}`;
+    const isNew = (noSpace || corrupt) && alarms !== this.#alarms;
+    this.#alarms = alarms;
+    if (!isNew) return;
+    this.#runSoon = true;
+    this.#context.wake();
+  }
+
+  /** Undefined if the last doctor run failed, so that earlier findings do not appear current. */
+  get last(): DoctorRun | undefined {
+    return this.#last;
+  }
+
+  /** @returns when to call this again */
+  tick(nowMs: number, stored: StoredBackups): number {
+    return this.#work.tick(nowMs, (slotMs = -Infinity) => {
+      if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined)) return undefined;
+      this.#startedMs = nowMs;
+      this.#runSoon = false;
+      return () => this.#runDoctor(stored.newest?.id);
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#work.close();
+  }
+
+  #isDue(nowMs: number, slotMs: number, isListed: boolean): boolean {
+    const { clock, leadership } = this.#context;
+    if (leadership() === undefined) return false;
+    if (this.#runSoon) return true;
+    if (this.#startedMs === -Infinity) return isListed || clock.monotonicMs() - this.#openedMs >= INVENTORY_WAIT_MS;
+    // The clock was set back.
+    if (this.#startedMs > nowMs) return true;
+    if (!isActive(leadership()) && nowMs - this.#startedMs < STANDBY_INTERVAL_MS) return false;
+    return slotMs > this.#startedMs;
+  }
+
+  async #runDoctor(newestBackup: string | undefined): Promise<void> {
+    const { queue, logger, metrics } = this.#context;
+    const cluster = this.#config.name;
+    const subject = this.#epoch;
+    const request = { cluster, newestBackup, memory: this.#state };
+    const doctorRun = await queue.submit({ verb: 'doctor', request }).done;
+    if (subject !== this.#epoch) return;
+    if (doctorRun instanceof WardenError) {
+      if (doctorRun.code === 'interrupted') return;
+      const isRepeated = this.#failure === doctorRun.message;
+      logger[isRepeated ? 'debug' : 'warn']({ error: doctorRun }, 'the doctor run failed; the daemon will retry');
+      this.#failure = doctorRun.message;
+      this.#last = undefined;
+      return;
+    }
+    this.#log(findingsIn(this.#last), findingsIn(doctorRun));
+    this.#failure = undefined;
+    this.#last = doctorRun;
+    this.#state = doctorRun.memory;
+    recordDoctorRun(metrics, cluster, doctorRun);
+  }
+
+  /** Logs each problem once when it appears, and once when it is resolved. */
+  #log(before: readonly Finding[], now: readonly Finding[]): void {
+    const { logger } = this.#context;
+    const isIn = (list: readonly Finding[], { code, subject }: Finding): boolean =>
+      list.some((other) => other.code === code && other.subject === subject);
+    for (const finding of now.filter((each) => !isIn(before, each))) {
+      const { code, subject, measured } = finding;
+      const { verdict, title } = FINDINGS[code];
+      logger[verdict === 'bad' ? 'error' : 'warn']({ code, subject, measured }, `doctor: ${title}`);
+    }
+    for (const { code, subject } of before.filter((each) => !isIn(now, each)))
+      logger.info({ code, subject }, `doctor: resolved: ${FINDINGS[code].title}`);
+  }
+}
+
+export function findingsIn(doctorRun: DoctorRun | undefined): readonly Finding[] {
+  return doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
+}

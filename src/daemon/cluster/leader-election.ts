@@ -1,0 +1,75 @@
+/** Decides whether this daemon is active for a cluster or a standby. The daemons of a cluster use leader election through etcd. */
+import type { ClusterConfig } from '../../config/types.ts';
+import { asError } from '../../errors.ts';
+import type { Coordination } from '../../etcd/coordination/coordination.ts';
+import type { Leadership as Elected } from '../../etcd/coordination/leader-election.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+
+/**
+ * `leader`: this daemon was elected. `standby`: another daemon was elected and does the work. `alone`: no election is
+ * possible, because coordination is disabled, quorum is lost or the NOSPACE alarm is active. Every daemon is then
+ * active, because two backups are better than none.
+ */
+export type ElectionState =
+  | { readonly role: 'leader' }
+  | { readonly role: 'standby'; readonly leader: string }
+  | { readonly role: 'alone'; readonly reason: string };
+
+/** `watcher`: only the backups of the cluster are known, so there is no election. */
+export type LeadershipState = ElectionState | { readonly role: 'watcher' };
+
+export function isActive(state: LeadershipState | undefined): boolean {
+  return state !== undefined && state.role !== 'standby';
+}
+
+/** @returns a function that resigns, so that a standby takes over immediately; it never rejects */
+export type StartLeadership = (
+  cluster: ClusterConfig,
+  logger: Logger,
+  /** Called with the initial state and on every change. */
+  onChange: (state: ElectionState) => void,
+) => () => Promise<void>;
+
+/** Resigning writes to etcd. Without quorum that fails, but the lease expires anyway. */
+const RESIGN_TIMEOUT_MS = 2_000;
+
+export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
+  if (!cluster.coordinate) {
+    onChange({ role: 'alone', reason: 'coordination is off' });
+    return () => Promise.resolve();
+  }
+  let known = '';
+  let stopped = false;
+  let coordination: Coordination | undefined;
+
+  function setState(elected: Elected): void {
+    const state: ElectionState = elected.role === 'unknown' ? { role: 'alone', reason: elected.reason } : elected;
+    // The reason for `alone` may differ from poll to poll. That is not a change.
+    const key = state.role === 'standby' ? `standby ${state.leader}` : state.role;
+    if (stopped || key === known) return;
+    known = key;
+    onChange(state);
+  }
+
+  const opened = (async (): Promise<void> => {
+    try {
+      // The etcd client is the daemon's largest dependency, so it is loaded only for a coordinated cluster.
+      const [{ openCoordination }, { accessOf }] = await Promise.all([
+        import('../../etcd/coordination/coordination.ts'),
+        import('../../etcd/client/access.ts'),
+      ]);
+      coordination = openCoordination(accessOf(cluster), { keyPrefix: cluster.keyPrefix, logger });
+      if (!stopped) coordination.campaign('daemon').onChange(setState);
+    } catch (error) {
+      setState({ role: 'unknown', reason: asError(error).message });
+    }
+  })();
+
+  return async () => {
+    stopped = true;
+    await opened;
+    const timeout = new Promise<void>((resolve) => setTimeout(resolve, RESIGN_TIMEOUT_MS).unref());
+    const closed = coordination?.close().catch((error: unknown) => logger.debug({ error: asError(error) }, 'the daemon could not resign'));
+    await Promise.race([timeout, closed]);
+  };
+};

@@ -1,0 +1,269 @@
+/** Probes an etcd cluster once a minute, for metrics, readiness, the API and maintenance. */
+import type { ClusterConfig } from '../../config/types.ts';
+import { asError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { absentOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
+import { forecast, soonest } from '../../maintenance/planner/forecast.ts';
+import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
+import type { SamplesFile } from '../../maintenance/samples.ts';
+import type { Samples } from '../../maintenance/types.ts';
+import type { Metrics } from '../../telemetry/metrics.ts';
+import type { ClusterContext } from './context.ts';
+import { QuotaCache, type ReadQuota } from './quota-cache.ts';
+
+export type Observe = (cluster: ClusterConfig, signal: AbortSignal) => Promise<ClusterView>;
+
+/** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
+export const observeWithClient: Observe = async (cluster, signal) => {
+  const [{ probeCluster }, { accessOf }] = await Promise.all([
+    import('../../etcd/cluster/probe.ts'),
+    import('../../etcd/client/access.ts'),
+  ]);
+  return probeCluster(accessOf(cluster), { signal });
+};
+
+/** What a probe indicates about the need for maintenance. */
+export interface ClusterSignals {
+  readonly noSpace: boolean;
+  readonly corrupt: boolean;
+  /** The crossed thresholds, as stable keys such as `near-quota m1`. */
+  readonly crossed: readonly string[];
+  /** The IDs of the members that respond. */
+  readonly reachable: readonly string[];
+  /** There has been no quorum for longer than an election takes. */
+  readonly noQuorum: boolean;
+}
+
+export interface MemberWithQuota {
+  readonly status: MemberStatus;
+  readonly quota: Quota;
+}
+
+export interface Observation {
+  readonly view: ClusterView;
+  /** Only the members that respond. */
+  readonly members: readonly MemberWithQuota[];
+  readonly alarms: readonly AlarmState[];
+  readonly crossings: readonly Crossing[];
+}
+
+/** The forecast for the member that will reach its quota first. */
+export interface QuotaForecast {
+  /** The member ID. */
+  readonly member: string;
+  /** Negative if the database shrinks. */
+  readonly bytesPerDay: number;
+  /** In Unix milliseconds. Undefined if the database is not growing. */
+  readonly reachedMs: number | undefined;
+}
+
+export interface ObserverContext extends ClusterContext {
+  readonly observe: Observe;
+  readonly readQuota: ReadQuota;
+  readonly samples: SamplesFile;
+  readonly onSignals: (signals: ClusterSignals) => void;
+  /** Called after each successful probe. */
+  readonly onView: (view: ClusterView) => void;
+}
+
+const PROBE_TIMEOUT_MS = 30_000;
+/** Longer than an election. */
+const NO_QUORUM_MS = 30_000;
+const SAMPLE_INTERVAL_MS = 10 * 60_000;
+
+export class Observer {
+  readonly #context: ObserverContext;
+  readonly #quotas: QuotaCache;
+  #config: ClusterConfig;
+  #probing: Promise<void> | undefined;
+  #rerunRequested = false;
+  #observation: Observation | undefined;
+  #forecast: QuotaForecast | undefined;
+  #signals: ClusterSignals | undefined;
+  /** This time and the next are on the monotonic clock. */
+  #noQuorumSinceMs: number | undefined;
+  #sampledMs = -Infinity;
+  #samplesFailed = false;
+
+  constructor(config: ClusterConfig, context: ObserverContext) {
+    this.#context = context;
+    this.#config = config;
+    this.#quotas = new QuotaCache(context.readQuota, context.logger);
+  }
+
+  configure(config: ClusterConfig): void {
+    this.#config = config;
+  }
+
+  /** Undefined if the last probe failed. */
+  get observation(): Observation | undefined {
+    return this.#observation;
+  }
+
+  get forecast(): QuotaForecast | undefined {
+    return this.#forecast;
+  }
+
+  /**
+   * Probes the cluster. If a probe is already running, one more follows it. Never rejects.
+   * @param sample take a sample even if none is due
+   */
+  probe(sample = false): Promise<void> {
+    if (sample) this.#sampledMs = -Infinity;
+    this.#rerunRequested = this.#probing !== undefined;
+    this.#probing ??= this.#probeWhileRequested().finally(() => (this.#probing = undefined));
+    return this.#probing;
+  }
+
+  async #probeWhileRequested(): Promise<void> {
+    do {
+      this.#rerunRequested = false;
+      try {
+        await this.#probeOnce();
+      } catch (error) {
+        this.#context.logger.error({ error: asError(error) }, 'unexpected error while probing the cluster');
+      }
+      // TypeScript does not know that a concurrent call may have changed this flag.
+    } while (this.#rerunRequested as boolean);
+  }
+
+  async #probeOnce(): Promise<void> {
+    const { clock, metrics, onSignals, onView, stopping } = this.#context;
+    const config = this.#config;
+    const view = await this.#observe();
+    if (stopping.aborted) return;
+    const probedMs = clock.monotonicMs();
+    const isQuorumLost = view === undefined || knownQuorum(view) === false;
+    this.#noQuorumSinceMs = isQuorumLost ? (this.#noQuorumSinceMs ?? probedMs) : undefined;
+    const noQuorum = probedMs - (this.#noQuorumSinceMs ?? Infinity) >= NO_QUORUM_MS;
+    if (view === undefined) {
+      this.#observation = undefined;
+      // The alarms are probably still active.
+      if (this.#signals !== undefined) onSignals((this.#signals = { ...this.#signals, reachable: [], noQuorum }));
+      return;
+    }
+    const members = await Promise.all(
+      statusesOf(view).map(async (status) => ({ status, quota: await this.#quotas.fetch(config, status, probedMs, stopping) })),
+    );
+    const alarms = view.alarms.map(({ type, memberId }): AlarmState => ({ type, memberId: hex(memberId) }));
+    const sizes = members.map(({ status: { memberId, name, role, dbSize, dbSizeInUse }, quota }) => ({
+      id: hex(memberId),
+      name,
+      voter: role !== 'learner',
+      dbSize,
+      dbSizeInUse,
+      quotaBytes: quota.bytes,
+    }));
+    const crossings = crossedThresholds(sizes, alarms, config.maintenance);
+    this.#observation = { view, members, alarms, crossings };
+    recordQuota(metrics, config.name, members);
+    await this.#sample(view, members);
+    this.#signals = {
+      noSpace: alarms.some(({ type }) => type === 'NOSPACE'),
+      corrupt: alarms.some(({ type }) => type === 'CORRUPT'),
+      crossed: crossings.flatMap(({ what, member }) => (member === undefined ? [] : [`${what} ${member}`])),
+      reachable: sizes.map(({ id }) => id),
+      noQuorum,
+    };
+    onSignals(this.#signals);
+    onView(view);
+  }
+
+  async #observe(): Promise<ClusterView | undefined> {
+    const { observe, logger, metrics, stopping } = this.#context;
+    const cluster = this.#config.name;
+    try {
+      const view = await observe(this.#config, AbortSignal.any([stopping, AbortSignal.timeout(PROBE_TIMEOUT_MS)]));
+      recordView(metrics, cluster, view);
+      return view;
+    } catch (error) {
+      if (stopping.aborted) return undefined;
+      logger.debug({ error: asError(error) }, 'the cluster does not respond');
+      metrics.set('etcd_warden_etcd_quorum', { cluster }, 0);
+      metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
+      return undefined;
+    }
+  }
+
+  /** Samples feed the forecast. Maintenance also uses them to determine the age of a revision. */
+  async #sample(view: ClusterView, members: readonly MemberWithQuota[]): Promise<void> {
+    const { clock, samples, logger, metrics } = this.#context;
+    const monotonicMs = clock.monotonicMs();
+    if (members.length === 0 || monotonicMs - this.#sampledMs < SAMPLE_INTERVAL_MS) return;
+    this.#sampledMs = monotonicMs;
+    const timeMs = clock.now();
+    try {
+      const all = await samples.add({
+        timeMs,
+        clusterId: hex(view.clusterId),
+        revision: members.reduce((newest, { status }) => (status.revision > newest ? status.revision : newest), 0n),
+        sizes: members.map(({ status: { memberId, dbSize, dbSizeInUse }, quota }) => ({
+          member: hex(memberId),
+          dbSize,
+          dbSizeInUse,
+          quota,
+        })),
+      });
+      this.#samplesFailed = false;
+      this.#forecast = forecastOf(all, members, timeMs);
+      recordForecast(metrics, this.#config.name, this.#forecast);
+    } catch (error) {
+      if (!this.#samplesFailed)
+        logger.warn(
+          { error: asError(error) },
+          'cannot write samples, so there is no quota forecast, and maintenance cannot retain history by time',
+        );
+      this.#samplesFailed = true;
+    }
+  }
+}
+
+function forecastOf(samples: Samples, members: readonly MemberWithQuota[], nowMs: number): QuotaForecast | undefined {
+  const forecasts = members
+    .filter(({ status }) => status.role !== 'learner')
+    .flatMap(({ status, quota }): QuotaForecast[] => {
+      const member = hex(status.memberId);
+      const sizes = samples.sizes.filter((size) => size.member === member);
+      const found = forecast(sizes, quota.bytes, nowMs);
+      return found === undefined ? [] : [{ member, ...found }];
+    });
+  return soonest(forecasts);
+}
+
+function recordView(metrics: Metrics, cluster: string, view: ClusterView): void {
+  const statuses = statusesOf(view);
+  const largest = statuses.toSorted((a, b) => b.dbSize - a.dbSize)[0];
+  const countAlarms = (type: 'NOSPACE' | 'CORRUPT'): number => view.alarms.filter((alarm) => alarm.type === type).length;
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, statuses.length);
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'unreachable' }, absentOf(view).length);
+  metrics.set('etcd_warden_etcd_quorum', { cluster }, knownQuorum(view) === false ? 0 : 1);
+  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'nospace' }, countAlarms('NOSPACE'));
+  metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'corrupt' }, countAlarms('CORRUPT'));
+  if (largest === undefined) return;
+  metrics.set('etcd_warden_etcd_db_size_bytes', { cluster }, largest.dbSize);
+  metrics.set('etcd_warden_etcd_db_in_use_bytes', { cluster }, largest.dbSizeInUse);
+}
+
+/** Records the member that is nearest to its quota. */
+function recordQuota(metrics: Metrics, cluster: string, members: readonly MemberWithQuota[]): void {
+  const shares = members.flatMap(({ status, quota: { bytes, source } }) =>
+    bytes === undefined ? [] : [{ bytes, source, share: status.dbSize / Math.max(1, bytes) }],
+  );
+  const nearest = shares.sort((a, b) => b.share - a.share)[0];
+  for (const source of ['status', 'metrics', 'configured', 'default'] as const)
+    if (source !== nearest?.source) metrics.remove('etcd_warden_etcd_quota_bytes', { cluster, source });
+  if (nearest === undefined) {
+    metrics.remove('etcd_warden_etcd_quota_share', { cluster });
+    return;
+  }
+  metrics.set('etcd_warden_etcd_quota_bytes', { cluster, source: nearest.source }, nearest.bytes);
+  metrics.set('etcd_warden_etcd_quota_share', { cluster }, nearest.share);
+}
+
+function recordForecast(metrics: Metrics, cluster: string, found: QuotaForecast | undefined): void {
+  if (found?.reachedMs === undefined) metrics.remove('etcd_warden_etcd_quota_reached_timestamp_seconds', { cluster });
+  else metrics.set('etcd_warden_etcd_quota_reached_timestamp_seconds', { cluster }, found.reachedMs / 1000);
+}

@@ -1,0 +1,369 @@
+/**
+ * The tasks that follow the backups of one cluster: take an inventory of the stores, prune old backups, sweep
+ * leftovers, request missing proofs, build key indexes and complete missing copies. A failed task is retried in the
+ * next run.
+ */
+import type { BackupResult } from '../../backup/backup.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { windowAt } from '../../config/time-window.ts';
+import { asError, ERRORS, WardenError } from '../../errors.ts';
+import type { StoreNote } from '../../store/types.ts';
+import type { ClusterContext } from './context.ts';
+import type { JobRequest, JobResult, JobKind } from '../jobs/registry.ts';
+import { isActive } from './leader-election.ts';
+import { recordDeferredProofs, recordPrune, recordInventory } from './job-metrics.ts';
+import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
+
+/** What the daemon knows about the backups in the stores. */
+export interface StoredBackups {
+  /** The latest inventory of the stores. */
+  readonly inventory: BackupInventory | undefined;
+  readonly newest: InventoryBackup | undefined;
+  readonly newestComplete: InventoryBackup | undefined;
+  /** The newest generation, if an operator has yet to accept it. */
+  readonly unaccepted: BackupInventory['unaccepted'];
+  /** Set while cluster members have different data. */
+  readonly disagreement: BackupInventory['proof']['disagreement'];
+}
+
+const INTERVAL_MS = 60 * 60_000;
+/** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
+const MISSING_STORE_INTERVAL_MS = 60_000;
+/** How many inventories a standby takes per `maxAge`, so that the active daemon's backups do not appear too old. */
+const STANDBY_INVENTORIES_PER_MAX_AGE = 4;
+const MIN_INTERVAL_MS = 10_000;
+/** The first backup waits at most this long for the first inventory, even if a store hangs. */
+const INVENTORY_WAIT_MS = 60_000;
+/** Once one store has responded, the first inventory waits this long for the other stores. */
+const FIRST_INVENTORY_GRACE_MS = 10_000;
+/** A sweep skips recent files, so the leftovers of a crash must age first. */
+const SWEEP_INTERVAL_MS = 24 * 60 * 60_000;
+
+const NOTHING_STORED: StoredBackups = {
+  inventory: undefined,
+  newest: undefined,
+  newestComplete: undefined,
+  unaccepted: undefined,
+  disagreement: undefined,
+};
+
+export class PostBackupTasks {
+  readonly #context: ClusterContext;
+  #config: ClusterConfig;
+  #stored = NOTHING_STORED;
+  #running: Promise<void> | undefined;
+  #rerunRequested = false;
+  #startedMs = -Infinity;
+  /** Copies may take hours, so they run concurrently with the other tasks. */
+  #copies: Promise<void> | undefined;
+  /** Joining change log segments also runs concurrently. */
+  #joins: Promise<unknown> | undefined;
+  #inventoryDue = true;
+  #pruneDue = false;
+  #indexDue = true;
+  /** Change log segments may be waiting on this host. */
+  #deliveryDue = true;
+  /** On the monotonic clock. */
+  #sweepDueMs = -Infinity;
+  /** Found by a deferred proof, so no manifest records it. */
+  #laterDisagreement: StoredBackups['disagreement'];
+  /** Backups that no member can confirm anymore. */
+  readonly #unprovable = new Set<string>();
+  /** Backups that were verified because their index could not be built. */
+  readonly #verified = new Set<string>();
+  /** Notes about stores that have already been logged. */
+  readonly #logged = new Set<string>();
+
+  constructor(config: ClusterConfig, context: ClusterContext) {
+    this.#config = config;
+    this.#context = context;
+  }
+
+  configure(config: ClusterConfig): void {
+    this.#config = config;
+  }
+
+  get stored(): StoredBackups {
+    return this.#stored;
+  }
+
+  /** The schedule waits for this inventory, because the stores may already have a backup for the current slot. */
+  get inventoryDue(): boolean {
+    return this.#inventoryDue;
+  }
+
+  /** Discards what is known after the stores have changed. The new stores may be empty. */
+  reset(): void {
+    this.#stored = NOTHING_STORED;
+    this.#inventoryDue = true;
+    this.start();
+  }
+
+  /** Requests a new inventory, because another daemon may have taken backups. */
+  requireInventory(): void {
+    this.#inventoryDue = true;
+    if (this.#running !== undefined) void this.#limitWait();
+  }
+
+  /** Adds a backup that is not in an inventory yet. */
+  backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: InventoryBackup): void {
+    this.#pruneDue = true;
+    this.#indexDue = true;
+    const before = this.#stored;
+    const isCompared = proof !== undefined || disagreement !== undefined;
+    if (isCompared) this.#laterDisagreement = undefined;
+    this.#stored = {
+      inventory: before.inventory,
+      newest: backup,
+      newestComplete: outcome === 'complete' ? backup : before.newestComplete,
+      unaccepted:
+        newGeneration === undefined
+          ? before.unaccepted
+          : newGeneration.accepted
+            ? undefined
+            : { lineage: newGeneration.lineage, clusterId: '' },
+      disagreement: isCompared ? disagreement : before.disagreement,
+    };
+  }
+
+  /** Requests a sweep after a crashed job, whose leftovers use space that the next job needs. */
+  requireSweep(): void {
+    this.#sweepDueMs = -Infinity;
+  }
+
+  /** Starts the tasks if they are due. @returns when to call this again */
+  tick(nowMs: number): number {
+    if (this.#running !== undefined || this.#context.stopping.aborted) return Infinity;
+    const intervalMs = this.#intervalMs();
+    const sinceMs = nowMs - this.#startedMs;
+    // Negative if the clock was set back.
+    if (this.#inventoryDue || sinceMs >= intervalMs || sinceMs < 0 || this.#proofWindowHasOpened(nowMs)) this.start();
+    return this.#startedMs + intervalMs;
+  }
+
+  /** If the tasks are already running, they run once more afterwards. */
+  start(): void {
+    const { clock, logger, stopping, wake } = this.#context;
+    if (stopping.aborted) return;
+    this.#startedMs = clock.now();
+    if (this.#inventoryDue) void this.#limitWait();
+    this.#rerunRequested = true;
+    this.#running ??= this.#runWhileRequested()
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a post-backup task'))
+      .finally(() => {
+        this.#running = undefined;
+        wake();
+      });
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#running, this.#copies, this.#joins]);
+  }
+
+  #intervalMs(): number {
+    if (this.#stored.inventory?.stores.some(({ error }) => error?.code === 'store-missing') === true) return MISSING_STORE_INTERVAL_MS;
+    if (isActive(this.#context.leadership())) return INTERVAL_MS;
+    return Math.min(INTERVAL_MS, Math.max(MIN_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_INVENTORIES_PER_MAX_AGE));
+  }
+
+  /** Whether the proof window has opened since the last run while backups are waiting for a proof. */
+  #proofWindowHasOpened(nowMs: number): boolean {
+    const { window } = this.#config.proof;
+    if (window === undefined || (this.#stored.inventory?.proof.wanting.length ?? 0) === 0) return false;
+    const { open, beganMs = 0 } = windowAt(window, nowMs);
+    return open && this.#startedMs < beganMs;
+  }
+
+  async #limitWait(): Promise<void> {
+    const { clock, logger, stopping, wake } = this.#context;
+    await clock.sleep(INVENTORY_WAIT_MS, stopping);
+    if (!this.#inventoryDue || stopping.aborted) return;
+    this.#inventoryDue = false;
+    logger.warn({}, 'listing the stores is taking too long; backups start without an inventory');
+    wake();
+  }
+
+  async #runWhileRequested(): Promise<void> {
+    while (this.#rerunRequested && !this.#context.stopping.aborted) {
+      this.#rerunRequested = false;
+      await this.#runOnce();
+      this.#context.wake();
+    }
+  }
+
+  async #runOnce(): Promise<void> {
+    const { clock, logger, leadership } = this.#context;
+    const cluster = this.#config.name;
+    const isActiveDaemon = isActive(leadership());
+    let isListed = this.#inventoryDue && (await this.#takeInventory(FIRST_INVENTORY_GRACE_MS));
+    // Only a new backup allows retention to remove old ones.
+    if (isActiveDaemon && this.#pruneDue) {
+      this.#pruneDue = false;
+      await this.#prune();
+      isListed = false;
+    }
+    if (!isListed) await this.#takeInventory();
+    if (!isActiveDaemon) return this.#deliver();
+    this.#deliveryDue = true;
+    // A running copy may still use files that look like leftovers.
+    if (clock.monotonicMs() >= this.#sweepDueMs && this.#copies === undefined) {
+      const isSwept = await this.#run({ verb: 'sweep', request: { cluster } });
+      if (isSwept) this.#sweepDueMs = clock.monotonicMs() + SWEEP_INTERVAL_MS;
+    }
+    await this.#prove();
+    await this.#index();
+    if (this.#config.changes.keepMs !== undefined) this.#joins ??= this.#join().finally(() => (this.#joins = undefined));
+    this.#copies ??= this.#completeCopies()
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while completing copies'))
+      .finally(() => (this.#copies = undefined));
+  }
+
+  /** @returns undefined if the job failed */
+  async #run<V extends JobKind>(job: JobRequest & { readonly verb: V }): Promise<JobResult<V> | undefined> {
+    const { queue, logger, metrics } = this.#context;
+    const result = await queue.submit<V>(job).done;
+    if (!(result instanceof WardenError)) return result;
+    if (job.verb === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
+    if (result.code !== 'interrupted')
+      logger.warn({ verb: job.verb, error: result }, 'a post-backup task failed; the daemon will retry it');
+    return undefined;
+  }
+
+  /**
+   * @param graceMs how long to wait for the other stores once one has responded; by default, there is no timeout
+   * @returns false if the inventory skipped a slow store
+   */
+  async #takeInventory(graceMs?: number): Promise<boolean> {
+    const cluster = this.#config.name;
+    const request = graceMs === undefined ? { cluster } : { cluster, patienceMs: graceMs };
+    const listed = await this.#run({ verb: 'survey', request });
+    // The schedule continues even if the inventory failed: one backup too many is better than none.
+    if (this.#inventoryDue) this.#context.wake();
+    this.#inventoryDue = false;
+    if (listed === undefined) return true;
+    const disagreement = listed.proof.disagreement ?? this.#laterDisagreement;
+    const inventory = { ...listed, proof: { ...listed.proof, disagreement } };
+    const { newest, newestComplete } = this.#stored;
+    // Copies in a store that could not be listed still exist.
+    const isPartial = inventory.stores.some(({ error }) => error !== undefined);
+    this.#stored = {
+      inventory,
+      newest: isPartial ? newer(newest, inventory.newest) : inventory.newest,
+      newestComplete: isPartial ? newer(newestComplete, inventory.newestComplete) : inventory.newestComplete,
+      unaccepted: inventory.unaccepted,
+      disagreement,
+    };
+    recordInventory(this.#context.metrics, cluster, inventory, this.#stored.newestComplete?.timeMs);
+    return !inventory.stores.some(({ error }) => error?.code === 'store-slow');
+  }
+
+  async #prune(): Promise<void> {
+    const { logger, metrics } = this.#context;
+    const cluster = this.#config.name;
+    const result = await this.#run({ verb: 'prune', request: { cluster } });
+    if (result === undefined) return;
+    recordPrune(metrics, cluster, result.lines);
+    // The disks of the other stores fill up until this store can be listed again.
+    for (const { store, message } of result.skipped) {
+      metrics.add('etcd_warden_retention_failures_total', { cluster, code: 'store-unavailable' });
+      logger.warn(
+        { store, reason: message, error: { code: 'store-unavailable', message } },
+        'no old backups were removed: a store that cannot be listed may have holds on them',
+      );
+    }
+    this.#logNotes(result.remarks);
+  }
+
+  /** Uploads the local change log segments, because the daemon that is now active cannot read this daemon's directory. */
+  async #deliver(): Promise<void> {
+    if (!this.#deliveryDue || this.#config.changes.keepMs === undefined) return;
+    const result = await this.#run({ verb: 'deliver', request: { cluster: this.#config.name } });
+    this.#deliveryDue = result === undefined || result.waiting > 0;
+  }
+
+  async #join(): Promise<void> {
+    const joined = await this.#run({ verb: 'join', request: { cluster: this.#config.name } });
+    this.#logNotes(joined?.flatMap(({ remark }) => remark ?? []) ?? []);
+  }
+
+  /** Logs each note once. */
+  #logNotes(notes: readonly StoreNote[]): void {
+    for (const { code, message } of notes) {
+      if (!this.#logged.has(message)) this.#context.logger.warn({ code }, message);
+      this.#logged.add(message);
+    }
+  }
+
+  async #prove(): Promise<void> {
+    const { clock, logger, metrics } = this.#context;
+    const { name: cluster, proof } = this.#config;
+    const { open } = windowAt(proof.window, clock.now());
+    const wanting = this.#stored.inventory?.proof.wanting ?? [];
+    const isPossible = wanting.some(({ id, code }) => !this.#unprovable.has(id) && (open || code !== 'stall-too-long'));
+    if (!proof.enabled || !isPossible) return;
+    const result = await this.#run({ verb: 'prove', request: { cluster } });
+    if (result === undefined) return;
+    recordDeferredProofs(metrics, cluster, result);
+    for (const { id, outcome, code, reason, disagreement } of result.lines) {
+      if (code === 'revision-compacted') this.#unprovable.add(id);
+      if (outcome === 'waiting') logger.info({ id, code, reason }, 'the backup has no proof yet');
+      this.#laterDisagreement = disagreement ?? this.#laterDisagreement;
+    }
+    if (result.lines.some(({ outcome }) => outcome !== 'waiting')) await this.#takeInventory();
+  }
+
+  async #index(): Promise<void> {
+    const { name: cluster, index } = this.#config;
+    if (!index.enabled || !this.#indexDue || this.#stored.inventory?.newest === undefined) return;
+    const lines = await this.#run({ verb: 'index', request: { cluster } });
+    if (lines === undefined) return;
+    const failed = lines.filter(({ outcome }) => outcome === 'failed');
+    // Without the private key, a retry cannot help.
+    this.#indexDue = failed.some(({ error }) => error?.code !== 'key-missing');
+    for (const { id, store, error } of failed)
+      this.#context.logger.warn(
+        { id, store, code: error?.code, reason: error?.message, error },
+        'a backup has no key index, so every query must read the whole backup',
+      );
+    const damage = ERRORS['verification-failed'].exit;
+    await this.#verifyDamaged(failed.flatMap(({ id, error }) => (error !== undefined && ERRORS[error.code].exit === damage ? [id] : [])));
+  }
+
+  /** Indexing found damage as a side effect. Only a verification records it for /readyz and for restores. */
+  async #verifyDamaged(ids: readonly string[]): Promise<void> {
+    const which = [...new Set(ids)].filter((id) => !this.#verified.has(id));
+    if (which.length === 0) return;
+    const { name: cluster, verify } = this.#config;
+    const lines = await this.#run({ verb: 'verify', request: { cluster, which, level: verify.level } });
+    if (lines === undefined) return;
+    for (const id of which) this.#verified.add(id);
+    for (const { id, store, outcome, code, reason } of lines)
+      if (outcome === 'failed')
+        this.#context.logger.error(
+          { id, store, code, reason, error: { code, message: reason } },
+          'verification failed: do not restore from this copy of the backup',
+        );
+    await this.#takeInventory();
+  }
+
+  /** Each job starts with the newest backup, so a new backup never waits for all old copies. */
+  async #completeCopies(): Promise<void> {
+    const { logger, stopping } = this.#context;
+    const missing = (): number => this.#stored.inventory?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
+    for (let before = Infinity; missing() > 0 && missing() < before && !stopping.aborted;) {
+      before = missing();
+      logger.info({}, 'completing missing copies');
+      const lines = await this.#run({ verb: 'copy', request: { cluster: this.#config.name } });
+      const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
+      for (const { id, to, error } of failed)
+        logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');
+      await this.#takeInventory();
+      if (failed.length > 0) return;
+    }
+  }
+}
+
+export function newer(a: InventoryBackup | undefined, b: InventoryBackup | undefined): InventoryBackup | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return a.timeMs >= b.timeMs ? a : b;
+}

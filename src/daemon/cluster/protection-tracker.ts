@@ -1,0 +1,88 @@
+/**
+ * Tracks when the backups of a cluster last changed between healthy and unhealthy. This cannot be derived from the
+ * stores alone, because retention removes most old backups.
+ */
+import { join } from 'node:path';
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { evaluateBackups } from '../../doctor/backups/evaluate.ts';
+import type { BackupFacts } from '../../doctor/backups/facts.ts';
+import { asError } from '../../errors.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import type { ClusterContext } from './context.ts';
+import { isTime, stateFile, type StateFile } from './state-files.ts';
+
+export interface ProtectionState {
+  readonly inOrder: boolean;
+  /** In Unix milliseconds. */
+  readonly sinceMs: number;
+}
+
+type Facts = Omit<BackupFacts, 'inventory'> & { readonly inventory: BackupInventory | undefined };
+
+export class ProtectionTracker {
+  readonly #context: Pick<ClusterContext, 'logger'> & { readonly state: StateFile<ProtectionState | undefined> };
+  #state: ProtectionState | undefined;
+  #saving: Promise<void> = Promise.resolve();
+
+  constructor(context: Pick<ClusterContext, 'logger'> & { readonly state: StateFile<ProtectionState | undefined> }) {
+    this.#context = context;
+  }
+
+  /** Loads the saved state. Call this before the first tick. */
+  async open(): Promise<void> {
+    this.#state = (await this.#context.state.read()).state;
+  }
+
+  get sinceMs(): number | undefined {
+    return this.#state?.sinceMs;
+  }
+
+  /** Never throws, because the status page must not stop the backups. */
+  tick(facts: Facts, nowMs: number): void {
+    if (facts.inventory === undefined) return;
+    try {
+      // This is the same rule as for the headline of the status page.
+      const inOrder = evaluateBackups(facts, nowMs).every(
+        ({ code }) => FINDINGS[code].verdict !== 'bad' || FINDINGS[code].unready !== true,
+      );
+      if (this.#state?.inOrder === inOrder) return;
+      this.#state = {
+        inOrder,
+        sinceMs: this.#state === undefined ? firstSince(facts, inOrder, nowMs) : changedMs(facts, inOrder, nowMs),
+      };
+      this.#save(this.#state);
+    } catch (error) {
+      this.#context.logger.error({ error: asError(error) }, 'unexpected error while evaluating the backups');
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#saving;
+  }
+
+  #save(state: ProtectionState): void {
+    const { logger, state: memory } = this.#context;
+    this.#saving = this.#saving
+      .then(() => memory.write(state))
+      .catch((error: unknown) => logger.debug({ error: asError(error) }, 'cannot save the protection state of the cluster'));
+  }
+}
+
+/** Without saved state, the remaining backups give a lower bound for the duration. */
+function firstSince(facts: Facts, inOrder: boolean, nowMs: number): number {
+  return inOrder ? (facts.inventory?.unbrokenMs ?? nowMs) : changedMs(facts, inOrder, nowMs);
+}
+
+/** The daemon may not have been running when the newest backup became too old. */
+function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs: number): number {
+  const lateMs = newestComplete === undefined ? Infinity : newestComplete.timeMs + maxAgeMs;
+  return inOrder ? nowMs : Math.min(nowMs, lateMs);
+}
+
+export function protectionStateFile(stateDir: string, cluster: string): StateFile<ProtectionState | undefined> {
+  return stateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
+    empty: undefined,
+    encode: (memory) => ({ ...memory }),
+    decode: ({ inOrder, sinceMs }) => (typeof inOrder === 'boolean' && isTime(sinceMs) ? { inOrder, sinceMs } : undefined),
+  });
+}

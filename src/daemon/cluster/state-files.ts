@@ -1,0 +1,99 @@
+/**
+ * The files in the state directory that hold the daemon's state for each cluster. They are caches: if a file is
+ * missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
+ */
+import { join } from 'node:path';
+import { asError } from '../../errors.ts';
+import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import type { DrillSummary } from '../../verify/drill-summary.ts';
+import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
+
+export interface StateFile<State> {
+  /** @returns the empty state if the file cannot be used; `problem` gives the reason */
+  read(): Promise<{ readonly state: State; readonly problem: string | undefined }>;
+  /** @throws the file system error */
+  write(state: State): Promise<void>;
+}
+
+/** Keyed by store. */
+export type DrillState = ReadonlyMap<string, DrillSummary>;
+
+const SCHEMA = 1;
+/** A file has a few hundred bytes per store. */
+const MAX_FILE_LENGTH = 256 * 1024;
+
+export function slotStateFile(stateDir: string, cluster: string): StateFile<SlotState> {
+  return stateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
+    empty: EMPTY_SLOT_STATE,
+    encode: ({ handled, lastDueMs }) => ({ handled, lastDueMs: lastDueMs ?? null }),
+    decode: ({ handled, lastDueMs }) => {
+      if (!Array.isArray(handled) || !handled.every(isRange) || !(lastDueMs === null || isTime(lastDueMs))) return undefined;
+      return { handled, lastDueMs: lastDueMs ?? undefined, pending: undefined };
+    },
+  });
+}
+
+export function drillStateFile(stateDir: string, cluster: string): StateFile<DrillState> {
+  return stateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
+    empty: new Map(),
+    encode: (state) => ({ stores: [...state.values()] }),
+    decode: ({ stores }) =>
+      Array.isArray(stores) ? new Map(stores.filter(isDrillHistory).map((entry) => [entry.store, entry])) : undefined,
+  });
+}
+
+interface Codec<State> {
+  readonly empty: State;
+  readonly encode: (state: State) => object;
+  readonly decode: (value: Readonly<Record<string, unknown>>) => State | undefined;
+}
+
+export function stateFile<State>(path: string, cluster: string, { empty, encode, decode }: Codec<State>): StateFile<State> {
+  return {
+    async read() {
+      let text: string;
+      try {
+        text = await readSmallFile(path);
+      } catch (error) {
+        const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+        return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
+      }
+      const value = text.length > MAX_FILE_LENGTH ? undefined : parse(text);
+      const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
+      return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
+    },
+    write: (state) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(state) })}\n`, { synced: true }),
+  };
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function isDrillHistory(value: unknown): value is DrillSummary {
+  if (!isRecord(value) || typeof value['store'] !== 'string') return false;
+  return [value['last'], value['sound'], value['failed']].every((drill) => drill === undefined || isDrill(drill));
+}
+
+function isDrill(value: unknown): boolean {
+  if (!isRecord(value) || !isTime(value['atMs'])) return false;
+  const { outcome, level } = value;
+  return ['ok', 'failed', 'inconclusive'].includes(String(outcome)) && [undefined, 'started', 'offline'].includes(level as undefined);
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function isRange(value: unknown): value is Range {
+  return Array.isArray(value) && value.length === 2 && isTime(value[0]) && isTime(value[1]) && value[0] <= value[1];
+}
+
+/** The value must be within the range of Date, because croner throws outside it. */
+export function isTime(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && Math.abs(value) <= 8.64e15;
+}

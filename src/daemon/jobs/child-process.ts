@@ -1,0 +1,250 @@
+/** Runs a job in a child process, and makes sure that the process exits. */
+import { fork, type ChildProcess } from 'node:child_process';
+import { isSea } from 'node:sea';
+import type { ProgressEvent } from '../../context.ts';
+import { ERRORS, WardenError, type ErrorCode } from '../../errors.ts';
+import { MEMORY_FLAGS } from '../../runtime/memory-flags.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { version } from '../../version.ts';
+import { CHILD_MAIN } from '../child-main-path.ts';
+import { environmentOverIpc, inheritedEnvironment } from './environment.ts';
+import { NO_CLUSTER, type JobRequest } from './registry.ts';
+import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
+
+export interface ChildOptions {
+  readonly job: JobRequest;
+  /** Names the job in errors. Defaults to its kind and cluster. */
+  readonly name?: (() => string) | undefined;
+  /** The output of `packConfig`, which contains secrets. */
+  readonly configuration: string;
+  readonly logger: Logger;
+  readonly progress: (event: ProgressEvent) => void;
+  /** Called with the process ID. */
+  readonly started?: ((pid: number) => void) | undefined;
+  /** Called for every message from the job. */
+  readonly alive?: () => void;
+  /** Stops the job. */
+  readonly signal: AbortSignal;
+  /** Signals to the job that other jobs are waiting for it. */
+  readonly yieldSignal?: AbortSignal;
+  /** The time between the stop request and SIGTERM. SIGKILL follows after half that time again. */
+  readonly stopMs?: () => number;
+  /** A job that sends no message for this long is killed. */
+  readonly stallMs?: number;
+  /** Called periodically while a job sends no messages. @returns whether the job has stalled */
+  readonly isStalled?: ((forMs: number) => boolean) | undefined;
+  /** Subscribes a listener that passes directories on hung disks to the job. @returns a function that unsubscribes */
+  readonly subscribeToHungDisks?: ((listener: (directory: string) => void) => () => void) | undefined;
+  /** Called when the process cannot be killed. The promise settles anyway. */
+  readonly onAbandoned?: ((pid: number) => void) | undefined;
+  /** How long to wait for a killed process to exit. */
+  readonly killTimeoutMs?: (() => number) | undefined;
+  readonly environment?: NodeJS.ProcessEnv;
+  /** Other jobs that share the process. */
+  readonly hostedJobs?: HostedJobs | undefined;
+  /** Overrides the entry point, for tests. */
+  readonly main?: string;
+}
+
+export interface HostedJobs {
+  /** Called once, when the process is ready for messages. */
+  readonly connected: (send: (message: ParentMessage) => void) => void;
+  readonly handleMessage: (id: string, message: ChildMessage) => void;
+}
+
+/** Longer than the timeout of any single request in a job. */
+export const STALL_TIMEOUT_MS = 15 * 60_000;
+const STOP_GRACE_MS = 5_000;
+/** A job that has sent its result only has to exit. */
+const EXIT_TIMEOUT_MS = 3_000;
+/** A killed process exits immediately, unless it is in uninterruptible sleep on a disk. */
+export const KILL_TIMEOUT_MS = 3_000;
+/** How long to wait for a process's output to close after it has exited. */
+const OUTPUT_CLOSE_TIMEOUT_MS = 2_000;
+/** Long enough for most requests. */
+const STALL_CHECK_INTERVAL_MS = 10_000;
+const STDERR_TAIL_LENGTH = 4_096;
+
+/**
+ * @returns the unvalidated result of the job
+ * @throws WardenError the job's error, or `job-crashed`, `job-stalled`, `interrupted`
+ */
+export async function runInChild(options: ChildOptions): Promise<unknown> {
+  const { job, configuration, signal, yieldSignal, environment = process.env } = options;
+  if (signal.aborted) throw interrupted(job);
+  const child = fork(options.main ?? CHILD_MAIN, [], {
+    env: inheritedEnvironment(environment),
+    execArgv: nodeFlags(),
+    serialization: 'json',
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  if (child.pid !== undefined) options.started?.(child.pid);
+  const timers: NodeJS.Timeout[] = [];
+  const after = (ms: number, step: () => void): void => void timers.push(setTimeout(step, ms));
+  const killTimeout = Promise.withResolvers<void>();
+  const kill = (): void => {
+    child.kill('SIGKILL');
+    after(options.killTimeoutMs?.() ?? KILL_TIMEOUT_MS, killTimeout.resolve);
+  };
+  const requestStop = (): void => {
+    send(child, { type: 'stop' });
+    const stopMs = options.stopMs?.() ?? STOP_GRACE_MS;
+    after(stopMs, () => child.kill('SIGTERM'));
+    after(stopMs * 1.5, kill);
+  };
+  const requestHurry = (): void => send(child, { type: 'hurry' });
+  children.add(child);
+  signal.addEventListener('abort', requestStop, { once: true });
+  yieldSignal?.addEventListener('abort', requestHurry, { once: true });
+  const unsubscribe = options.subscribeToHungDisks?.((directory) => send(child, { type: 'hangs', folders: [directory] }));
+  try {
+    const response = awaitResult(child, options, { kill, answered: () => after(EXIT_TIMEOUT_MS, kill), remains: killTimeout.promise });
+    send(child, { type: 'start', version, job, configuration, environment: environmentOverIpc(environment) });
+    options.hostedJobs?.connected((message) => send(child, message));
+    if (yieldSignal?.aborted === true) requestHurry();
+    return await response;
+  } finally {
+    unsubscribe?.();
+    yieldSignal?.removeEventListener('abort', requestHurry);
+    signal.removeEventListener('abort', requestStop);
+    children.delete(child);
+    for (const timer of timers) clearTimeout(timer);
+    if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL');
+  }
+}
+
+/** A second Ctrl-C terminates the daemon immediately. Its jobs must not outlive it. */
+const children = new Set<ChildProcess>();
+process.on('exit', () => {
+  for (const child of children) child.kill('SIGKILL');
+});
+
+/** The single executable has its flags built in, and would treat these as arguments. */
+function nodeFlags(): string[] {
+  if (isSea()) return [];
+  const inherited = process.execArgv.filter((flag) => !/^--(?:inspect|input-type|eval)/.test(flag));
+  return [...inherited, ...MEMORY_FLAGS];
+}
+
+function awaitResult(
+  child: ChildProcess,
+  { job, name = () => describeJob(job), signal, stallMs = STALL_TIMEOUT_MS, isStalled, onAbandoned, hostedJobs, ...listener }: ChildOptions,
+  {
+    kill,
+    answered: onResponse,
+    remains: killTimeout,
+  }: { readonly kill: () => void; readonly answered: () => void; readonly remains: Promise<void> },
+): Promise<unknown> {
+  const { promise, resolve: succeed, reject } = Promise.withResolvers<unknown>();
+  let response: (() => void) | undefined;
+  let stderr = '';
+  let aliveMs = performance.now();
+  const stalled = (): void => {
+    const seconds = Math.round((performance.now() - aliveMs) / 1000);
+    const description = `${name()} reported no progress for ${seconds} s and was killed`;
+    response ??= () => reject(new WardenError('job-stalled', description));
+    clearInterval(stallCheck);
+    kill();
+  };
+  const stall = setTimeout(stalled, stallMs);
+  const stallCheck = setInterval(() => {
+    if (isStalled?.(performance.now() - aliveMs) === true) stalled();
+  }, STALL_CHECK_INTERVAL_MS);
+  const settle = (how: () => void): void => {
+    clearTimeout(stall);
+    clearInterval(stallCheck);
+    (response ?? how)();
+  };
+
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr = (stderr + text).slice(-STDERR_TAIL_LENGTH)));
+  child.on('message', (message: ChildMessage) => {
+    stall.refresh();
+    stallCheck.refresh();
+    aliveMs = performance.now();
+    if (message.type === 'from') {
+      hostedJobs?.handleMessage(message.id, message.message);
+      return;
+    }
+    const ended = handleChildMessage(message, listener);
+    if (ended === undefined) return;
+    response ??= () => ('error' in ended ? reject(ended.error) : succeed(ended.result));
+    onResponse();
+  });
+  child.on('error', (error) => {
+    // Without a PID, the process could not be started. Otherwise a message could not be sent, and `close` follows.
+    if (child.pid !== undefined) return;
+    settle(() => reject(new WardenError('job-crashed', `${name()} could not be started: ${error.message}`, { cause: error })));
+  });
+  // Unlike `exit`, `close` comes after the last message and all of stderr.
+  const ended = (code: number | null, exitSignal: NodeJS.Signals | null): void =>
+    settle(() => reject(signal.aborted ? interrupted(job) : crashed(name(), code, exitSignal, stderr)));
+  child.on('close', ended);
+  // A process that the job started may outlive it and keep its stderr open.
+  child.on('exit', (code, exitSignal) => void setTimeout(ended, OUTPUT_CLOSE_TIMEOUT_MS, code, exitSignal).unref());
+  void killTimeout.then(() => {
+    if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
+    detach(child);
+    onAbandoned?.(child.pid);
+    settle(() => reject(interrupted(job)));
+  });
+  return promise;
+}
+
+/** Handles one message from the job. @returns the job's outcome, if this is its last message */
+export function handleChildMessage(
+  message: Exclude<ChildMessage, { readonly type: 'from' }>,
+  { logger, progress, alive }: Pick<ChildOptions, 'logger' | 'progress' | 'alive'>,
+): { readonly result: unknown } | { readonly error: WardenError } | undefined {
+  alive?.();
+  if (message.type === 'progress') progress(message.event);
+  else if (message.type === 'log') logger[message.level](message.fields, message.message);
+  else return message.type === 'result' ? { result: message.result } : { error: errorFrom(message) };
+  return undefined;
+}
+
+/** Lets the daemon exit before this process does. */
+function detach(child: ChildProcess): void {
+  child.removeAllListeners('close').removeAllListeners('message');
+  child.stderr?.destroy();
+  if (child.connected) child.disconnect();
+  child.unref();
+}
+
+function send(child: ChildProcess, message: ParentMessage): void {
+  // If the child has exited, its `close` event reports that.
+  if (child.connected) child.send(message, undefined, undefined, () => {});
+}
+
+/** The binary was upgraded while the daemon was running, so no job can start. */
+export class BinaryReplaced extends WardenError {}
+
+/** The job was killed from outside, probably by the kernel's OOM killer. */
+export class JobKilled extends WardenError {}
+
+function errorFrom({ code, message, hint, replaced }: Extract<ChildMessage, { readonly type: 'error' }>): WardenError {
+  const known = Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'failed';
+  return replaced === true ? new BinaryReplaced(known, message, { hint }) : new WardenError(known, message, { hint });
+}
+
+export function interrupted(job: JobRequest): WardenError {
+  return new WardenError('interrupted', `${describeJob(job)} was stopped`);
+}
+
+export function describeJob({ verb, request: { cluster } }: JobRequest): string {
+  return cluster === NO_CLUSTER ? `the ${verb} job` : `the ${verb} job of ${cluster}`;
+}
+
+function crashed(name: string, code: number | null, signal: NodeJS.Signals | null, stderr: string): WardenError {
+  const how = signal ?? `exit code ${code}`;
+  const lines = stderr.trim().split('\n');
+  const last = lines.findLast((line) => /error|fatal/i.test(line))?.trim();
+  // V8 reports a full heap before it aborts. The kernel kills without a message.
+  const hint = /heap out of memory|Allocation failed/i.test(stderr)
+    ? 'the job ran out of memory: its JavaScript heap is full'
+    : signal === 'SIGKILL'
+      ? "the kernel's out-of-memory killer may have killed it: check the kernel log and the memory limit of the service or container"
+      : undefined;
+  const reason = last === undefined ? '' : `: ${last.slice(0, 200)}`;
+  const JobError = signal === 'SIGKILL' ? JobKilled : WardenError;
+  return new JobError('job-crashed', `${name} terminated with ${how} without a result${reason}`, { hint });
+}

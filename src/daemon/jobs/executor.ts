@@ -1,0 +1,150 @@
+/** Executes each job from the queue in a child process, and keeps it away from hung stores. */
+import { resolve } from 'node:path';
+import { packConfig } from '../../config/pack.ts';
+import type { Config, StoreConfig } from '../../config/types.ts';
+import { readMounts } from '../../local-data/mounts.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { type ChildOptions, KILL_TIMEOUT_MS, describeJob, runInChild } from './child-process.ts';
+import type { DiskMonitor, ProbeDisk } from './disk-monitor.ts';
+import { configurationFor, closeBlockedStores } from './environment.ts';
+import type { AbandonedJobs } from './abandoned-jobs.ts';
+import type { JobExecutor } from './queue.ts';
+import { NO_CLUSTER, type JobRequest, type JobKind } from './registry.ts';
+import { disksOf, RecorderPool } from './recorder-pool.ts';
+import type { OpenProcess, ProcessOptions } from './shared-process.ts';
+import { WorkerPool } from './worker-pool.ts';
+
+/** What the daemon knows about hung disks and processes. */
+export interface HangTrackers {
+  readonly disks: Pick<DiskMonitor, 'hung' | 'probeNow' | 'subscribe'>;
+  readonly abandonedJobs: Pick<AbandonedJobs, 'known' | 'add'>;
+}
+
+/** The share of the grace period between the stop request and SIGTERM (see FINISH_SHARE in daemon.ts). */
+const STOP_SHARE = 0.3;
+/** The share of the grace period to wait after SIGKILL. The whole period has elapsed when the last job is abandoned. */
+const KILL_TIMEOUT_SHARE = 0.05;
+/** The stall timeout for a job that uses a hung disk. It is longer than the timeout of a disk operation (store/local/disk-timeout.ts). */
+const HUNG_DISK_STALL_TIMEOUT_MS = 3 * 60_000;
+/** A probe waits until its disk responds, so it uses the maximum timer delay. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
+/** Recorder jobs report every few seconds. */
+const RECORDER_STALL_TIMEOUT_MS = 5 * 60_000;
+/** One thread for each hung store disk, and enough for the other disks. Node has four by default. */
+const RECORDER_THREADS = '8';
+
+/** These jobs usually take seconds. A process cannot raise its priority again, so low-priority jobs use separate processes. */
+const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>> = {
+  survey: 'normal',
+  prune: 'normal',
+  sweep: 'normal',
+  prove: 'normal',
+  maintain: 'normal',
+  others: 'normal',
+  index: 'low',
+  verify: 'low',
+  join: 'low',
+};
+
+/** Reads the secrets for each job, so that a changed secret needs no reload. */
+export function createJobExecutor(config: () => Config, logger: Logger, { disks, abandonedJobs }: HangTrackers): JobExecutor {
+  const stopMs = (): number => config().daemon.graceMs * STOP_SHARE;
+  const follow = (listener: (directory: string) => void): (() => void) => disks.subscribe(listener);
+  const abandon = (pid: number, { verb, request: { cluster } }: JobRequest, paths: readonly string[]): void => {
+    const hung = disks.hung.map(({ path }) => path);
+    const waitsFor = paths.filter((path) => hung.includes(path));
+    abandonedJobs.add({ pid, verb, cluster, stores: waitsFor.length === 0 ? paths : waitsFor, sinceMs: Date.now() });
+  };
+  const giveUpMs = (signal: AbortSignal) => (): number => (signal.aborted ? config().daemon.graceMs * KILL_TIMEOUT_SHARE : KILL_TIMEOUT_MS);
+
+  const host = ({ hostedJobs, signal, started }: ProcessOptions, more: Partial<ChildOptions>): Promise<unknown> =>
+    runInChild({
+      job: { verb: 'host', request: { cluster: NO_CLUSTER } },
+      configuration: emptyConfiguration(config()),
+      logger,
+      progress: () => undefined,
+      // The last hosted job has already had its grace period.
+      stopMs: () => stopMs() / 3,
+      subscribeToHungDisks: follow,
+      killTimeoutMs: giveUpMs(signal),
+      hostedJobs,
+      signal,
+      started,
+      ...more,
+    });
+  const openWorker: OpenProcess = (options) =>
+    host(options, {
+      name: () => (options.latest().job.verb === 'doctor' ? 'the doctor process' : describeJob(options.latest().job)),
+      isStalled: (forMs) => options.latest().isStalled?.(forMs) === true,
+      onAbandoned: (pid) => options.latest().onAbandoned?.(pid),
+    });
+  const workers = { normal: new WorkerPool(openWorker), low: new WorkerPool(openWorker) };
+  const recorders = new RecorderPool((options) =>
+    host(options, {
+      name: () => 'the change log recorder process',
+      stallMs: RECORDER_STALL_TIMEOUT_MS,
+      environment: { UV_THREADPOOL_SIZE: RECORDER_THREADS, ...process.env },
+      onAbandoned: (pid) =>
+        abandon(pid, { verb: 'record', request: { cluster: NO_CLUSTER } }, directoriesOf(Object.values(config().stores))),
+    }),
+  );
+
+  return async (job, hooks) => {
+    const { verb, request } = job;
+    const { cluster } = request;
+    const jobConfig = configurationFor(cluster, config());
+    const stores = closeBlockedStores(jobConfig.stores, verb, { hung: disks.hung, givenUp: abandonedJobs.known });
+    const local = Object.values(stores).filter((store) => store.type === 'local' && store.closed === undefined);
+    const options = {
+      ...hooks,
+      job,
+      configuration: packConfig({ ...jobConfig, stores }),
+      logger: logger.child({ ...(cluster === NO_CLUSTER ? {} : { cluster }), job: verb }),
+      stopMs,
+    };
+    const recorded = verb === 'record' ? jobConfig.clusters[cluster] : undefined;
+    if (recorded !== undefined) return recorders.run(options, disksOf(jobConfig, recorded, await readMounts()));
+    const hangHooks = {
+      isStalled(forMs: number): boolean {
+        disks.probeNow(local.map(({ name }) => name));
+        const isStuck = disks.hung.some(({ store }) => local.some(({ name }) => name === store));
+        if (isStuck) hooks.stuck();
+        return isStuck && forMs >= HUNG_DISK_STALL_TIMEOUT_MS;
+      },
+      onAbandoned: (pid: number) => abandon(pid, job, directoriesOf(local)),
+    };
+    if (verb === 'doctor') return workers.normal.runShared({ ...options, ...hangHooks });
+    const priority = POOLED_JOB_PRIORITIES[verb];
+    // After a hung call, one of the process's threads may still be blocked.
+    if (priority !== undefined) return workers[priority].run({ ...options, ...hangHooks }, () => disks.hung.length === 0);
+    return runInChild({ ...options, ...hangHooks, subscribeToHungDisks: follow, killTimeoutMs: giveUpMs(hooks.signal) });
+  };
+}
+
+/** Returns the absolute paths of the local stores. */
+function directoriesOf(stores: readonly StoreConfig[]): string[] {
+  return stores.flatMap((store) => (store.type === 'local' ? [resolve(store.path)] : []));
+}
+
+/** Returns the configuration for a process that gets no cluster and no store, or gets them later. */
+function emptyConfiguration(config: Config): string {
+  return packConfig({ ...configurationFor(NO_CLUSTER, config), clusters: {}, stores: {} });
+}
+
+/** Probes the disk of a local store, in a process that lives as long as the disk hangs. */
+export function createDiskProbe(config: () => Config, logger: Logger): ProbeDisk {
+  return async ({ path }, onStarted, signal) => {
+    let pid = 0;
+    await runInChild({
+      job: { verb: 'probe', request: { cluster: NO_CLUSTER, path } },
+      configuration: emptyConfiguration(config()),
+      logger,
+      progress: () => onStarted(pid),
+      started: (id) => (pid = id),
+      signal,
+      stopMs: () => 0,
+      killTimeoutMs: () => config().daemon.graceMs * KILL_TIMEOUT_SHARE,
+      stallMs: MAX_TIMER_MS,
+    });
+  };
+}

@@ -1,0 +1,259 @@
+/** The registry of all background jobs. A new job needs an entry here, the module that does the work, and a result type. */
+import { once } from 'node:events';
+import type { BackupRequest } from '../../backup/backup.ts';
+import type { OtherClustersRequest } from '../../backup/inventory/other-clusters.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { DoctorState } from '../../doctor/types.ts';
+import type { MaintainRequest } from '../../maintenance/maintain.ts';
+import type { DrillRequest } from '../../restore/drill/drill.ts';
+import { clusterOf, withStores } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
+import type { VerifyLevel } from '../../verify/reread.ts';
+import type { VerifyLine } from '../../verify/verify.ts';
+
+/** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
+export type Lane = 'backup' | 'maintenance' | 'afterwards' | 'copy' | 'light' | 'examination' | 'record' | 'apart';
+
+interface Job {
+  readonly lane: Lane;
+  /** In each lane, the waiting job with the lowest number starts first. */
+  readonly order: number;
+  /** The job locks its cluster in etcd, so no other exclusive job may run there at the same time. */
+  readonly exclusive: boolean;
+  /** Loads the implementation with `import()`, because the idle daemon holds this table in memory. */
+  readonly run: (request: never, context: JobContext) => Promise<unknown>;
+}
+
+interface ClusterRequest {
+  readonly cluster: string;
+}
+
+interface DoctorRequest extends ClusterRequest {
+  readonly newestBackup: string | undefined;
+  readonly memory: DoctorState | undefined;
+}
+
+interface DiscoveryRequest extends ClusterRequest, OtherClustersRequest {
+  readonly cluster: typeof NO_CLUSTER;
+}
+
+interface ProbeRequest extends ClusterRequest {
+  readonly cluster: typeof NO_CLUSTER;
+  /** The directory of a local store. */
+  readonly path: string;
+}
+
+/** The cluster name in the request of a job that is not for a particular cluster. */
+export const NO_CLUSTER = '';
+
+export const JOBS = {
+  backup: {
+    lane: 'backup',
+    order: 0,
+    exclusive: true,
+    run: async (request: BackupRequest, context) => (await import('../../backup/backup.ts')).runBackup(request, context),
+  },
+  maintain: {
+    lane: 'maintenance',
+    order: 0,
+    exclusive: true,
+    run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),
+  },
+  prove: {
+    lane: 'afterwards',
+    order: 0,
+    exclusive: true,
+    run: (request: ClusterRequest, context) =>
+      withClusterStores(request, context, async (stores, cluster) => {
+        const { proveCluster } = await import('../../verify/proof/deferred.ts');
+        return proveCluster(stores, cluster, context);
+      }),
+  },
+  verify: {
+    lane: 'afterwards',
+    order: 0,
+    exclusive: false,
+    run: verify,
+  },
+  drill: {
+    lane: 'afterwards',
+    order: 0,
+    exclusive: false,
+    run: async (request: DrillRequest, context) => (await import('../../restore/drill/drill.ts')).drill(request, context),
+  },
+  index: {
+    lane: 'afterwards',
+    order: 1,
+    exclusive: false,
+    run: (request: ClusterRequest, context) =>
+      withClusterStores(request, context, async (stores, cluster) => {
+        const [{ indexNewest }, { loadIdentities }] = await Promise.all([
+          import('../../backup/key-index.ts'),
+          import('../../archive/age/identity.ts'),
+        ]);
+        return indexNewest(stores, cluster, await loadIdentities(cluster), context);
+      }),
+  },
+  copy: {
+    lane: 'copy',
+    order: 0,
+    exclusive: false,
+    run: async ({ cluster }: ClusterRequest, context) =>
+      (await import('../../backup/transfer/copy.ts')).copyMissing(clusterOf(context.config, cluster), context),
+  },
+  survey: {
+    lane: 'light',
+    order: 0,
+    exclusive: false,
+    /** `patienceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
+    run: (request: ClusterRequest & { readonly patienceMs?: number }, context) =>
+      withClusterStores(request, context, async (stores, cluster) => {
+        const { takeInventory } = await import('../../backup/inventory/inventory.ts');
+        return takeInventory(stores, cluster, context, request.patienceMs);
+      }),
+  },
+  prune: {
+    lane: 'light',
+    order: 1,
+    exclusive: false,
+    run: (request: ClusterRequest, context) =>
+      withClusterStores(request, context, async (stores, { name, retention }) => {
+        const [{ pruneCluster }, { catalogCache }] = await Promise.all([
+          import('../../backup/cleanup/prune.ts'),
+          import('../../catalog/load.ts'),
+        ]);
+        return pruneCluster(stores, name, retention, { dryRun: false, cache: catalogCache(context.config) }, context);
+      }),
+  },
+  sweep: {
+    lane: 'light',
+    order: 2,
+    exclusive: false,
+    run: (request: ClusterRequest, context) =>
+      withClusterStores(request, context, async (stores, { name }) => {
+        const { sweepStores } = await import('../../backup/cleanup/sweep.ts');
+        // The hosts of a watched cluster sweep its stores themselves.
+        return sweepStores(Object.hasOwn(context.config.clusters, name) ? stores : [], name, context);
+      }),
+  },
+  /** Runs as long as the daemon is active for the cluster. */
+  record: {
+    lane: 'record',
+    order: 0,
+    exclusive: false,
+    run: async (request: ClusterRequest, context) => {
+      const [{ recordChanges }, { predictHashStallMs }] = await Promise.all([
+        import('../../changes/recorder/record-job.ts'),
+        import('../../etcd/hashkv/member-hash.ts'),
+      ]);
+      return recordChanges(request, context, predictHashStallMs);
+    },
+  },
+  /** Runs on a standby. */
+  deliver: {
+    lane: 'copy',
+    order: 1,
+    exclusive: false,
+    run: async (request: ClusterRequest, context) => (await import('../../changes/recorder/deliver.ts')).deliverChanges(request, context),
+  },
+  join: {
+    lane: 'afterwards',
+    order: 2,
+    exclusive: false,
+    run: async ({ cluster }: ClusterRequest, context) => {
+      const [{ joinChanges }, { checkDeletedObjects }] = await Promise.all([
+        import('../../changes/join/join-job.ts'),
+        import('../../doctor/backups/deleted-objects.ts'),
+      ]);
+      return joinChanges(clusterOf(context.config, cluster), checkDeletedObjects, context);
+    },
+  },
+  doctor: {
+    lane: 'examination',
+    order: 0,
+    exclusive: false,
+    run: async ({ cluster, ...options }: DoctorRequest, context) => {
+      const [{ runDoctor }, { CHECKS }] = await Promise.all([import('../../doctor/run-checks.ts'), import('../../doctor/types.ts')]);
+      // The daemon evaluates backups itself whenever something changes.
+      const checks = CHECKS.filter((check) => check !== 'backups');
+      return runDoctor(clusterOf(context.config, cluster), { ...options, by: 'schedule', checks }, context);
+    },
+  },
+  others: {
+    lane: 'examination',
+    order: 1,
+    exclusive: false,
+    run: async (request: DiscoveryRequest, context) =>
+      (await import('../../backup/inventory/other-clusters.ts')).scanOtherClusters(request, context),
+  },
+  /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
+  host: {
+    lane: 'apart',
+    order: 0,
+    exclusive: false,
+    run: async (_request: ClusterRequest, { signal }) => {
+      if (!signal.aborted) await once(signal, 'abort');
+    },
+  },
+  /** Bypasses the queue. It is started by disk-monitor.ts. */
+  probe: {
+    lane: 'apart',
+    order: 0,
+    exclusive: false,
+    run: async ({ path }: ProbeRequest, context) => (await import('../../store/local/probe.ts')).probeDisk(path, context),
+  },
+} satisfies Readonly<Record<string, Job>>;
+
+export type JobKind = keyof typeof JOBS;
+
+/** A job kind and its request, as the daemon sends them to the job's process. */
+export type JobRequest = { [V in JobKind]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[JobKind];
+
+/** What the job sends back, as JSON. */
+export type JobResult<V extends JobKind> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
+
+/** @throws WardenError */
+export function runJob({ verb, request }: JobRequest, context: JobContext): Promise<unknown> {
+  // JobRequest pairs each job kind with its own request type, but TypeScript loses the pairing on destructuring.
+  const run: (request: never, context: JobContext) => Promise<unknown> = JOBS[verb].run;
+  return run(request as never, context);
+}
+
+function withClusterStores<Result>(
+  { cluster: name }: ClusterRequest,
+  { config, logger }: JobContext,
+  work: (stores: Store[], cluster: ClusterConfig) => Promise<Result>,
+): Promise<Result> {
+  const cluster = clusterOf(config, name);
+  return withStores(config, cluster.backup.stores, logger, (stores) => work(stores, cluster));
+}
+
+interface VerifyRequest extends ClusterRequest {
+  /** Backup IDs, or all backups of the cluster. */
+  readonly which: 'all' | readonly string[];
+  readonly level: VerifyLevel;
+  /** Verify the copies of this store only. */
+  readonly store?: string;
+}
+
+function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine[]> {
+  return withClusterStores(request, context, async (stores, cluster) => {
+    const [{ loadIdentities }, { loadCatalog, SLOW_STORE_TIMEOUT_MS }, { verifyCopy }] = await Promise.all([
+      import('../../archive/age/identity.ts'),
+      import('../../catalog/load.ts'),
+      import('../../verify/verify.ts'),
+    ]);
+    const identities = await loadIdentities(cluster);
+    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+    const lines: VerifyLine[] = [];
+    for (const store of stores.filter(({ name }) => request.store === undefined || request.store === name)) {
+      for (const backup of backups) {
+        const isHere = backup.copies.some((copy) => copy.store === store.name && copy.manifest === 'present');
+        const isWanted = request.which === 'all' || request.which.includes(backup.id);
+        if (isHere && isWanted) lines.push(await verifyCopy(backup, store, request.level, identities, context));
+      }
+    }
+    return lines;
+  });
+}

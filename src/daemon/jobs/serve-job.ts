@@ -1,0 +1,179 @@
+/** The job's side of the IPC channel: it receives the job, runs it, sends one result and exits. */
+import { constants, setPriority } from 'node:os';
+import { unpackConfig } from '../../config/pack.ts';
+import type { JobContext, ProgressEvent } from '../../context.ts';
+import { WardenError, asError } from '../../errors.ts';
+import { markDisksHung, registerDisk } from '../../store/local/disk-timeout.ts';
+import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { version } from '../../version.ts';
+import { JOBS, type JobRequest } from './registry.ts';
+import type { ChildMessage, ParentMessage, StartMessage } from './ipc-messages.ts';
+
+/** If the daemon dies, the job gets this long to abort uploads and remove temporary files. */
+const ORPHAN_GRACE_MS = 5_000;
+const PROGRESS_INTERVAL_MS = 250;
+
+type RunJob = (job: JobRequest, context: JobContext) => Promise<unknown>;
+type Send = (message: ChildMessage) => void;
+
+export function serveJob(runJob: RunJob): void {
+  const own = new RunningJob(runJob, send);
+  /** The jobs that share this process (shared-process.ts). */
+  const hostedJobs = new Map<string, RunningJob>();
+  const abort = (reason: string): void => {
+    for (const job of [own, ...hostedJobs.values()]) job.abort(reason);
+  };
+  void own.result.then(async (message) => {
+    await Promise.all([...hostedJobs.values()].map((hostedJob) => hostedJob.result));
+    await sendAndExit(message);
+  });
+
+  function dispatchToHostedJob(id: string, message: StartMessage | { readonly type: 'stop' }): void {
+    if (message.type === 'stop') {
+      hostedJobs.get(id)?.abort('the daemon no longer needs it');
+      return;
+    }
+    const forward: Send = (inner) => send({ type: 'from', id, message: inner });
+    const hostedJob = new RunningJob(runJob, forward);
+    hostedJobs.set(id, hostedJob);
+    void hostedJob.result.then((last) => {
+      hostedJobs.delete(id);
+      forward(last);
+    });
+    hostedJob.start(message);
+  }
+
+  process.on('message', (message: ParentMessage) => {
+    if (message.type === 'stop') abort('the daemon is stopping');
+    else if (message.type === 'hurry') own.yieldSignal();
+    else if (message.type === 'hangs') markDisksHung(message.folders);
+    else if (message.type === 'to') dispatchToHostedJob(message.id, message.message);
+    else own.start(message);
+  });
+  process.on('disconnect', () => {
+    abort('the daemon has died');
+    setTimeout(() => process.exit(130), ORPHAN_GRACE_MS).unref();
+    if (!own.hasStarted) process.exit(130);
+  });
+  // Node prints its warnings where nothing reads them. This warning indicates a leak.
+  process.on('warning', (warning) => {
+    if (warning.name === 'MaxListenersExceededWarning') ipcLogger({}, send).warn({ error: warning }, 'Node.js emitted a warning');
+  });
+  process.on('SIGTERM', () => abort('the job received SIGTERM'));
+  // Ctrl-C sends SIGINT to the jobs too, but the daemon decides when its jobs stop.
+  process.on('SIGINT', () => {});
+}
+
+/** One job that runs in this process. */
+class RunningJob {
+  readonly #runJob: RunJob;
+  readonly #send: Send;
+  readonly #stop = new AbortController();
+  readonly #hurry = new AbortController();
+  readonly #result = Promise.withResolvers<ChildMessage>();
+  hasStarted = false;
+
+  constructor(runJob: RunJob, send: Send) {
+    this.#runJob = runJob;
+    this.#send = send;
+  }
+
+  /** The final message. Never rejects. */
+  get result(): Promise<ChildMessage> {
+    return this.#result.promise;
+  }
+
+  abort(reason: string): void {
+    this.#stop.abort(
+      new WardenError('interrupted', reason, { hint: 'an incomplete backup is never listed; the next sweep removes its files' }),
+    );
+  }
+
+  yieldSignal(): void {
+    this.#hurry.abort();
+  }
+
+  start(message: StartMessage): void {
+    if (this.hasStarted) return;
+    this.hasStarted = true;
+    this.#result.resolve(message.version === version ? this.#run(message) : versionMismatchError(message));
+  }
+
+  async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
+    const { lane, exclusive } = JOBS[job.verb];
+    // Nothing waits for these jobs, so etcd on this host and other backups get the CPU first.
+    if (lane === 'afterwards' && !exclusive) setLowPriority();
+    process.title = `etcd-warden ${job.verb}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
+    // These are the credentials for object stores. /proc shows only the environment with which the process was started.
+    Object.assign(process.env, environment);
+    try {
+      const config = unpackConfig(configuration);
+      if (config.stateDir !== undefined) registerDisk(config.stateDir);
+      const context = {
+        config,
+        logger: ipcLogger({}, this.#send),
+        signal: this.#stop.signal,
+        yieldSignal: this.#hurry.signal,
+        progress: throttledProgress(this.#send),
+        now: () => new Date(),
+      };
+      return { type: 'result', result: await this.#runJob(job, context) };
+    } catch (error) {
+      return { type: 'error', ...serializeError(asError(error)) };
+    }
+  }
+}
+
+async function versionMismatchError({ version: other = 'an older release' }: StartMessage): Promise<ChildMessage> {
+  const message = `etcd-warden ${version} is installed, but the running daemon is ${other}`;
+  return { type: 'error', code: 'failed', message, hint: 'restart the daemon: systemctl restart etcd-warden', replaced: true };
+}
+
+function setLowPriority(): void {
+  try {
+    setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
+  } catch {
+    // Some containers forbid this. The job then runs at normal priority.
+  }
+}
+
+/** Exits even if a library has left a timer or a connection open. */
+async function sendAndExit(message: ChildMessage): Promise<void> {
+  await new Promise<void>((resolve) => {
+    if (!process.connected || process.send === undefined) resolve();
+    else process.send(message, undefined, undefined, () => resolve());
+  });
+  process.exit(message.type === 'result' ? 0 : 1);
+}
+
+function send(message: ChildMessage): void {
+  // Sending fails only if the daemon has died. The `disconnect` event handles that.
+  if (process.connected) process.send?.(message, undefined, undefined, () => {});
+}
+
+function ipcLogger(bound: Readonly<Record<string, unknown>>, send: Send): Logger {
+  const log = (level: 'debug' | 'info' | 'warn' | 'error') => (fields: Readonly<Record<string, unknown>>, message: string) =>
+    send({ type: 'log', level, fields: fieldsForLog({ ...bound, ...fields }), message });
+  return {
+    debug: log('debug'),
+    info: log('info'),
+    warn: log('warn'),
+    error: log('error'),
+    child: (fields) => ipcLogger({ ...bound, ...fields }, send),
+  };
+}
+
+/** Sends each new step immediately, but the growing byte count of a step only four times a second. */
+function throttledProgress(send: Send): (event: ProgressEvent) => void {
+  let lastMs = -Infinity;
+  let lastStep = '';
+  return (event) => {
+    const nowMs = performance.now();
+    const step = `${event.step} ${event.subject ?? ''}`;
+    if (step === lastStep && nowMs - lastMs < PROGRESS_INTERVAL_MS) return;
+    lastStep = step;
+    lastMs = nowMs;
+    send({ type: 'progress', event });
+  };
+}

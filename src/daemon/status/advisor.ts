@@ -1,0 +1,88 @@
+/** Adds next steps to the daemon's findings, the same ones that `doctor` and `status` show. */
+import type { Config } from '../../config/types.ts';
+import type { Finding } from '../../doctor/types.ts';
+import { asError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { Step } from '../../step.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+
+type Advice = typeof import('../../doctor/advice.ts') &
+  typeof import('../../doctor/rolling/command-builders.ts') &
+  typeof import('../../doctor/rolling/host-setup.ts');
+
+export class Advisor {
+  readonly #logger: Logger;
+  readonly #signal: AbortSignal;
+  #advice: Advice | undefined;
+  #isLoading = false;
+  /** Per cluster: the platform that runs etcd on its hosts, and the members for which it was detected. */
+  readonly #platforms = new Map<string, { readonly members: string; platform: DetectedPlatform | undefined }>();
+
+  constructor(logger: Logger, signal: AbortSignal) {
+    this.#logger = logger;
+    this.#signal = signal;
+  }
+
+  /**
+   * The first finding loads the advice modules, because a healthy daemon does not need them. Until they are loaded,
+   * findings are returned unchanged.
+   */
+  readonly advise = (findings: readonly Finding[], status: ClusterStatus, config: Config): readonly Finding[] => {
+    const cluster = config.clusters[status.cluster];
+    if (findings.length === 0 || cluster === undefined) return findings;
+    const advice = this.#advice;
+    if (advice === undefined) {
+      if (!this.#isLoading) void this.#load();
+      return findings;
+    }
+    const view = status.observation?.view;
+    return advice.advise(findings, {
+      view,
+      host: view && this.#detectPlatform(status.cluster, view, config, advice),
+      recorded: status.disagreement,
+      endpoints: cluster.endpoints,
+      hasStore: cluster.backup.stores.length > 0,
+      ...advice.commandBuildersOf({ cluster, context: { config } }),
+    });
+  };
+
+  /** Returns the next steps for the findings of one cluster, in order. */
+  next(findings: readonly Finding[]): readonly Step[] {
+    return this.#advice?.nextSteps(findings) ?? [];
+  }
+
+  async #load(): Promise<void> {
+    this.#isLoading = true;
+    try {
+      const [advice, access, machine] = await Promise.all([
+        import('../../doctor/advice.ts'),
+        import('../../doctor/rolling/command-builders.ts'),
+        import('../../doctor/rolling/host-setup.ts'),
+      ]);
+      this.#advice = { ...advice, ...access, ...machine };
+    } catch (error) {
+      // After a package upgrade, the files of the old version are gone.
+      this.#logger.debug({ error: asError(error) }, 'cannot load the next steps for findings until the daemon is restarted');
+    }
+  }
+
+  #detectPlatform(
+    name: string,
+    view: NonNullable<ClusterStatus['observation']>['view'],
+    config: Config,
+    { detectMemberPlatform }: Advice,
+  ): DetectedPlatform | undefined {
+    const members = view.members.map(({ id }) => hex(id)).join();
+    const known = this.#platforms.get(name);
+    if (known?.members === members) return known.platform;
+    const entry = { members, platform: known?.platform };
+    this.#platforms.set(name, entry);
+    detectMemberPlatform({ cluster: config.clusters[name]!, view, context: { signal: this.#signal } }).then(
+      (platform) => (entry.platform = platform),
+      () => undefined,
+    );
+    return entry.platform;
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Derives the current problems from the daemon's in-memory state, without querying etcd or a store. /readyz,
+ * notifications, metrics and the status page select from these findings.
+ */
+import { failureText } from '../../doctor/backups/facts.ts';
+import { evaluateAttempts, evaluateBackups } from '../../doctor/backups/evaluate.ts';
+import { forWatchedCluster } from '../../doctor/backups/watched-cluster.ts';
+import { conditionsOf } from '../../doctor/members/evaluate.ts';
+import { foreignMembers } from '../../doctor/members/presence.ts';
+import type { DoctorRun, Finding } from '../../doctor/types.ts';
+import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { DAEMON_FINDINGS } from '../../telemetry/findings/daemon.ts';
+import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+import type { MaintenanceStatus } from '../cluster/maintenance-schedule.ts';
+import { evaluateRecording } from '../cluster/recorder-supervisor.ts';
+import type { Observation } from '../cluster/observer.ts';
+
+/** Only a doctor run can find these backup problems. */
+const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
+  'store-refuses',
+  'old-versions-stay',
+  'shared-device',
+] satisfies (keyof typeof BACKUP_FINDINGS)[]);
+/** The daemon evaluates these itself, so the results of an older doctor run do not count. */
+const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
+  ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
+  ...Object.keys(DAEMON_FINDINGS),
+  ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
+]);
+
+/**
+ * One probe is enough to show these on the status page. Restarts cause some of them, so notifications and metrics wait
+ * for a doctor run.
+ */
+const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'foreign-member',
+  'removed-member',
+  'member-down',
+  'no-spare-member',
+  'member-unstarted',
+]);
+
+/**
+ * Returns all problems of a cluster, worst first: those that the daemon currently observes, and those from its last
+ * doctor run.
+ * @param at `once` also includes members that may only be restarting
+ */
+export function findingsOf(
+  status: ClusterStatus & { readonly doctorRun?: DoctorRun | undefined; readonly observation?: Observation | undefined },
+  nowMs: number,
+  at: 'once' | 'last' = 'last',
+): Finding[] {
+  const doctorFindings = status.doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
+  const view = status.observation?.view;
+  const isObserved = (code: FindingCode): boolean =>
+    view !== undefined && (at === 'once' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member');
+  const known = [
+    ...currentFindings(status, nowMs),
+    ...evaluateRecording(status.recording, status.inventory?.window, nowMs),
+    ...maintenanceFindings(status.maintenance),
+    ...(view === undefined ? [] : at === 'once' ? immediateMemberFindings(view) : foreignMembers(view)),
+  ];
+  const current = known.map((finding) => {
+    // The doctor run may have a more specific remedy for this cluster.
+    const same = doctorFindings.find(
+      ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
+    );
+    return same === undefined ? finding : { ...same, measured: finding.measured };
+  });
+  const all = [...current, ...doctorFindings.filter(({ code }) => !DAEMON_EVALUATED_CODES.has(code) && !isObserved(code))];
+  return all.toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'));
+}
+
+function immediateMemberFindings(view: Observation['view']): Finding[] {
+  return conditionsOf(view).flatMap(({ finding }) => (IMMEDIATE_CODES.has(finding.code) ? [finding] : []));
+}
+
+/** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
+export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
+  const backupFindings = evaluateBackups(status, nowMs);
+  return [
+    ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
+    ...alarmFindings(status.maintenance),
+  ];
+}
+
+/** Returns problems that often resolve without intervention. Does not depend on the time. */
+export function transientFindings({ maintenance, ...status }: ClusterStatus): Finding[] {
+  return [...evaluateAttempts(status), ...maintenanceFindings(maintenance)];
+}
+
+function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Finding[] {
+  const findings: Finding[] = [];
+  if (signals?.noQuorum === true) {
+    const summary = 'the cluster has no quorum, or no member responds';
+    findings.push({ code: 'no-quorum', measured: `${summary}: etcd accepts no writes`, summary });
+  }
+  if (signals?.corrupt === true)
+    findings.push({
+      code: 'corrupt-alarm',
+      measured:
+        'the CORRUPT alarm is active: members have different data; the daemon only takes backups until an operator has repaired the cluster',
+    });
+  if (signals?.noSpace === true) {
+    const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);
+    const why = !enabled ? '; maintenance is disabled' : obstacle === undefined ? '' : `; not recovered yet: ${obstacle.message}`;
+    findings.push({ code: 'no-space', measured: `the NOSPACE alarm is active: etcd accepts no writes${why}` });
+  }
+  return findings;
+}
+
+function maintenanceFindings({ enabled, last, error }: MaintenanceStatus): Finding[] {
+  if (!enabled) return [];
+  const refusal = last?.refusals.find(({ rule }) => !EXPECTED_REFUSALS.has(rule));
+  return [
+    ...(error === undefined
+      ? []
+      : [{ code: 'maintenance-failed' as const, measured: `the last maintenance failed: ${failureText(error)}` }]),
+    ...(refusal === undefined
+      ? []
+      : [{ code: 'maintenance-refused' as const, measured: `maintenance is refused: ${refusal.message} (${refusal.rule})` }]),
+  ];
+}

@@ -1,0 +1,52 @@
+/** Selects the problems for which the daemon sends notifications. */
+import type { Finding } from '../../doctor/types.ts';
+import type { ReadyReport } from '../../http/types.ts';
+import type { Condition } from '../../notify/types.ts';
+import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import type { FindingText } from '../../telemetry/findings/types.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+import { transientFindings } from './cluster-findings.ts';
+import { FIRST_SCAN_MESSAGE } from '../cluster/cluster-discovery.ts';
+
+/** In these states, the daemon cannot send a notification. */
+const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 'scheduler-stuck']);
+
+/** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
+const DELAYED_CODES: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
+
+/** @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness. */
+export function conditionsOf(
+  clusters: readonly ClusterStatus[],
+  report: ReadyReport,
+  findings: Readonly<Record<string, readonly Finding[]>> = {},
+): Condition[] {
+  // Until the stores are listed, the daemon does not know whether there are backups.
+  const listed = new Set(clusters.filter(({ inventory }) => inventory !== undefined).map(({ cluster }) => cluster));
+  const reasons = report.reasons
+    .filter(({ cluster, code }) => !UNSENDABLE_CODES.has(code) && (code !== 'no-backup' || listed.has(cluster ?? '')))
+    .filter(({ code, message }) => code !== 'watch-incomplete' || message !== FIRST_SCAN_MESSAGE)
+    .map(({ cluster, code, message }): Condition => ({
+      cluster,
+      code,
+      severity: severityOf(code),
+      text: message,
+      steps: findings[cluster ?? '']?.find((finding) => finding.code === code)?.steps,
+      ...(DELAYED_CODES.has(code) ? { transient: true } : {}),
+    }));
+  const warnings = clusters.flatMap((status) => {
+    const { cluster } = status;
+    const transient = transientFindings(status);
+    const known = new Set(transient.map(({ code }) => code));
+    const others = (findings[cluster] ?? []).filter(({ code }) => FINDINGS[code].unready !== true && !known.has(code));
+    return [...transient, ...others].map(({ code, measured, steps }): Condition => {
+      const condition = { cluster, code, severity: severityOf(code), text: measured, steps };
+      return code === 'backup-failed' ? condition : { ...condition, transient: true };
+    });
+  });
+  return [...reasons, ...warnings];
+}
+
+function severityOf(code: string): Condition['severity'] {
+  const texts: Readonly<Record<string, FindingText | undefined>> = FINDINGS;
+  return texts[code]?.verdict === 'warn' ? 'warning' : 'critical';
+}

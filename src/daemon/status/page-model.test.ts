@@ -1,0 +1,141 @@
+import { describe, expect, test } from 'vitest';
+import { clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
+import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import { DAY_MS, startOfDay } from '../../backup/inventory/timeline.ts';
+import type { DoctorRun } from '../../doctor/types.ts';
+import { summarize } from '../../http/page/summary.ts';
+import { renderPage } from '../../http/page/page.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+import type { JobView } from '../jobs/queue.ts';
+import { pageModel, type PageParts } from './page-model.ts';
+
+const NOW = Date.parse('2026-11-22T12:00:00Z');
+const TODAY = startOfDay(NOW);
+const doctorRun: DoctorRun = {
+  cluster: 'prod',
+  atMs: NOW - 60_000,
+  checks: [
+    { check: 'certificates', verdict: 'bad', measured: 'read 3', findings: [{ code: 'certificate-expired', measured: 'of m1' }], gaps: [] },
+  ],
+  memory: { learned: {} },
+};
+
+const model = (clusters: readonly ClusterStatus[], part: Partial<PageParts> = {}) =>
+  pageModel({ version: '1', nowMs: NOW, findings: [], clusters, jobs: [], ...part });
+
+function job(part: Partial<JobView>): JobView {
+  const times = { queuedAtMs: NOW, startedAtMs: NOW, endedAtMs: undefined };
+  return { id: 'x', kind: 'backup', cluster: 'prod', state: 'running', ...times, progress: undefined, outcome: undefined, ...part };
+}
+
+describe('the status page model', () => {
+  test('has the findings of the daemon and of the doctor, the worst verdict, and the time of the doctor run', () => {
+    const status = clusterStatus(NOW - DAY_MS, { doctorRun });
+    const [cluster] = model([status]).clusters;
+    expect(cluster).toMatchObject({ name: 'prod', configured: true, verdict: 'bad', doctorRunMs: NOW - 60_000 });
+    expect(cluster!.findings.map(({ code }) => code)).toEqual(['too-old', 'certificate-expired']);
+    expect(model([clusterStatus(NOW)]).clusters[0]).toMatchObject({ verdict: 'ok', findings: [], doctorRunMs: undefined });
+    expect(model([clusterStatus(NOW, { inventory: undefined })]).clusters[0]).toMatchObject({ verdict: 'unknown', stores: [] });
+  });
+
+  test('has 90 days, including drills whose records were removed', () => {
+    const days = [{ startMs: TODAY - DAY_MS, backups: 24, faulty: 1, proved: 20, drill: undefined }];
+    const drill = { atMs: TODAY - 2 * DAY_MS + 5, outcome: 'ok' as const };
+    const drills = { ...clusterStatus(NOW).drills, stores: [{ store: 'local', firstMs: 0, last: drill, sound: drill, failed: undefined }] };
+    const { backups } = model([clusterStatus(NOW, { inventory: inventoryResult(NOW, { days, oldestMs: 7 }), drills })]).clusters[0]!;
+    expect(backups).toMatchObject({ oldestMs: 7, drilledMs: drill.atMs, newestMs: NOW });
+    expect(backups.days).toHaveLength(90);
+    expect(backups.days[0]!.startMs).toBe(TODAY - 89 * DAY_MS);
+    expect(backups.days.slice(-3)).toEqual([
+      { startMs: TODAY - 2 * DAY_MS, backups: 0, faulty: 0, proved: 0, drill: 'ok' },
+      days[0],
+      { startMs: TODAY, backups: 0, faulty: 0, proved: 0, drill: undefined },
+    ]);
+  });
+
+  test('shows which encryption keys of the API server the newest backup needs', () => {
+    const keys = [{ resource: 'secrets', provider: 'aescbc', key: 'key1', values: 240, tried: 240, old: true as const }];
+    const newest = { ...inventoryResult(NOW).newest!, kubernetes: { keys } };
+    const { backups } = model([clusterStatus(NOW, { newest })]).clusters[0]!;
+    expect(backups.needs).toEqual(['240 secrets still need the aescbc key key1: do not remove it']);
+  });
+
+  test('has the members, and the quota of the one that is nearest to it', () => {
+    const view = clusterViewOf([memberView(1n), memberView(2n), memberView(3n, { is: 'down' })], { leader: 1n });
+    const quotas = [4_000_000, 2_000_000];
+    const members = view.members.slice(0, 2).map(({ status }, index) => ({
+      status: status!,
+      quota: { bytes: quotas[index], source: 'status' as const },
+    }));
+    const observation = { view, members, alarms: [], crossings: [] };
+    const leaderChanges = { hour: 1, day: 3, newest: undefined };
+    const { etcd } = model([clusterStatus(NOW, { observation, leaderChanges })]).clusters[0]!;
+    expect(etcd).toMatchObject({ quota: { usedBytes: 1_000_000, bytes: 2_000_000 }, leaderChanges: 3 });
+    expect(etcd!.members.map(({ name, role, error }) => [name, role, error])).toEqual([
+      ['m1', 'leader', undefined],
+      ['m2', 'follower', undefined],
+      ['m3', 'unreachable', 'm3 is down'],
+    ]);
+  });
+
+  test('is not red before the stores were listed', () => {
+    const starting = clusterStatus(undefined, { inventory: undefined });
+    expect(model([starting]).clusters[0]).toMatchObject({ listing: true, verdict: 'unknown', findings: [] });
+    expect(summarize(model([starting]))).toMatchObject({ verdict: 'unknown', headline: 'Listing backups' });
+    expect(summarize(model([clusterStatus(undefined)]))).toMatchObject({ verdict: 'bad', headline: 'prod is not protected' });
+  });
+
+  test('shows the point-in-time recovery window instead of the recorder job, which never finishes', () => {
+    const point = (time: string) => ({ time, revision: '7', lineage: 'a' });
+    const gaps = [{ after: point('2026-11-21T10:00:00Z'), before: point('2026-11-22T09:00:00Z'), reason: 'compacted' as const }];
+    const window = { first: point('2026-11-20T10:00:00Z'), last: point('2026-11-22T11:59:00Z'), gaps };
+    const recorded = model([clusterStatus(NOW, { inventory: inventoryResult(NOW, { window }) })], { jobs: [job({ kind: 'record' })] })
+      .clusters[0]!;
+    expect(recorded.running).toEqual([]);
+    expect(recorded.backups.recoveryWindow).toEqual({
+      sinceMs: Date.parse('2026-11-22T09:00:00Z'),
+      untilMs: Date.parse('2026-11-22T11:59:00Z'),
+    });
+    expect(renderPage(model([clusterStatus(NOW, { inventory: inventoryResult(NOW, { window }) })])).replaceAll(/<[^>]+>/g, '')).toContain(
+      'Point-in-time recoveryfrom 2026-11-22 09:00 UTC',
+    );
+  });
+
+  test('sorts the members by name', () => {
+    const view = clusterViewOf([memberView(10n), memberView(2n), memberView(1n, { is: 'down' })]);
+    const members = view.members.slice(0, 2).map(({ status }) => ({ status: status!, quota: { bytes: 1, source: 'status' as const } }));
+    const { etcd } = model([clusterStatus(NOW, { observation: { view, members, alarms: [], crossings: [] } })]).clusters[0]!;
+    expect(etcd!.members.map(({ name }) => name)).toEqual(['m1', 'm2', 'm10']);
+  });
+
+  test('has running jobs with their progress, but not the light jobs that run constantly', () => {
+    const progress = { step: 'stream', message: 'receiving', bytes: 25, totalBytes: 100 };
+    const jobs = [job({ progress }), job({ kind: 'survey' }), job({ state: 'queued' }), job({ cluster: 'other' })];
+    expect(model([clusterStatus(NOW)], { jobs }).clusters[0]!.running).toEqual([
+      { kind: 'backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
+    ]);
+  });
+
+  test('has clusters that are known only from their backups, with an age limit only while they are watched', () => {
+    const found = { isDiscovered: true, leadership: undefined, maxAgeMs: Infinity } as const;
+    const watched = { isDiscovered: true, leadership: { role: 'watcher' } } as const;
+    const old = NOW - 300 * DAY_MS;
+    const clusters = [
+      clusterStatus(old, { ...found, cluster: 'former' }),
+      clusterStatus(undefined, { ...found, cluster: 'lost' }),
+      clusterStatus(old, { ...watched, cluster: 'silent' }),
+    ];
+    expect(model(clusters).clusters).toMatchObject([
+      { name: 'former', configured: false, verdict: 'ok', findings: [], etcd: undefined, backups: { maxAgeMs: undefined } },
+      { name: 'lost', verdict: 'bad', findings: [{ code: 'no-backup' }] },
+      {
+        name: 'silent',
+        configured: false,
+        watched: true,
+        findings: [
+          { code: 'too-old', steps: [{ where: 'the host that takes the backups' }, { commands: ['etcd-warden dismiss silent'] }] },
+        ],
+      },
+    ]);
+  });
+});

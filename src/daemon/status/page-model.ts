@@ -1,0 +1,202 @@
+/** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { DAY_MS, startOfDay, TIMELINE_DAYS, type TimelineDay } from '../../backup/inventory/timeline.ts';
+import { worst } from '../../doctor/report.ts';
+import type { Finding, Verdict } from '../../doctor/types.ts';
+import { hex } from '../../etcd/ids.ts';
+import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { absentOf } from '../../etcd/cluster/cluster-view.ts';
+import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
+import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+import type { DrillStatus } from '../cluster/drill-schedule.ts';
+import { findingsOf } from './cluster-findings.ts';
+import { isListing } from './readiness.ts';
+import { isMinorJob, type JobView } from '../jobs/queue.ts';
+
+export interface PageParts {
+  readonly version: string;
+  readonly nowMs: number;
+  /** Problems of the daemon itself. */
+  readonly findings: readonly Finding[];
+  readonly clusters: readonly ClusterStatus[];
+  /** Some configured clusters have no status yet. */
+  readonly starting?: boolean;
+  /** Whether the daemon also monitors clusters that are known only from the stores. */
+  readonly watching?: boolean;
+  /** The names of clusters that were permanently retired. */
+  readonly dismissed?: readonly string[];
+  readonly jobs: readonly JobView[];
+  /** Adds next steps to findings. */
+  readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
+}
+
+export function pageModel({
+  version,
+  nowMs,
+  findings,
+  clusters,
+  starting = false,
+  watching = false,
+  dismissed = [],
+  jobs,
+  advise = (same) => same,
+}: PageParts): PageModel {
+  return {
+    version,
+    nowMs,
+    findings,
+    clusters: clusters.map((status) => pageCluster(status, { jobs, nowMs, advise })),
+    starting,
+    watching,
+    dismissed,
+  };
+}
+
+function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
+  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false } = status;
+  const listing = isListing(status);
+  // Before the stores are listed, it is not known whether there is a backup.
+  const findings = advise(findingsOf(status, nowMs, 'once'), status).filter(({ code }) => !listing || code !== 'no-backup');
+  const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
+  return {
+    name: cluster,
+    configured: !isDiscovered,
+    ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
+    ...(listing ? { listing } : {}),
+    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, inventory === undefined ? 'unknown' : 'ok']),
+    sinceMs: status.protectionSinceMs,
+    findings,
+    doctorRunMs: doctorRun?.atMs,
+    backups: {
+      ...backupsOf(inventory, drills.stores, nowMs),
+      needs: needsOf(status.newest),
+      newestMs: status.newestComplete?.timeMs,
+      maxAgeMs: maxAgeMs === Infinity ? undefined : maxAgeMs,
+      nextMs: status.nextSlotMs,
+      recoveryWindow: recoveryWindowOf(status),
+    },
+    stores: storesOf(inventory),
+    etcd: etcdOf(status),
+    running: jobs.filter((job) => job.cluster === cluster && isShown(job)).map(jobOf),
+    role: leadership?.role ?? (isDiscovered ? undefined : 'undecided'),
+  };
+}
+
+/** Returns the point-in-time recovery window since the last gap. */
+function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster['backups']['recoveryWindow'] {
+  const { window } = inventory ?? {};
+  if (window === undefined) return undefined;
+  const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
+  // Changes that are still only on this host can be restored too.
+  return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
+}
+
+function needsOf(newest: BackupInventory['newest']): readonly string[] {
+  return newest?.kubernetes === undefined ? [] : describeNeeds(newest.kubernetes);
+}
+
+function verdictsOf(findings: readonly Finding[]): Verdict[] {
+  return findings.map(({ code }) => FINDINGS[code].verdict);
+}
+
+function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['stores'], nowMs: number) {
+  const { complete = 0, partial = 0, damaged = 0 } = inventory?.backups ?? {};
+  const succeeded = inventory?.verification.sound ?? [];
+  const drilled = drills.flatMap(({ sound: succeeded }) => succeeded?.atMs ?? []);
+  return {
+    complete,
+    partial,
+    damaged,
+    oldestMs: inventory?.oldestMs,
+    provedMs: inventory?.proof.newestProvedMs,
+    drilledMs: drilled.length === 0 ? undefined : Math.max(...drilled),
+    verifiedMs: succeeded.length === 0 ? undefined : Math.max(...succeeded.map(({ atMs }) => atMs)),
+    days: inventory === undefined ? [] : daysOf(inventory.days, drills, nowMs),
+  };
+}
+
+/** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
+function daysOf(known: readonly TimelineDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
+  const byStart = new Map(known.map((day) => [day.startMs, day]));
+  const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
+    new Set(drills.flatMap((entry) => (entry[outcome] === undefined ? [] : [startOfDay(entry[outcome].atMs)])));
+  const [succeeded, failed] = [drilled('sound'), drilled('failed')];
+  return Array.from({ length: TIMELINE_DAYS }, (_, index) => {
+    const startMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1 - index) * DAY_MS;
+    const { backups = 0, faulty = 0, proved = 0, drill } = byStart.get(startMs) ?? {};
+    return {
+      startMs,
+      backups,
+      faulty,
+      proved,
+      drill: failed.has(startMs) ? 'failed' : (drill ?? (succeeded.has(startMs) ? 'ok' : undefined)),
+    };
+  });
+}
+
+function storesOf(inventory: BackupInventory | undefined): PageStore[] {
+  return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, missing, error }) => ({
+    name: store,
+    backups,
+    bytes,
+    newestMs: newestVerifiedMs,
+    missing,
+    error: error?.message,
+  }));
+}
+
+function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEtcd | undefined {
+  if (observation === undefined) return undefined;
+  const { view, members } = observation;
+  const limited = members.flatMap(({ status, quota: { bytes } }) =>
+    bytes === undefined || bytes <= 0 ? [] : [{ id: hex(status.memberId), usedBytes: status.dbSize, bytes }],
+  );
+  const nearest = limited.toSorted((a, b) => b.usedBytes / b.bytes - a.usedBytes / a.bytes)[0];
+  const largest = Math.max(0, ...members.map(({ status }) => status.dbSize));
+  return {
+    quorum: knownQuorum(view),
+    members: byName([
+      ...members.map(({ status: { name, memberId, role, version, dbSize, dbSizeInUse }, quota }) => ({
+        name: name || hex(memberId),
+        role,
+        version,
+        dbSize,
+        dbSizeInUse,
+        quotaBytes: quota.bytes,
+        error: undefined,
+      })),
+      ...absentOf(view).map(({ name, endpoint, error }) => ({
+        name: name ?? endpoint,
+        role: 'unreachable' as const,
+        version: undefined,
+        dbSize: undefined,
+        dbSizeInUse: undefined,
+        quotaBytes: undefined,
+        error,
+      })),
+    ]),
+    quota:
+      members.length === 0
+        ? undefined
+        : { usedBytes: nearest?.usedBytes ?? largest, bytes: nearest?.bytes, reachedMs: forecast?.reachedMs },
+    leaderChanges: leaderChanges.day,
+  };
+}
+
+/** Sorts numerically: `m2` before `m10`. */
+function byName(members: readonly PageMember[]): PageMember[] {
+  return members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+}
+
+/** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */
+function isShown({ kind, state }: JobView): boolean {
+  return state === 'running' && !isMinorJob(kind) && kind !== 'record';
+}
+
+function jobOf({ kind, startedAtMs, progress }: JobView): PageJob {
+  const { message, bytes, totalBytes = 0 } = progress ?? {};
+  const share = bytes === undefined || totalBytes <= 0 ? undefined : Math.min(1, bytes / totalBytes);
+  return { kind, sinceMs: startedAtMs, message, progress: share };
+}

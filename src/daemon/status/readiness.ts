@@ -1,0 +1,132 @@
+/**
+ * Decides whether the daemon is ready: each cluster has a recent backup, the next backup can be
+ * taken, and no cluster is out of space or has members with different data.
+ */
+import { formatDurationShort } from '../../util/units.ts';
+import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
+import type { Finding } from '../../doctor/types.ts';
+import type { ReadyReport, Reason } from '../../http/types.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { stepJson } from '../../step.ts';
+import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import type { ClusterStatus } from '../cluster/controller.ts';
+import { currentFindings } from './cluster-findings.ts';
+import { clockIsSet } from '../cluster/slots.ts';
+
+export interface DaemonHealth {
+  readonly nowMs: number;
+  /** The time since the scheduler last ran, on the monotonic clock. */
+  readonly sinceTickMs: number;
+  readonly stopping: boolean;
+  /** Configured clusters that have no status yet, because the probe endpoints respond before the daemon has loaded its state. */
+  readonly awaited?: readonly string[];
+  /** Processes that are blocked on disks. */
+  readonly stuck?: readonly StuckProcess[];
+  /** Problems with the discovery of unconfigured clusters. */
+  readonly others?: readonly Finding[];
+  /** Adds next steps to findings. */
+  readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
+}
+
+/** Three times the scheduler's maximum sleep. */
+export const SCHEDULER_STUCK_MS = 90_000;
+
+/** The first listing can take a while, because there may be hundreds of backups. */
+const LISTING_MESSAGE = 'the stores are being listed, so the newest backup is not known yet';
+
+export function readiness(clusters: readonly ClusterStatus[], health: DaemonHealth): ReadyReport {
+  const { nowMs, awaited = [], advise = (same) => same } = health;
+  const reasons = [
+    ...daemonFindings(health).map(reasonOf),
+    ...clusters.flatMap((status) => {
+      const serious = advise(
+        currentFindings(status, nowMs).filter(({ code }) => FINDINGS[code].unready === true),
+        status,
+      );
+      return serious.map((finding): Reason => {
+        const isUnknown = finding.code === 'no-backup' && isListing(status);
+        return { cluster: status.cluster, ...(isUnknown ? { code: finding.code, message: LISTING_MESSAGE } : reasonOf(finding)) };
+      });
+    }),
+    ...awaited.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING_MESSAGE })),
+  ];
+  return {
+    ready: reasons.length === 0,
+    reasons,
+    clusters: Object.fromEntries(clusters.map((status) => [status.cluster, summary(status, nowMs)])),
+  };
+}
+
+function reasonOf({ code, measured, steps = [] }: Finding): Reason {
+  return { code, message: measured, ...(steps.length === 0 ? {} : { steps: steps.map(stepJson) }) };
+}
+
+/** Returns the problems of the daemon itself. */
+export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], others = [] }: DaemonHealth): Finding[] {
+  const findings: Finding[] = [...evaluateStuckProcesses(stuck, nowMs), ...others];
+  if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is stopping' });
+  if (sinceTickMs > SCHEDULER_STUCK_MS)
+    findings.push({ code: 'scheduler-stuck', measured: `the scheduler has not run for ${formatDurationShort(sinceTickMs)}` });
+  if (!clockIsSet(nowMs)) {
+    const shown = new Date(nowMs).toISOString();
+    findings.push({
+      code: 'clock-not-set',
+      measured: `the clock was never set: it shows ${shown}; scheduled backups wait until it is set`,
+    });
+  }
+  return findings;
+}
+
+function summary({ newestComplete, maxAgeMs, leadership, inventory }: ClusterStatus, nowMs: number): ReadyReport['clusters'][string] {
+  return {
+    newestBackup: newestComplete === undefined ? null : new Date(newestComplete.timeMs).toISOString(),
+    ageSeconds: newestComplete === undefined ? null : seconds(nowMs - newestComplete.timeMs),
+    maxAgeSeconds: seconds(maxAgeMs),
+    role: leadership?.role ?? 'undecided',
+    ...(inventory?.window === undefined ? {} : { window: inventory.window }),
+  };
+}
+
+/** Returns one line for `systemctl status`. */
+export function statusText(clusters: readonly ClusterStatus[], { reasons: [first] }: ReadyReport, nowMs: number): string {
+  const [found, configured] = [clusters.filter(({ isDiscovered }) => isDiscovered), clusters.filter(({ isDiscovered }) => !isDiscovered)];
+  const parts = configured.map((status) => {
+    const { cluster, newestComplete } = status;
+    const none = isListing(status) ? 'listing its backups' : 'no backup';
+    const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
+    return `${cluster}: ${age}${activity(status)}`;
+  });
+  if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : 'clusters'}`);
+  const state = first === undefined ? 'protected' : `NOT READY (${first.code})`;
+  return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
+}
+
+/** Whether the stores have not been listed since the start, or since a reload changed them. */
+export function isListing({ inventory, newestComplete }: ClusterStatus): boolean {
+  return inventory === undefined && newestComplete === undefined;
+}
+
+/** Labels for the maintenance steps that affect members. */
+const STEP_LABELS: Readonly<Record<string, string>> = {
+  compact: 'compacting',
+  'move-leader': 'transferring leadership to',
+  defrag: 'defragmenting',
+  disarm: 'disarming NOSPACE',
+};
+
+function activity({ running, maintenance, leadership }: ClusterStatus): string {
+  const { step = '', subject } = maintenance.running ?? {};
+  const action = STEP_LABELS[step];
+  if (action !== undefined) return `, ${action}${subject === undefined ? '' : ` ${subject}`}`;
+  if (running !== undefined) return ', backing up';
+  return leadership?.role === 'standby' ? ', standby' : '';
+}
+
+function seconds(ms: number): number {
+  return Math.round(ms / 1000);
+}
+
+function minutes(ms: number): string {
+  const total = Math.max(0, Math.round(ms / 60_000));
+  return total < 120 ? `${total} min` : `${Math.round(total / 60)} h`;
+}

@@ -1,0 +1,171 @@
+/** Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page. */
+import { formatDurationShort } from '../../util/units.ts';
+import { command as shellCommand } from '../../util/quote.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import type { Finding } from '../types.ts';
+import { evaluateDrills } from './drills.ts';
+import { failureText, type BackupFacts, type StoresInventory } from './facts.ts';
+import { evaluateEncryptionKeys } from './encryption-keys.ts';
+
+/** A different host may have taken the backup, and its clock may be off by this much. */
+const CLOCK_SKEW_MS = 5 * 60_000;
+/** The maximum number of IDs in a finding. `list` shows all of them. */
+const MAX_SHOWN_IDS = 3;
+/** Matches the threshold of the EtcdWardenBackupUnproved alert. */
+const MAX_UNPROVED_MS = 2 * 86_400_000;
+
+export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
+  const { newest, inventory, disagreement, unaccepted, foreign } = facts;
+  const findings = [...evaluateAge(facts, nowMs), ...evaluateStores(facts, nowMs)];
+  for (const { id, store, reason } of inventory?.verification.failed ?? [])
+    findings.push({
+      code: 'verification-failed',
+      subject: store,
+      measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
+      steps: [{ title: 'Locate the first damaged part', commands: [command('verify', id, facts)] }],
+    });
+  findings.push(...evaluateDrills(facts.drills, nowMs));
+  if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
+  if (newest?.suspect !== undefined)
+    findings.push({
+      code: 'newest-suspect',
+      subject: newest.id,
+      measured: `the newest backup ${newest.id} is suspect: ${newest.suspect}`,
+      steps: [{ title: 'Keep this backup', commands: [command('hold', newest.id, facts)] }],
+    });
+  if (newest !== undefined) findings.push(...evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
+  const doubted = inventory?.doubted ?? [];
+  if (doubted.length > 0) {
+    const named = doubted.slice(-MAX_SHOWN_IDS).join(', ');
+    const others = doubted.length > MAX_SHOWN_IDS ? ` and ${doubted.length - MAX_SHOWN_IDS} more` : '';
+    findings.push({
+      code: 'time-doubtful',
+      measured: `the timestamps of these backups contradict the content of other backups: ${named}${others}`,
+    });
+  }
+  if (unaccepted !== undefined)
+    findings.push({
+      code: 'generation-unaccepted',
+      measured:
+        'new backups are kept apart from the earlier ones, because the endpoints point to a different cluster or its history was rolled back; see `etcd-warden accept-cluster`',
+    });
+  if (foreign !== undefined)
+    findings.push({
+      code: 'generation-unaccepted',
+      measured: `the stored backups do not belong to this cluster: ${foreign}`,
+      ...remedyWithNote(
+        'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`.',
+        'Otherwise correct the endpoints or the store.',
+      ),
+    });
+  return [...findings, ...evaluateProof(facts, nowMs), ...evaluateSignatures(inventory), ...evaluateAttempts(facts)];
+}
+
+function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['disagreement']>): Finding {
+  const names = wrong.map(({ name }) => name).join(', ');
+  if (names === '') return { code: 'members-disagree', measured: `members have different data: ${reason}` };
+  return {
+    code: 'members-disagree',
+    measured: `${names} had different data from the majority of the members when the last backup was compared: ${reason}`,
+    remedy: `Replace ${names}: the data of the majority is correct.`,
+  };
+}
+
+function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
+  const { newest, newestComplete, inventory, maxAgeMs, counted = 'complete' } = facts;
+  if (newestComplete === undefined) {
+    const store = inventory?.stores.find(({ error }) => error !== undefined);
+    const why = store?.error === undefined ? '' : `; store ${store.store} cannot be listed: ${store.error.message}`;
+    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${why}${lastFailure(facts)}` }];
+  }
+  const { id, timeMs } = newestComplete;
+  const ageMs = nowMs - timeMs;
+  if (ageMs > maxAgeMs) {
+    const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(inventory) : '';
+    const age = `the newest ${counted} backup is ${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
+    return [{ code: 'too-old', measured: `${age}${partial}${lastFailure(facts)}` }];
+  }
+  if (ageMs >= -CLOCK_SKEW_MS) return [];
+  const measured = `the timestamp of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
+  return [{ code: 'future-backup', subject: id, measured }];
+}
+
+function partialText(inventory: StoresInventory | undefined): string {
+  const lacking = inventory?.stores.filter(({ missing }) => missing > 0).map(({ store }) => store) ?? [];
+  return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} lacks copies)`;
+}
+
+function lastFailure({ lastError }: BackupFacts): string {
+  return lastError === undefined ? '' : `; the last attempt failed: ${lastError.message} (${lastError.code})`;
+}
+
+function evaluateStores({ inventory, newest, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
+  return (inventory?.stores ?? []).flatMap(({ store, error, missing, newestVerifiedMs }): Finding[] => {
+    if (error !== undefined) {
+      // This is usually a disk that is not mounted. Retries do not help, so report it before the backups get too old.
+      if (error.code === 'store-missing')
+        return [{ code: 'store-missing', subject: store, measured: `store ${store}: ${failureText(error)}` }];
+      // A slow store has not failed: the inventory just did not wait for it.
+      if (error.code === 'store-slow') return [];
+      return [{ code: 'store-unreachable', subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
+    }
+    // A single missing copy is either still being made, or so old that retention will soon remove it.
+    const isBehind = newest !== undefined && (newestVerifiedMs ?? -Infinity) < newest.timeMs;
+    if (missing === 0 || !isBehind || nowMs - (newestVerifiedMs ?? -Infinity) <= maxAgeMs) return [];
+    const newestHere =
+      newestVerifiedMs === undefined
+        ? 'it has no verified backup'
+        : `its newest backup is ${formatDurationShort(nowMs - newestVerifiedMs)} old`;
+    return [
+      {
+        code: 'copies-missing',
+        subject: store,
+        measured: `store ${store} lacks ${missing} ${missing === 1 ? 'backup' : 'backups'}; ${newestHere}`,
+      },
+    ];
+  });
+}
+
+/** Reports only while members could still confirm a backup. With proofs disabled, or one backup a week, nothing is missing. */
+function evaluateProof(facts: BackupFacts, nowMs: number): Finding[] {
+  const { inventory, drills } = facts;
+  const { newestProvedMs, wanting: unproved = [] } = inventory?.proof ?? {};
+  const firstMs = Math.min(...drills.stores.map((store) => store.firstMs ?? Infinity));
+  const sinceMs = newestProvedMs ?? firstMs;
+  const [newest] = unproved;
+  if (newest === undefined || nowMs - sinceMs <= MAX_UNPROVED_MS) return [];
+  const last =
+    newestProvedMs === undefined
+      ? 'no member has ever confirmed a backup'
+      : `the newest proved backup is ${formatDurationShort(nowMs - sinceMs)} old`;
+  const why = newest.code === '' ? '' : ` (${newest.code})`;
+  return [
+    {
+      code: 'backup-unproved',
+      measured: `${last}; ${newest.id} has no proof yet${why}`,
+      steps: [{ title: 'Show the reason', commands: [command('show', newest.id, facts)] }],
+    },
+  ];
+}
+
+function evaluateSignatures(inventory: StoresInventory | undefined): Finding[] {
+  const unsigned = inventory?.unsigned ?? [];
+  const newest = unsigned.at(-1);
+  if (newest === undefined) return [];
+  const which = unsigned.length === 1 ? `${newest} has` : `${unsigned.length} backups, the newest ${newest}, have`;
+  return [{ code: 'backup-unsigned', measured: `${which} no signature from a key in signing.trusted` }];
+}
+
+/** The result does not depend on the current time. */
+export function evaluateAttempts({
+  lastError,
+  consecutiveFailures = 1,
+}: Pick<BackupFacts, 'lastError' | 'consecutiveFailures'>): Finding[] {
+  if (lastError === undefined) return [];
+  const attempts = consecutiveFailures > 1 ? `the last ${consecutiveFailures} backup attempts` : 'the last backup attempt';
+  return [{ code: 'backup-failed', measured: `${attempts} failed: ${failureText(lastError)}` }];
+}
+
+function command(name: string, id: string, { cluster }: BackupFacts): string {
+  return shellCommand('etcd-warden', name, id, ...(cluster === undefined ? [] : ['--cluster', cluster]));
+}

@@ -1,0 +1,285 @@
+/** Turns the events in a log into findings, with the commands that fix the cause. */
+import { formatDurationShort } from '../../util/units.ts';
+import { quote } from '../../util/quote.ts';
+import type { Step } from '../../step.ts';
+import type { Finding } from '../types.ts';
+import { causeOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
+import type { FaultCode } from '../../etcd/log/faults.ts';
+import type { History } from './history.ts';
+import type { Names } from './names.ts';
+import { reasonOf } from './election-reasons.ts';
+
+/** Matches the etcdHighNumberOfLeaderChanges alert in etcd's own rules. */
+const ELECTION_THRESHOLD = { elections: 4, withinMs: 15 * 60_000 };
+/** A foreign member sends several requests a second, so a problem whose last request is older than this is over. */
+const ONGOING_WINDOW_MS = 10_000;
+/** etcd compares the clocks every 30 s. */
+const CLOCK_REPORT_MAX_AGE_MS = 60_000;
+/** Replacing the member's data does not fix these faults. */
+const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed'];
+
+/** A note for commands that have neither a configuration file nor an endpoint. */
+export const NO_ENDPOINTS_NOTE = 'without a configuration file, add --endpoints with a healthy member';
+
+export interface ParsedLog {
+  readonly members: readonly History[];
+  readonly names: Names;
+  readonly elections: ElectionSummary;
+  /** The time of the last log line. */
+  readonly endMs: number | undefined;
+}
+
+export function findingsOf(parsed: ParsedLog): readonly Finding[] {
+  const faults = parsed.members.flatMap((member) => faultFinding(member, parsed.names));
+  const others = otherClusters(parsed);
+  const explained = faults.length + others.length > 0;
+  return [
+    ...faults,
+    ...others,
+    ...(explained ? [] : leaderless(parsed)),
+    ...leaderChanges(parsed),
+    ...slowDisks(parsed),
+    ...clocks(parsed),
+  ];
+}
+
+function faultFinding(member: History, names: Names): Finding[] {
+  const { fault } = member;
+  if (fault === undefined) return [];
+  const subject = labelOf(member, names);
+  const last = fault.timeMs === undefined ? '' : ` at ${new Date(fault.timeMs).toISOString()}`;
+  const again = fault.times > 1 ? `${fault.times} times, the last time${last}` : last.trim();
+  if (fault.code === 'corrupt-alarm')
+    return [{ code: fault.code, subject, measured: `${subject} reported${last}: ${shorten(fault.text)}` }];
+  return [
+    {
+      code: fault.code,
+      subject,
+      measured: `etcd exited${again === '' ? '' : ` ${again}`}: ${shorten(fault.text)}`,
+      steps: KEEPS_DATA.includes(fault.code) ? [] : replaceSteps(member, names, fault.code === 'member-was-removed'),
+    },
+  ];
+}
+
+function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {
+  const name = names.nameOf(member.id) || member.name || member.id;
+  const urls = removed ? names.urlsOf(member.id) : [];
+  const command = ['etcd-warden member replace', name === '' ? 'NAME' : quote(name)];
+  if (urls.length > 0) command.push(`--peer-urls ${quote(urls.join(','))}`);
+  const directories = [
+    member.dataDir.startsWith('/') && `--data-dir ${quote(member.dataDir)}`,
+    member.dataDir.startsWith('/') && member.walDir.startsWith('/') && `--wal-dir ${quote(member.walDir)}`,
+  ].filter((flag) => flag !== false);
+  return [
+    {
+      title: 'show what is wrong and what would be done',
+      commands: [[...command, '--dry-run'].join(' ')],
+      notes: [NO_ENDPOINTS_NOTE],
+    },
+    {
+      title: 'replace the member',
+      where: directories.length === 0 ? undefined : name || 'the host of the member',
+      commands: [[...command, '--yes', ...directories].join(' ')],
+      notes: [NO_ENDPOINTS_NOTE],
+    },
+  ];
+}
+
+function otherClusters({ members, names, endMs }: ParsedLog): Finding[] {
+  const found = new Map<string, Finding>();
+  for (const member of members) {
+    for (const [theirs, { times, lastMs, peers, callers }] of member.foreignContacts) {
+      if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > ONGOING_WINDOW_MS) continue;
+      const calls = `${times} requests between cluster ${member.cluster || 'of this member'} and cluster ${theirs} were rejected`;
+      for (const finding of wrongClusterFindings(member, [...peers], { members, names }, theirs, calls, callers)) {
+        const key = `${finding.code} ${finding.subject}`;
+        if (!found.has(key)) found.set(key, finding);
+      }
+    }
+  }
+  // A member that is known to be in the wrong cluster is not also reported as a harmless caller.
+  const findings = [...found.values()];
+  const certain = findings.filter(({ code }) => code === 'other-cluster');
+  return certain.length > 0 ? certain : findings;
+}
+
+/** Decides which side is wrong: the one that has no contact with any member of its own cluster. */
+function wrongClusterFindings(
+  member: History,
+  peers: readonly string[],
+  { members, names }: Pick<ParsedLog, 'members' | 'names'>,
+  theirs: string,
+  calls: string,
+  callers: ReadonlySet<string>,
+): Finding[] {
+  const own = labelOf(member, names);
+  const { leadership } = member;
+  if (peers.length === 0) return foreignCallerFindings(member, { names, theirs, calls, callers });
+  if (leadership !== 'leader' && peers.length > 1) {
+    const measured = `${own} has no leader, and ${peers.length} other members belong to cluster ${theirs}: ${calls}`;
+    return [{ code: 'other-cluster', subject: own, measured, steps: replaceSteps(member, names, false) }];
+  }
+  return peers.map((id) => {
+    const label = names.label(id);
+    const measured = `a member of cluster ${theirs} responds at the address of ${label}: ${calls}`;
+    const log = members.find(({ name }) => name !== '' && name === names.nameOf(id));
+    const steps = replaceSteps(log ?? { id, name: '', dataDir: '', walDir: '' }, names, false);
+    if (leadership !== 'none') return { code: 'other-cluster', subject: label, measured, steps };
+    // Neither of the two members has a majority, so either could be the wrong one.
+    return { code: 'other-cluster', subject: `${own} or ${label}`, measured, remedy: undecided(own, label) };
+  });
+}
+
+/** Members connect only to addresses in their cluster's member list, so the callers consider this member one of theirs. */
+function foreignCallerFindings(
+  member: History,
+  { names, theirs, calls, callers }: { names: Names; theirs: string; calls: string; callers: ReadonlySet<string> },
+): Finding[] {
+  const own = labelOf(member, names);
+  const { peerContact, leadership } = member;
+  if (peerContact === 'met' || (peerContact === 'unknown' && leadership === 'leader'))
+    return [{ code: 'stranger-calls', subject: own, measured: `${calls} by ${own}, whose log this is` }];
+  const who = callers.size === 0 ? 'members' : count(callers.size, 'member');
+  const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in their cluster`;
+  const state =
+    peerContact === 'unknown'
+      ? 'belongs to a different cluster'
+      : leadership === 'leader'
+        ? 'is a cluster of its own'
+        : 'has no contact with any member of its own cluster';
+  const measured = `this is the log of ${own}, which ${state}, while ${expected}: ${calls}`;
+  // A single caller may itself be the wrong member.
+  if (callers.size !== 1) return [{ code: 'other-cluster', subject: own, measured, steps: replaceSteps(member, names, false) }];
+  const [caller = ''] = callers;
+  return [{ code: 'other-cluster', subject: `${own} or ${names.label(caller)}`, measured, remedy: undecided(own, names.label(caller)) }];
+}
+
+function undecided(one: string, other: string): string {
+  return `Find out whether ${one} or ${other} has the correct data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/replace.md.`;
+}
+
+/** A single log cannot show why there was no leader. */
+function leaderless({ members, names, endMs = 0 }: ParsedLog): Finding[] {
+  return members.flatMap((member) => {
+    const period = member.leaderless;
+    if (period === undefined || period.untilMs === period.sinceMs || endMs - period.untilMs > ONGOING_WINDOW_MS * 2) return [];
+    const own = labelOf(member, names);
+    const others = [...new Set([...member.listed, ...member.unreachable.keys()])]
+      .filter((id) => id !== member.id)
+      .map((id) => names.label(id));
+    const logs = others.length === 0 ? 'the logs of the other members' : `the logs of ${others.join(' and ')}`;
+    return [
+      {
+        code: 'leader-missing',
+        subject: own,
+        measured: `${own} had no leader from ${isoSecond(period.sinceMs)} until the end of the log, ${formatDurationShort(period.untilMs - period.sinceMs)} later${period.from === '' ? '' : `; the previous leader was ${names.label(period.from)}`}`,
+        evidence: unreachablePeers(member, names),
+        remedy: `Read ${logs} from that time on. They show whether these members stopped, were paused, or have a leader that ${own} cannot reach.`,
+      },
+    ];
+  });
+}
+
+function unreachablePeers({ unreachable }: History, names: Names): string[] {
+  const labelsWith = (wanted: string): string =>
+    [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
+  const [ended, silent] = [labelsWith('ended'), labelsWith('silent')];
+  return [
+    ...(ended === '' ? [] : [`the connections to ${ended} were closed or refused: etcd is not running there, or it was restarted`]),
+    ...(silent === '' ? [] : [`${silent} did not respond: hung, or cut off by a network partition`]),
+  ];
+}
+
+function slowDisks({ members, elections: { kept }, names }: ParsedLog): Finding[] {
+  return members.flatMap((member) => {
+    const { id, slowSyncs, longestSyncMs } = member;
+    const elections = kept.filter((election) => election.seenBy === id && election.signs.syncMs !== undefined && !isPlanned(election));
+    if (elections.length === 0) return [];
+    const own = labelOf(member, names);
+    const syncs = slowSyncs === 1 ? 'a WAL sync' : `${slowSyncs} WAL syncs`;
+    const measured = `${syncs} on ${own} took over a second, the longest ${formatDurationShort(longestSyncMs)}, and ${count(elections.length, 'election')} followed within seconds`;
+    return [{ code: 'slow-disk', subject: own, measured }];
+  });
+}
+
+function count(number: number, noun: string): string {
+  return number === 1 ? `one ${noun}` : `${number} ${noun}s`;
+}
+
+function isoSecond(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
+}
+
+function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
+  return members.flatMap((member) => {
+    const { clock } = member;
+    if (clock === undefined || endMs - (clock.timeMs ?? endMs) > CLOCK_REPORT_MAX_AGE_MS) return [];
+    const [own, other] = [labelOf(member, names), names.label(clock.peer)];
+    return [
+      {
+        code: 'clock-skew',
+        subject: `${own}, ${other}`,
+        measured: `the clocks of ${own} and ${other} differ by ${formatDurationShort(clock.ms)}`,
+      },
+    ];
+  });
+}
+
+function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
+  const troubled = kept.filter((election) => !isPlanned(election));
+  const worst = busiest(troubled);
+  if (worst.length < ELECTION_THRESHOLD.elections) return [];
+  const [most] = losses;
+  const reasons = Map.groupBy(worst, (election) => `${causeOf(election)} ${election.from}`);
+  const evidence = [...reasons]
+    .map(([, elections]) => elections)
+    .toSorted((a, b) => b.length - a.length)
+    .slice(0, 3)
+    .map((elections) => `${elections.length === 1 ? 'once' : `${elections.length} times`}: ${reasonOf(elections[0]!, names)}`);
+  const disk = diskClaim(members);
+  return [
+    {
+      code: 'leader-changes',
+      subject: most === undefined ? undefined : names.label(most.id),
+      measured: `${worst.length} elections within ${formatDurationShort(Math.max(1000, worst.at(-1)!.timeMs! - worst[0]!.timeMs!))}`,
+      evidence: disk === undefined ? evidence : [...evidence, disk],
+    },
+  ];
+}
+
+/** Returns the longest run of elections within the time window. */
+function busiest(elections: readonly Election[]): readonly Election[] {
+  const timed = elections.filter(({ timeMs }) => timeMs !== undefined);
+  let [from, best] = [0, { from: 0, to: 0 }];
+  for (const [to, { timeMs }] of timed.entries()) {
+    while (timeMs! - timed[from]!.timeMs! > ELECTION_THRESHOLD.withinMs) from += 1;
+    if (to + 1 - from > best.to - best.from) best = { from, to: to + 1 };
+  }
+  return timed.slice(best.from, best.to);
+}
+
+/** etcd logs `likely from slow disk` for every late heartbeat, whatever its cause. */
+export function diskClaim(members: readonly History[]): string | undefined {
+  const blamed = members.reduce((sum, member) => sum + member.blamedDisk, 0);
+  const slow = members.reduce((sum, member) => sum + member.slowSyncs, 0);
+  const longest = formatDurationShort(Math.max(0, ...members.map(({ longestSyncMs }) => longestSyncMs)));
+  if (blamed === 0 && slow === 0) return undefined;
+  if (blamed === 0) return `${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
+  const claim = `etcd blamed a slow disk for ${blamed === 1 ? 'a late heartbeat' : `${blamed} late heartbeats`}`;
+  return slow === 0
+    ? `${claim}, but logged no WAL sync that took over a second: the log does not prove a slow disk`
+    : `${claim}, and ${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
+}
+
+export function labelOf({ name, id }: Pick<History, 'name' | 'id'>, names: Names): string {
+  return names.nameOf(id) || name || id || 'an unnamed member';
+}
+
+/**
+ * Shortens a message from etcd. It can quote names and paths, so control characters that change the text direction in a
+ * terminal are removed.
+ */
+function shorten(text: string): string {
+  const visible = text.replaceAll(/[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, '');
+  return visible.length > 300 ? `${visible.slice(0, 300)}…` : visible;
+}

@@ -1,0 +1,46 @@
+/** Evaluates the members of a cluster from a single probe. Pure. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import type { Finding } from '../types.ts';
+import { clocks, lags, quotas, versions } from './differences.ts';
+import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
+import type { Condition, MembersObservation } from './types.ts';
+
+/**
+ * For `status` and other callers that have only a view.
+ * @param part any other known facts
+ */
+export function evaluateMembers(view: ClusterView, part: Partial<Omit<MembersObservation, 'view'>> = {}): Finding[] {
+  return conditionsOf(view, part).flatMap(({ finding, needsTime }) => (needsTime === true ? [] : [finding]));
+}
+
+export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObservation, 'view'>> = {}): Condition[] {
+  const members = view.members.toSorted((a, b) => labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true }));
+  const observation: MembersObservation = {
+    view: { ...view, members },
+    samples: new Map(),
+    ...part,
+  };
+  const urgent = [...corruption(observation), ...strayConditions(observation), ...absences(observation)];
+  // Without quorum, the membership cannot be changed and no member keeps up.
+  return view.quorum
+    ? [
+        ...urgent,
+        ...deadEndpoints(observation),
+        ...composition(observation),
+        ...lags(observation),
+        ...versions(observation),
+        ...quotas(observation),
+        ...clocks(observation),
+      ]
+    : urgent;
+}
+
+function corruption({ view }: MembersObservation): Condition[] {
+  const alarmedIds = view.alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
+  if (alarmedIds.length === 0) return [];
+  const names = alarmedIds.flatMap((id) => (id === 0n ? [] : [labelOf(view.members.find((one) => one.id === id) ?? { id, name: '' })]));
+  const measured =
+    names.length === 0 ? 'the CORRUPT alarm is active, but names no member' : `the CORRUPT alarm is active for ${names.join(', ')}`;
+  return [{ key: 'corrupt', graceMs: 0, finding: { code: 'corrupt-alarm', measured } }];
+}

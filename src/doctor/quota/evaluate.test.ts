@@ -1,0 +1,205 @@
+import { describe, expect, test } from 'vitest';
+import { clusterOf, fullCluster, MIB, POLICY } from '../../../test/support/maintenance/planner.ts';
+import type { MemberState } from '../../maintenance/planner/types.ts';
+import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
+import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
+import { isGuessed, evaluateQuota, LIMITS } from './evaluate.ts';
+import { raisedQuota } from './reclaimable-space.ts';
+import type { Contents, QuotaFacts } from './types.ts';
+
+const GIB = 1024 * MIB;
+const DAY_MS = 86_400_000;
+
+/** Builds three members with these sizes in MiB, and a quota of 2 GiB. */
+function facts(dbSize: number, dbSizeInUse: number, changes: Partial<QuotaFacts> = {}, member: Partial<MemberState> = {}): QuotaFacts {
+  const state = clusterOf(3, {
+    revision: 50_000n,
+    each: () => ({ revision: 50_000n, dbSize: dbSize * MIB, dbSizeInUse: dbSizeInUse * MIB, ...member }),
+  });
+  return {
+    state,
+    policy: POLICY,
+    outlook: undefined,
+    contents: undefined,
+    compactor: 'etcd',
+    maintained: false,
+    plan: { refusals: [], complete: true },
+    ...changes,
+  };
+}
+
+function contents(historyBytes: number, nowMs = facts(1, 1).state.nowMs): Contents {
+  const prefixes = [{ prefix: '/registry/events/', bytes: 900 * MIB }];
+  return { atMs: nowMs - 2 * 3_600_000, liveBytes: 100 * MIB, historyBytes, prefixes };
+}
+
+const codes = (given: QuotaFacts): string[] => evaluateQuota(given).map(({ code }) => code);
+const first = (given: QuotaFacts) => evaluateQuota(given)[0]!;
+const outlook = (days: number): QuotaFacts['outlook'] => ({
+  member: 'm2',
+  bytesPerDay: 100 * MIB,
+  reachedMs: facts(1, 1).state.nowMs + days * DAY_MS,
+  from: 'samples',
+});
+
+describe('a cluster is healthy', () => {
+  test.each([
+    ['far from its quota', facts(900, 300)],
+    ['if its growth leaves time', facts(900, 800, { outlook: outlook(20) })],
+    ['if maintenance will defragment it', facts(1700, 900, { maintained: true })],
+    ['without compaction while it is small', facts(100, 90, { compactor: 'none' })],
+    ['if the daemon compacts it', facts(900, 800, { compactor: 'none', maintained: true })],
+  ])('%s', (_, given) => {
+    expect(codes(given)).toEqual([]);
+  });
+});
+
+describe('the quota', () => {
+  test('is critical above 95%, and the remedy states how much space is freed', () => {
+    expect(first(facts(1990, 700, { contents: contents(500 * MIB) }))).toMatchObject({
+      code: 'quota-near',
+      measured: 'm1 uses 97 % of its quota of 2.00 GiB',
+      evidence: [
+        'a defragmentation of m1 frees 1.26 GiB',
+        'a compaction can free up to 500 MiB of history',
+        'largest prefixes in the backup from 2h ago: /registry/events/ 900 MiB',
+      ],
+      before: [
+        { title: 'compact the history: it frees up to 500 MiB inside the file', args: ['compact', '--keep', '10000', '--yes'] },
+        { title: 'defragment: the file of m1 shrinks by up to 1.75 GiB', args: ['defrag', '--all', '--yes'] },
+      ],
+    });
+  });
+
+  test('is relieved by defragmenting the member that came back almost full, even if its quota is small', () => {
+    const all = facts(10, 4, {}, { quota: { bytes: 24 * MIB, source: 'status' }, revision: 12n });
+    const members = all.state.members.map((member) => (member.name === 'm2' ? { ...member, dbSize: 23 * MIB } : member));
+    const found = first({ ...all, state: { ...all.state, members, revision: 12n, compactRevision: 11n } });
+    expect(found).toMatchObject({
+      code: 'quota-near',
+      before: [{ title: 'defragment: the file of m2 shrinks by up to 19.0 MiB', args: ['defrag', '--member', 'm2', '--yes'] }],
+    });
+  });
+
+  test('has a warning three days before it is reached, for the member that reaches it', () => {
+    expect(first(facts(1500, 1450, { outlook: outlook(2) }))).toMatchObject({
+      code: 'quota-soon',
+      subject: 'm2',
+      measured: 'm2 uses 73 % of its quota of 2.00 GiB, and at a growth of 100 MiB per day, m2 reaches its quota in 2d',
+    });
+  });
+
+  test('is raised if live data fills it', () => {
+    const found = first(facts(1800, 1790, { compactor: 'kubernetes' }));
+    expect(found).toMatchObject({ code: 'full-of-data', before: [], change: [{ flag: 'quota-backend-bytes', value: String(4 * GIB) }] });
+    expect(found.remedy).toBe('delete keys that are not needed, or raise the quota from 2.00 GiB to 4.00 GiB');
+  });
+
+  test('is raised only after a compaction if the history may fill it', () => {
+    const found = first(facts(1800, 1790));
+    expect(found.remedy).toMatch(/^free space with the first commands below; if the database stays full, delete keys/);
+    expect(found.before!.map(({ args }) => args[0])).toEqual(['compact', 'defrag']);
+    expect(found.change).toHaveLength(1);
+  });
+
+  test('is not raised if the history fills it', () => {
+    const history = { contents: contents(1600 * MIB) };
+    expect(codes(facts(1800, 1790, history))).toEqual([]);
+    const found = first(facts(1800, 1790, { ...history, compactor: 'none' }));
+    expect(found.code).toBe('no-compaction');
+    expect(found.before!.map(({ args }) => args[0])).toEqual(['compact', 'defrag']);
+  });
+
+  test('is not given a compaction that would have no effect', () => {
+    const { state } = facts(1990, 1980);
+    const found = first(facts(1, 1, { state: { ...state, revision: 26n, compactRevision: 23n } }));
+    expect(found).toMatchObject({ code: 'quota-near', before: [], change: [{ flag: 'quota-backend-bytes' }] });
+  });
+
+  test('needs a defragmentation where no daemon does it', () => {
+    expect(codes(facts(1700, 900))).toEqual(['defragmentation-due']);
+  });
+
+  test('is not given a command that would be refused', () => {
+    const state = clusterOf(3, {
+      revision: 50_000n,
+      each: (number) => ({
+        revision: 50_000n,
+        dbSize: 1990 * MIB,
+        dbSizeInUse: 700 * MIB,
+        ...(number === 3 ? { reachable: false, readMs: undefined } : {}),
+      }),
+    });
+    expect(first(facts(1, 1, { state, contents: contents(500 * MIB) })).before!.map(({ args }) => args[0])).toEqual(['compact']);
+  });
+
+  test('is not evaluated if it is only a guess', () => {
+    const guessed = facts(2100, 2050, {}, { quota: { bytes: 2 * GIB, source: 'default' } });
+    expect(codes(guessed)).toEqual([]);
+    expect(isGuessed(guessed)).toBe(true);
+  });
+
+  test('above 8 GiB, or none, is worth a warning', () => {
+    expect(first(facts(900, 800, {}, { quota: { bytes: 16 * GIB, source: 'status' } }))).toMatchObject({
+      code: 'quota-large',
+      measured: 'm1 has a quota of 16.0 GiB, m2 has a quota of 16.0 GiB, m3 has a quota of 16.0 GiB',
+    });
+    expect(codes(facts(900, 800, {}, { quota: { bytes: undefined, source: 'status' } }))).toEqual(['quota-large']);
+    expect(codes(facts(900, 800, {}, { quota: { bytes: 8 * GIB, source: 'status' } }))).toEqual([]);
+  });
+});
+
+describe('NOSPACE', () => {
+  test('is cleared by one command if enough space can be freed', () => {
+    const state = { ...fullCluster(3), live: { keys: 5, bytes: 200 * MIB, whole: true } };
+    expect(first(facts(1, 1, { state }))).toMatchObject({
+      code: 'no-space',
+      before: [{ args: ['defrag', '--all', '--yes', '--no-coordinate'] }],
+    });
+  });
+
+  test('gets the same verdict as from the maintenance rules, regardless of an old backup', () => {
+    const full = { live: { keys: 28, bytes: 1900 * MIB, whole: true, largest: [{ prefix: '/bad/', keys: 28, bytes: 1800 * MIB }] } };
+    const found = first(facts(1, 1, { state: fullCluster(3, full), contents: contents(1500 * MIB) }));
+    expect(found).toMatchObject({ before: [], change: [{}], after: [{}] });
+    expect(found.evidence).toContain('largest prefixes in the live data: /bad/ 1.76 GiB');
+    const down = (number: number): Partial<MemberState> => (number === 3 ? { reachable: false, stopped: true, readMs: undefined } : {});
+    const without = first(facts(1, 1, { state: fullCluster(3, { each: down }) }));
+    expect(without.before).toMatchObject([{ args: ['defrag', '--all', '--yes', '--degraded', '--no-coordinate'] }]);
+    const apart = first(facts(1, 1, { state: fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }) }));
+    expect(apart.remedy).toMatch(/^m1 has different data: proved: find and replace the corrupt member/);
+  });
+
+  test('with too much live data is cleared after the quota is raised', () => {
+    const state = { ...fullCluster(3, { each: () => ({ dbSizeInUse: 2040 * MIB }) }), live: { keys: 5, bytes: 2000 * MIB, whole: true } };
+    expect(first(facts(1, 1, { state }))).toMatchObject({
+      before: [],
+      change: [{ value: String(4 * GIB) }],
+      after: [{ args: ['disarm', '--yes', '--no-coordinate'] }],
+    });
+  });
+});
+
+test('missing compaction is reported with the settings that enable it', () => {
+  expect(first(facts(900, 800, { compactor: 'none', contents: contents(600 * MIB) }))).toMatchObject({
+    code: 'no-compaction',
+    measured: 'etcd keeps the last 45100 changes, which take 600 MiB, and nothing compacts them',
+    change: [{ flag: 'auto-compaction-mode' }, { flag: 'auto-compaction-retention', value: '1h' }],
+  });
+});
+
+test.each([
+  [2 * GIB, 1.9 * GIB, 4 * GIB],
+  [3 * GIB, 2.5 * GIB, 8 * GIB],
+  [6 * GIB, 5.9 * GIB, 8 * GIB],
+  [8 * GIB, 7.5 * GIB, 12 * GIB],
+  [96 * MIB, 90 * MIB, 256 * MIB],
+])('a quota of %i bytes with %i bytes of data is raised to %i', (current, data, raised) => {
+  expect(raisedQuota(current, data, POLICY)).toBe(raised);
+});
+
+test('the limits are those of the alerts', () => {
+  const expr = (name: string): string => [...MAINTENANCE_ALERTS.alerts, ...ETCD_ALERTS.alerts].find((alert) => alert.name === name)!.expr;
+  expect(expr('EtcdQuotaNear')).toContain(`> ${LIMITS.near}`);
+  expect(expr('EtcdQuotaSoonReached')).toContain(`< ${LIMITS.soonMs / 1000}`);
+});

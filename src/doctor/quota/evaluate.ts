@@ -1,0 +1,141 @@
+/** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import { largestText } from '../../maintenance/planner/live-data.ts';
+import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
+import type { MemberState } from '../../maintenance/planner/types.ts';
+import type { FindingCode } from '../../telemetry/findings/findings.ts';
+import { remedyOf } from './remedy.ts';
+import { hasNospaceAlarm, RECOMMENDED_QUOTA, reclaimableOf, type ReclaimableSpace } from './reclaimable-space.ts';
+import type { QuotaFacts, QuotaFinding } from './types.ts';
+
+/** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
+export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
+/** A young or quiet cluster needs no compaction yet. */
+const COMPACTION_SHARE = 0.1;
+
+/** With these findings, the database will soon reject writes, or already does. */
+export const IN_DANGER: ReadonlySet<FindingCode> = new Set<FindingCode>(['no-space', 'quota-near', 'quota-soon', 'full-of-data']);
+
+export function evaluateQuota(facts: QuotaFacts): QuotaFinding[] {
+  return [...space(facts), ...compaction(facts), ...largeQuota(facts)];
+}
+
+/** Returns the member that uses the largest share of its quota or, without quotas, the largest member. */
+export function fullest({ members }: QuotaFacts['state']): MemberState | undefined {
+  const share = (member: MemberState): number => quotaShareOf(sizesOf(member));
+  return members.filter(({ reachable }) => reachable).toSorted((a, b) => share(b) - share(a) || b.dbSize - a.dbSize)[0];
+}
+
+/** Whether the member did not report its quota and is near or above etcd's default. The real quota may then be larger. */
+export function isGuessed({ state, policy }: Pick<QuotaFacts, 'state' | 'policy'>): boolean {
+  const member = fullest(state);
+  return !hasNospaceAlarm(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
+}
+
+/** Returns at most one finding, because all of them have the same remedies. */
+function space(facts: QuotaFacts): QuotaFinding[] {
+  const { state, outlook, policy, maintained } = facts;
+  const member = fullest(state);
+  if (member === undefined || isGuessed(facts)) return [];
+  const sizes = sizesOf(member);
+  const share = quotaShareOf(sizes);
+  const leftMs = outlook?.reachedMs === undefined ? Infinity : outlook.reachedMs - state.nowMs;
+  const code = hasNospaceAlarm(state)
+    ? 'no-space'
+    : share > LIMITS.near
+      ? 'quota-near'
+      : leftMs < LIMITS.soonMs
+        ? 'quota-soon'
+        : share > LIMITS.full && liveBytes(member, facts) / member.dbSize > LIMITS.inUse
+          ? 'full-of-data'
+          : isNearQuota(sizes, policy) && freeBytes(sizes) >= policy.minGain && !maintained
+            ? 'defragmentation-due'
+            : undefined;
+  if (code === undefined) return [];
+  const subject = code === 'quota-soon' ? (state.members.find(({ name }) => name === outlook?.member) ?? member) : member;
+  const reclaimable = reclaimableOf(subject, facts);
+  const forecast = forecastText(facts);
+  const used = usedText(subject);
+  return [
+    {
+      code,
+      subject: subject.name,
+      measured: code === 'quota-soon' && forecast !== undefined ? `${used}, and ${forecast}` : used,
+      evidence: [...(forecast === undefined || code === 'quota-soon' ? [] : [forecast]), ...evidenceOf(subject, reclaimable, facts)],
+      ...remedyOf(subject, reclaimable, facts),
+    },
+  ];
+}
+
+/** Returns the size in use without the history that a compaction removes, as far as that is known. */
+function liveBytes(member: MemberState, facts: QuotaFacts): number {
+  return member.dbSizeInUse - (reclaimableOf(member, facts).history ?? 0);
+}
+
+export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): string {
+  return quota.bytes === undefined
+    ? `${name} has ${formatBytes(dbSize)} and no quota`
+    : `${name} uses ${shareText(quotaShareOf({ dbSize, dbSizeInUse, quotaBytes: quota.bytes }))} of its quota of ${formatBytes(quota.bytes)}`;
+}
+
+const FORECAST_HORIZON_MS = 365 * 86_400_000;
+
+export function forecastText({ outlook, state }: Pick<QuotaFacts, 'outlook' | 'state'>): string | undefined {
+  if (outlook?.reachedMs === undefined || outlook.reachedMs - state.nowMs > FORECAST_HORIZON_MS) return undefined;
+  const { member, bytesPerDay, reachedMs } = outlook;
+  const left = reachedMs <= state.nowMs ? 'now' : `in ${formatDurationShort(reachedMs - state.nowMs)}`;
+  return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
+}
+
+function evidenceOf(
+  { name }: MemberState,
+  { free, history }: ReclaimableSpace,
+  { contents, plan, maintained, state, policy, writer }: QuotaFacts,
+): string[] {
+  const refusal = plan.complete ? undefined : plan.refusals[0]?.message;
+  return [
+    `a defragmentation of ${name} frees ${free < policy.minGain ? 'only ' : ''}${formatBytes(free)}`,
+    ...(history === undefined ? [] : [`a compaction can free up to ${formatBytes(history)} of history`]),
+    contentsText({ contents, state }),
+    ...(writer === undefined ? [] : [writer]),
+    ...(maintained && refusal !== undefined ? [`maintenance cannot continue: ${refusal}`] : []),
+  ];
+}
+
+/** The backup lacks keys that were written after it, so the sentence states its age. */
+export function contentsText({ contents, state: { live, nowMs } }: Pick<QuotaFacts, 'contents' | 'state'>): string {
+  if (live?.largest !== undefined && live.largest.length > 0)
+    return `largest prefixes in the live data${live.whole ? '' : ', estimated'}: ${largestText(live.largest)}`;
+  if (contents === undefined) return 'it is unknown which keys use the space: no backup with a key index was read';
+  return `largest prefixes in the backup from ${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago: ${largestText(contents.prefixes)}`;
+}
+
+function compaction(facts: QuotaFacts): QuotaFinding[] {
+  const { state, compactor, maintained, contents } = facts;
+  const member = fullest(state);
+  if (member === undefined || compactor !== 'none' || maintained || quotaShareOf(sizesOf(member)) < COMPACTION_SHARE) return [];
+  const changes = state.revision - (state.compactRevision ?? 0n);
+  const size = contents === undefined ? '' : `, which take ${formatBytes(contents.historyBytes)}`;
+  const { before = [] } = quotaShareOf(sizesOf(member)) > LIMITS.full ? remedyOf(member, reclaimableOf(member, facts), facts) : {};
+  return [
+    {
+      code: 'no-compaction',
+      measured: `etcd keeps the last ${changes} changes${size}, and nothing compacts them`,
+      ...(before.length === 0 ? {} : { before }),
+      change: [
+        { flag: 'auto-compaction-mode', value: 'periodic' },
+        { flag: 'auto-compaction-retention', value: '1h' },
+      ],
+      remedy: 'run the etcd-warden daemon with `maintenance.enabled`, or enable auto-compaction in etcd',
+    },
+  ];
+}
+
+function largeQuota({ state: { members } }: QuotaFacts): QuotaFinding[] {
+  const large = members.filter(({ reachable, quota }) => reachable && (quota.bytes === undefined || quota.bytes > RECOMMENDED_QUOTA));
+  if (large.length === 0) return [];
+  const texts = large.map(
+    ({ name, quota }) => `${name} has ${quota.bytes === undefined ? 'no quota' : `a quota of ${formatBytes(quota.bytes)}`}`,
+  );
+  return [{ code: 'quota-large', measured: texts.join(', ') }];
+}

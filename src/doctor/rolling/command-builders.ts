@@ -1,0 +1,85 @@
+/** Builds command lines that connect to the cluster in the same way as the doctor run did. */
+import { DEFAULT_FILE } from '../../config/load/choose-file.ts';
+import type { Member } from '../../etcd/types.ts';
+import { etcdctl } from '../../etcd/client/etcdctl.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { command, hostOf } from '../../restore/plan/shell.ts';
+import { memberLocation } from '../../step.ts';
+import { completeCommand, ETCD_ONLY } from '../advice/commands.ts';
+import type { CheckContext } from '../types.ts';
+import { storeFlags } from './store-flags.ts';
+
+export interface CommandTarget extends Pick<CheckContext, 'cluster'> {
+  readonly context: Pick<CheckContext['context'], 'config' | 'flagsFor'>;
+}
+
+/** Returns `etcd-warden ARGS`, with the configuration or the flags for this cluster. */
+export function wardenCommand(target: CommandTarget, ...args: readonly string[]): string {
+  return withConnectionFlags(target, command('etcd-warden', ...args));
+}
+
+/** Builders for commands that connect to the cluster. */
+export interface CommandBuilders {
+  /** Returns `etcd-warden ARGS`, with all flags needed to connect to this cluster and its stores. */
+  readonly warden: (...args: readonly string[]) => string;
+  /** Adds those flags to a command line that lacks them. */
+  readonly complete: (line: string) => string;
+  /**
+   * Returns an etcdctl command with its connection flags.
+   * @param endpoint defaults to all endpoints
+   */
+  readonly etcdctl: (endpoint: string | undefined, ...args: readonly string[]) => string;
+}
+
+export function commandBuildersOf(target: CommandTarget): CommandBuilders {
+  return {
+    warden: (...args) => wardenCommand(target, ...args),
+    etcdctl: (endpoint, ...args) => etcdctlCommand(target, endpoint, ...args),
+    complete: (line) => withConnectionFlags(target, line),
+  };
+}
+
+function withConnectionFlags({ cluster, context: { config, flagsFor } }: CommandTarget, line: string): string {
+  const { file, clusters, stores } = config;
+  const own = (commandName: string): readonly string[] =>
+    file === undefined
+      ? [
+          ...(ETCD_ONLY.has(commandName) ? [] : storeFlags(cluster.backup.stores.flatMap((name) => stores[name] ?? []))),
+          ...accessFlags(cluster),
+        ]
+      : [...(file === DEFAULT_FILE ? [] : ['--config', file]), ...(Object.keys(clusters).length > 1 ? ['--cluster', cluster.name] : [])];
+  return completeCommand(line, flagsFor ?? own);
+}
+
+/** @param endpoint defaults to all configured endpoints */
+export function etcdctlCommand(
+  { cluster }: Pick<CommandTarget, 'cluster'>,
+  endpoint: string | undefined,
+  ...args: readonly string[]
+): string {
+  return etcdctl({ ...cluster, endpoints: endpoint === undefined ? cluster.endpoints : [endpoint] }, ...args);
+}
+
+function accessFlags({ endpoints, tls, user, password }: CommandTarget['cluster']): string[] {
+  const passwordFile = password?.file;
+  return [
+    '--endpoints',
+    endpoints.join(','),
+    ...optionalFlag('--cacert', tls.caFile),
+    ...optionalFlag('--cert', tls.certFile),
+    ...optionalFlag('--key', tls.keyFile),
+    ...optionalFlag('--tls-server-name', tls.serverName),
+    ...(tls.insecureSkipVerify ? ['--insecure-skip-tls-verify'] : []),
+    ...optionalFlag('--user', user),
+    ...optionalFlag('--password-file', passwordFile),
+  ];
+}
+
+function optionalFlag(flag: string, value: string | undefined): string[] {
+  return value === undefined ? [] : [flag, value];
+}
+
+/** Returns the host of a member, such as `m2 (10.0.0.2)`. */
+export function locationOf(member: Pick<Member, 'id' | 'name' | 'peerUrls'>): string {
+  return memberLocation(labelOf(member), hostOf(member.peerUrls[0] ?? ''));
+}

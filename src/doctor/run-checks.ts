@@ -1,0 +1,118 @@
+/** Runs the doctor on a cluster: one probe, two metrics samples, and then all checks concurrently. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterConfig } from '../config/types.ts';
+import type { JobContext } from '../context.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { asError } from '../errors.ts';
+import { interruption } from '../etcd/client/call-errors.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
+import type { ClusterView } from '../etcd/types.ts';
+import { statusesOf } from '../etcd/cluster/cluster-view.ts';
+import { reportMaintenance, type MaintenanceReport } from '../maintenance/status.ts';
+import { advise, hasLostQuorum, nextSteps } from './advice.ts';
+import { collectAdviceFacts, collectDataFacts } from './advice/facts.ts';
+import { backups } from './checks/backups.ts';
+import { certificates } from './checks/certificates.ts';
+import { leadership } from './checks/leadership.ts';
+import { members } from './checks/members.ts';
+import { loadCatalog, quota } from './checks/quota.ts';
+import { upgrade } from './checks/upgrade.ts';
+import { readMetricsSamples } from './metrics-sample.ts';
+import { verdictOf, worst } from './report.ts';
+import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
+import { storedSource } from './stored-backups.ts';
+import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
+import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
+
+const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
+
+export interface DoctorOptions extends Pick<CheckContext, 'by'> {
+  readonly checks: readonly CheckName[];
+  readonly upgradeTo?: string | undefined;
+  readonly newestBackup?: string | undefined;
+  /** The state of the previous doctor run. Without it, the metrics are sampled twice now. */
+  readonly memory?: DoctorState | undefined;
+  /** The interval between the two metrics samples. */
+  readonly sampleIntervalMs?: number | undefined;
+}
+
+/** Long enough for several heartbeats and commits, and short enough for interactive use. */
+const SAMPLE_INTERVAL_MS = 5_000;
+
+/**
+ * @throws WardenError if etcd-warden cannot connect with these settings (`login-failed`, `tls-failed`, ...), or `usage`
+ *   for an invalid `upgradeTo`
+ */
+export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, context: JobContext): Promise<DoctorRun> {
+  const { signal, logger, progress } = context;
+  const { memory: previousState, by, upgradeTo, newestBackup } = options;
+  const access = accessOf(cluster);
+  const checks = ALL_CHECKS.filter(({ name }) => options.checks.includes(name));
+  const stored = storedSource(cluster, context);
+  const state: DoctorState = { learned: { ...previousState?.learned } };
+  const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs: context.now().getTime() };
+  let maintenance: Promise<MaintenanceReport> | undefined;
+  const checkContextOf = (view: ClusterView, samples: CheckContext['samples']): CheckContext => ({
+    ...shared,
+    view,
+    samples,
+    maintenance: () => (maintenance ??= reportMaintenance(cluster, context, { view, catalog: loadCatalog({ by, stored, cluster, view }) })),
+  });
+  const finish = async (reports: readonly CheckReport[], checkContext: CheckContext): Promise<DoctorRun> => ({
+    cluster: cluster.name,
+    atMs: context.now().getTime(),
+    ...(await withAdvice(reports, checkContext)),
+    memory: state,
+  });
+  try {
+    progress({ step: 'look', message: `probing the members of ${cluster.name}` });
+    const view = await probeCluster(access, { signal, logger, reads: true }).catch(asError);
+    signal.throwIfAborted();
+    if (view instanceof Error) {
+      const checkContext = checkContextOf(emptyView(cluster.name), new Map());
+      return await finish(await checkUnreachableCluster(checkContext, view, checks), checkContext);
+    }
+    if (upgradeTo !== undefined)
+      requireUpgrade(
+        parseTarget(upgradeTo),
+        statusesOf(view).map(({ version }) => version),
+      );
+    const samples = await sampleMetrics(cluster, view, options, context);
+    state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
+    const checkContext = checkContextOf(view, samples);
+    return await finish(await Promise.all(checks.map((check) => check.run(checkContext))), checkContext);
+  } finally {
+    await stored.close();
+  }
+}
+
+/** Attaches steps to the findings, and orders the steps. */
+async function withAdvice(reports: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
+  const findings = reports.flatMap((report) => report.findings);
+  const facts = await collectAdviceFacts(checkContext, findings, await collectDataFacts(checkContext, findings));
+  const checks = reports.map((report): CheckReport => {
+    const advised = advise(report.findings, facts, hasLostQuorum(findings));
+    // Findings that were dropped for lack of quorum cannot be evaluated now.
+    const verdict = advised.length === report.findings.length ? report.verdict : worst([...advised.map(verdictOf), 'unknown']);
+    return { ...report, verdict, findings: advised };
+  });
+  return { checks, steps: nextSteps(checks.flatMap((report) => report.findings)) };
+}
+
+/** Samples the metrics of the members: twice if there is no earlier sample. */
+async function sampleMetrics(
+  cluster: ClusterConfig,
+  view: ClusterView,
+  { memory, sampleIntervalMs = SAMPLE_INTERVAL_MS }: DoctorOptions,
+  { signal, progress }: JobContext,
+): Promise<CheckContext['samples']> {
+  const first = memory?.figures ?? (await readMetricsSamples(cluster, view, signal));
+  if (memory?.figures === undefined && Object.keys(first).length > 0) {
+    progress({ step: 'measure', message: `sampling the metrics of the members for ${Math.round(sampleIntervalMs / 1000)} s` });
+    await sleep(sampleIntervalMs, undefined, { signal }).catch(() => {
+      throw interruption(signal, 'the doctor run');
+    });
+  }
+  const last = await readMetricsSamples(cluster, view, signal);
+  return new Map(Object.entries(last).map(([id, samples]) => [id, [first[id] ?? samples, samples]]));
+}

@@ -1,0 +1,287 @@
+/**
+ * Translates failed calls to a member into WardenErrors. It matches the error text, because the gRPC code is not
+ * enough: etcd 3.4 and 3.5 return errors of Snapshot, Defragment and HashKV as UNKNOWN with the prefix `auth: `. All
+ * other calls, and 3.6 and later, use proper codes and `etcdserver: `.
+ */
+import { existsSync } from 'node:fs';
+import { type ServiceError, status as Code } from '@grpc/grpc-js';
+import { asError, type ErrorCode, WardenError } from '../../errors.ts';
+import { command } from '../../util/quote.ts';
+import { ConnectionError } from '../error-causes.ts';
+import { explainMembershipRejection } from './membership-errors.ts';
+
+export interface CallContext {
+  readonly endpoint: string;
+  /** For example `Maintenance/Snapshot`. */
+  readonly method: string;
+  readonly user: string | undefined;
+  readonly signal: AbortSignal | undefined;
+  readonly deadlineMs: number | undefined;
+  readonly spacedPassword?: boolean;
+}
+
+interface ErrorRule {
+  readonly pattern: RegExp;
+  readonly code: ErrorCode;
+  /** The text after `METHOD at ENDPOINT: `. Defaults to etcd's error text. */
+  readonly short?: string;
+  readonly message?: (call: CallContext, details: string) => string;
+  readonly hint?: string | ((call: CallContext) => string | undefined);
+}
+
+const TOKEN_REJECTED = /(auth|etcdserver): (invalid auth token|user name is empty|revision of auth store is old|revision in header is old)/;
+
+/** The first match wins. */
+const ERROR_RULES: readonly ErrorRule[] = [
+  {
+    pattern: /(auth|etcdserver): permission denied/,
+    code: 'permission-denied',
+    message: ({ user = 'of the client certificate', method }) => `user ${user} lacks the root role, which ${method.split('/').pop()} needs`,
+    hint: ({ user = 'USER' }) => command('etcdctl', 'user', 'grant-role', user, 'root'),
+  },
+  {
+    pattern: TOKEN_REJECTED,
+    code: 'login-failed',
+    message: ({ endpoint, user }, details) =>
+      user === undefined ? `${endpoint} requires a user: ${details}` : `${endpoint} rejected the token of user ${user}: ${details}`,
+    hint: ({ user }) =>
+      user === undefined
+        ? 'set user and password (--user, --password-file), or a client certificate whose common name is a user with the root role'
+        : undefined,
+  },
+  {
+    pattern: /authentication failed, invalid user ID or password|authentication is not enabled/,
+    code: 'login-failed',
+    message: ({ endpoint, user = '(none)' }, details) => `${endpoint} rejected user ${user}: ${details}`,
+    hint: ({ spacedPassword }) =>
+      spacedPassword === true
+        ? 'the configured password starts or ends with a space; remove the space unless the password in etcd has it too'
+        : 'check the user name and password',
+  },
+  {
+    // The user can authenticate only with a client certificate. No release maps this error to a gRPC code.
+    pattern: /password was given for no password user/,
+    code: 'login-failed',
+    message: ({ endpoint, user = '(none)' }) => `${endpoint} rejected the password of user ${user}, who has no password in etcd`,
+    hint: 'remove user and password from the configuration and use a client certificate whose common name is this user, or configure a user with a password',
+  },
+  {
+    // The common name of the client certificate is not a user, or the user was deleted after authenticating.
+    pattern: /(auth|etcdserver): user (name )?not found/,
+    code: 'login-failed',
+    message: ({ endpoint, user }) =>
+      `${endpoint} does not know ${user === undefined ? 'the user named in the client certificate' : `user ${user}`}`,
+    hint: ({ user }) =>
+      `create the user (\`${user === undefined ? 'etcdctl user add NAME --no-password' : command('etcdctl', 'user', 'add', user)}\`) and grant the root role, or configure a different user`,
+  },
+  {
+    pattern:
+      /etcdserver: (no leader|leader changed|not leader|request timed out, possibly due to previous leader failure)|raft proposal dropped/,
+    code: 'no-quorum',
+  },
+  {
+    pattern: /etcdserver: request timed out/,
+    code: 'request-timed-out',
+    hint: '`etcd-warden status` shows whether the cluster has quorum; if it does, this member or its disk is slow, or the member is partitioned from the others',
+  },
+  { pattern: /etcdserver: server stopped|raft: stopped/, code: 'unreachable', short: 'the member is shutting down' },
+  { pattern: /database space exceeded/, code: 'no-space', hint: 'compact, defragment and disarm the NOSPACE alarm' },
+  {
+    pattern: /etcdserver: corrupt cluster/,
+    code: 'corrupt',
+    hint: 'replace the member named in the alarm (`etcd-warden member replace`), then disarm CORRUPT',
+  },
+  { pattern: /required revision has been compacted/, code: 'revision-compacted', short: 'the revision has been compacted' },
+  { pattern: /required revision is a future revision/, code: 'revision-future', short: 'the member has not applied the revision yet' },
+  {
+    pattern: /not supported for learner/,
+    code: 'learner',
+    short: 'learners do not support this call',
+    hint: 'specify a voter with --endpoints, or with `endpoints` in the configuration',
+  },
+];
+
+/** Whether a new token may help: the token expired, a member lost it in a restart, or users or roles have changed. */
+export function isTokenRejected(thrown: unknown): boolean {
+  return TOKEN_REJECTED.test(asError(thrown).message);
+}
+
+export function authDisabled(thrown: unknown): boolean {
+  return asError(thrown).message.includes('authentication is not enabled');
+}
+
+/** Redacts everything after a colon: etcdctl accepts `user:password` as a user name, so it may contain a real password. */
+export function redactUser<T extends string | undefined>(user: T): T | string {
+  return user?.replace(/:.*/s, ':********') ?? user;
+}
+
+export function explainCall(thrown: unknown, context: CallContext): WardenError {
+  if (thrown instanceof WardenError) return thrown;
+  const call = { ...context, user: redactUser(context.user) };
+  const cause = asError(thrown);
+  const details = detailsOf(cause);
+  const what = `${call.method} at ${call.endpoint}`;
+  if (call.signal?.aborted) return interruption(call.signal, what);
+  const rule = ERROR_RULES.find(({ pattern }) => pattern.test(details));
+  if (rule !== undefined) {
+    const { code, message, short = details, hint } = rule;
+    // Reads do not need the root role, only a role that covers these keys.
+    if (code === 'permission-denied' && /\bKV\/Range$/.test(call.method)) return keysDenied(cause, call.user, 'read');
+    return new WardenError(code, message?.(call, details) ?? `${what}: ${short}`, {
+      hint: typeof hint === 'function' ? hint(call) : hint,
+      cause,
+    });
+  }
+  const rejection = call.method.startsWith('Cluster/') ? explainMembershipRejection(details, what, cause) : undefined;
+  if (rejection !== undefined) return rejection;
+  const code = codeOf(cause);
+  // The member knows the deadline too. If it times out first, it resets the stream or sends its own error text.
+  const timedOut = code === Code.DEADLINE_EXCEEDED || code === Code.CANCELLED || /context (deadline exceeded|canceled)/.test(details);
+  if (timedOut && call.deadlineMs !== undefined)
+    return new WardenError('timeout', `${what} did not respond within ${call.deadlineMs} ms`, { cause });
+  if ((code === Code.UNAVAILABLE || code === Code.INTERNAL || code === Code.CANCELLED) && !details.startsWith('etcdserver:'))
+    return connectionError(what, call.endpoint, details, cause);
+  return new WardenError('etcd-failed', `${what}: ${details}`, { cause });
+}
+
+/**
+ * The error for reads and writes of individual keys, which do not need the root role that {@link explainCall} suggests.
+ * @param key undefined for several keys
+ */
+export function keysDenied(cause: Error, user: string | undefined, what: 'read' | 'write', key?: string): WardenError {
+  return new WardenError('permission-denied', `user ${user ?? 'of the client certificate'} may not ${what} ${key ?? 'all of these keys'}`, {
+    hint: command(
+      'etcdctl',
+      'role',
+      'grant-permission',
+      'ROLE',
+      what === 'read' ? 'read' : 'readwrite',
+      ...(key === undefined ? ['--prefix=true', 'PREFIX'] : [key]),
+    ),
+    cause,
+  });
+}
+
+export function interruption(signal: AbortSignal, what: string): WardenError {
+  const reason: unknown = signal.reason;
+  if (reason instanceof WardenError) return reason;
+  if (reason instanceof Error && reason.name === 'TimeoutError') return new WardenError('timeout', `${what} timed out`, { cause: reason });
+  return new WardenError('interrupted', `${what} was interrupted`, { cause: reason });
+}
+
+/** Stops waiting when the signal aborts. The underlying operation continues, because other callers may be waiting for it. */
+export async function abortable<T>(pending: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
+  if (signal === undefined) return pending;
+  pending.catch(() => {}); // prevents an unhandled rejection after the abort
+  const aborted = Promise.withResolvers<never>();
+  const onAbort = (): void => aborted.reject(interruption(signal, what));
+  if (signal.aborted) onAbort();
+  signal.addEventListener('abort', onAbort, { once: true });
+  try {
+    return await Promise.race([pending, aborted.promise]);
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+  }
+}
+
+const TLS_ERROR_RULES: readonly { readonly pattern: RegExp; readonly message: string; readonly hint: string }[] = [
+  {
+    pattern: /certificate has expired|CERT_HAS_EXPIRED/i,
+    message: 'its certificate has expired',
+    hint: 'renew the server certificate of that member',
+  },
+  {
+    pattern: /not yet valid|CERT_NOT_YET_VALID/i,
+    message: 'its certificate is not valid yet',
+    hint: 'compare the clocks of the two hosts',
+  },
+  {
+    pattern: /does not match certificate|ERR_TLS_CERT_ALTNAME/i,
+    message: 'its certificate is for a different host name',
+    hint: 'use a name that the certificate lists, or set tls.serverName (--tls-server-name) to one of them',
+  },
+  {
+    pattern:
+      /self[- ]signed certificate in certificate chain|unable to get (local )?issuer|unable to verify the first certificate|certificate signature failure|UNABLE_TO_/i,
+    message: 'its certificate is signed by an untrusted CA',
+    hint: 'set tls.caFile (--cacert) to the CA that signed the server certificates; an intermediate CA is enough',
+  },
+  {
+    pattern: /self[- ]signed certificate|DEPTH_ZERO_SELF_SIGNED/i,
+    message: 'its certificate is self-signed',
+    hint: 'set tls.caFile (--cacert) to that certificate, if it is the one you expect',
+  },
+  {
+    pattern: /alert certificate required|alert number 116|alert bad certificate|alert number 42/i,
+    message: 'it requires a trusted client certificate',
+    hint: 'set tls.certFile and tls.keyFile (--cert, --key) to a client certificate that has not expired, signed by the CA that etcd trusts',
+  },
+  {
+    pattern: /alert certificate expired|alert number 45/i,
+    message: 'the client certificate has expired',
+    hint: 'renew the certificate in tls.certFile and tls.keyFile (--cert, --key)',
+  },
+  {
+    pattern: /alert unknown ca|alert number 48|alert certificate (unknown|revoked)|alert number 4[46]/i,
+    message: 'it rejected the client certificate',
+    hint: 'set tls.certFile and tls.keyFile (--cert, --key) to a client certificate signed by the CA that etcd trusts',
+  },
+  {
+    pattern: /wrong version number|packet length too long|record layer failure/i,
+    message: 'it does not use TLS',
+    hint: 'use http:// for this endpoint',
+  },
+];
+
+function connectionError(what: string, endpoint: string, details: string, cause: Error): WardenError {
+  const rule = TLS_ERROR_RULES.find(({ pattern }) => pattern.test(details));
+  if (rule !== undefined)
+    return new WardenError('tls-failed', `TLS connection to ${endpoint} failed: ${rule.message} (${lastError(details)})`, {
+      hint: rule.hint,
+      cause,
+    });
+  const message = `${what}: ${lastError(details)}`;
+  const options = { hint: k3sHint(endpoint, details) ?? schemeHint(endpoint, details), cause };
+  if (details.includes('ECONNREFUSED')) return new ConnectionError('refused', message, options);
+  if ('dialTimedOut' in cause) return new ConnectionError('dial-timeout', message, options);
+  return new WardenError('unreachable', message, options);
+}
+
+/** This directory also exists in the container, because the Helm chart mounts the certificates under it. */
+const K3S_DIRECTORY = '/var/lib/rancher/k3s/server';
+
+/** k3s generates etcd certificates even if it does not run etcd. */
+function k3sHint(endpoint: string, details: string): string | undefined {
+  if (!details.includes('ECONNREFUSED') || !/\/\/(127\.|localhost|\[::1\])/.test(endpoint) || !existsSync(K3S_DIRECTORY)) return undefined;
+  return 'if k3s is running, it has no etcd on this host: without `cluster-init`, it stores its data in SQLite or in the `datastore-endpoint` database. etcd-warden can only back up etcd';
+}
+
+function schemeHint(endpoint: string, details: string): string | undefined {
+  if (endpoint.startsWith('http:') && details.includes('Failed to connect'))
+    return 'if that member requires TLS, use https:// and set tls.caFile (--cacert)';
+  if (endpoint.startsWith('https:') && details.includes('disconnected before secure TLS'))
+    return 'if that member does not use TLS, use http://';
+  return undefined;
+}
+
+/** Strips the text that grpc-js adds around the error. */
+function lastError(details: string): string {
+  return details
+    .replace(/^No connection established\. Last error: /, '')
+    .replace(/\.? ?Resolution note: ?.*$/s, '')
+    .replace(/^Error(?: \[\w+\])?: /, '')
+    .replace(/; if the root CA is installed locally, try running Node\.js with --use-system-ca/, '')
+    .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)$/, '') // the timestamp, which the log already has
+    .replace(/^[0-9A-F]+:error:[0-9A-F]+:SSL routines:\w*:([^:]+):[\s\S]*$/, '$1') // OpenSSL's source file and line
+    .trim();
+}
+
+function codeOf(error: Error): number | undefined {
+  const { code } = error as Partial<ServiceError>;
+  return typeof code === 'number' ? code : undefined;
+}
+
+function detailsOf(error: Error): string {
+  const details = (error as Partial<ServiceError>).details;
+  return typeof details === 'string' && details !== '' ? details : error.message.replace(/^\d+ [A-Z_]+: /, '');
+}

@@ -1,0 +1,32 @@
+import { command } from '../../util/quote.ts';
+import { redactUser } from './call-errors.ts';
+import type { ClusterAccess } from '../types.ts';
+
+type ConnectionSettings = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
+
+/** Builds an `etcdctl ARGS` command for an operator to paste, with this cluster's certificates. */
+export function etcdctl(access: ConnectionSettings, ...args: readonly string[]): string {
+  return unsetConflictingEnv(command('etcdctl', ...etcdctlFlags(access), ...args));
+}
+
+/** etcdctl rejects a flag if the matching environment variable is also set, as it is in a shell that configures etcd-warden that way. */
+export function unsetConflictingEnv(line: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
+  const names = [...line.matchAll(/ '?--([a-z-]+)/g)].map(([, flag = '']) => `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`);
+  // Users and roles are changed as root, who has a different password.
+  if (/^etcdctl (?:role|user) /.test(line)) names.push('ETCDCTL_PASSWORD');
+  const present = names.filter((name) => env[name] !== undefined);
+  return present.length === 0 ? line : `env ${present.map((name) => `-u ${name}`).join(' ')} ${line}`;
+}
+
+export function etcdctlFlags({ endpoints, tls = {}, user }: ConnectionSettings): string[] {
+  const optionalFlag = (flag: string, value: string | undefined): string[] => (value === undefined ? [] : [flag, value]);
+  return [
+    `--endpoints=${endpoints.join(',')}`,
+    ...optionalFlag('--cacert', tls.caFile),
+    ...optionalFlag('--cert', tls.certFile),
+    ...optionalFlag('--key', tls.keyFile),
+    ...(tls.insecureSkipVerify === true ? ['--insecure-skip-tls-verify'] : []),
+    // Without a password, etcdctl prompts for one.
+    ...optionalFlag('--user', redactUser(user)),
+  ];
+}

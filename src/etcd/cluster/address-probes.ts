@@ -1,0 +1,206 @@
+/**
+ * Probes whether etcd is running at the addresses of a planned restore. Usually nothing responds, so each probe has a
+ * timeout. The clients are loaded only after a connection succeeds, because the gRPC modules take 250 ms to load.
+ */
+import { lookup } from 'node:dns/promises';
+import type { RequestOptions } from 'node:http';
+import { connect } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import type { SecureContext } from 'node:tls';
+import { asError } from '../../errors.ts';
+import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
+import type { ClusterAccess, NewMember } from '../types.ts';
+
+export interface PeerObservation {
+  readonly member: string;
+  readonly url: string;
+  readonly clusterId: bigint | undefined;
+  readonly why?: string;
+  /** The peer URLs of members that have been started. Only those members have client URLs in the member list. */
+  readonly started: readonly string[];
+}
+
+export interface EndpointObservation {
+  readonly endpoint: string;
+  readonly clusterId: bigint;
+  /** Empty when unknown. */
+  readonly peerUrls: readonly string[];
+  readonly started: readonly string[];
+}
+
+export interface ProbeLimits {
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+}
+
+/** Returns only the peer URLs that accept connections. */
+export async function probePeers(
+  members: readonly NewMember[],
+  tls: ClusterAccess['tls'],
+  limits: ProbeLimits,
+): Promise<PeerObservation[]> {
+  const observations = await Promise.all(
+    members.flatMap(({ name, peerUrls }) =>
+      peerUrls.map(async (url): Promise<PeerObservation[]> => {
+        const result = await probePeer(url, tls, limits);
+        if (result === undefined) return [];
+        const { clusterId, started, why } = result;
+        return [{ member: name, url, clusterId, started, ...(why === undefined ? {} : { why }) }];
+      }),
+    ),
+  );
+  return observations.flat();
+}
+
+interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started'> {
+  readonly clientUrls?: readonly string[];
+}
+
+/**
+ * Returns the cluster's client URLs if the address is a member's peer port. Since 3.6, that port serves no client
+ * calls.
+ * @returns undefined if the address is not a peer port
+ */
+export async function fetchClientUrlsFromPeer(
+  url: string,
+  tls: ClusterAccess['tls'],
+  limits: ProbeLimits,
+): Promise<readonly string[] | undefined> {
+  const result = await probePeer(url, tls, limits);
+  return result?.clusterId === undefined ? undefined : (result.clientUrls ?? []);
+}
+
+/** A member takes about 200 bytes. */
+const MAX_MEMBER_LIST_BYTES = 64 * 1024;
+
+/** Returns undefined if nothing listens at the URL. */
+async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeoutMs }: ProbeLimits): Promise<PeerProbeResult | undefined> {
+  const { promise, resolve } = Promise.withResolvers<PeerProbeResult | undefined>();
+  let connected = false;
+  const secure = url.startsWith('https:');
+  const options: RequestOptions & { rejectUnauthorized?: boolean } = {
+    agent: false,
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    ...(secure ? { ...(await clientContext(tls)), rejectUnauthorized: false } : {}),
+  };
+  // Importing node:http reads all its exports, and some of them load undici, which takes 70 ms.
+  const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
+  const request = send(`${url}/members`, options, (response) => {
+    const id = String(response.headers['x-etcd-cluster-id'] ?? '');
+    if (!/^[0-9a-f]{1,16}$/.test(id)) {
+      resolve({ clusterId: undefined, why: `HTTP status ${response.statusCode}, not a response from an etcd member`, started: [] });
+      response.destroy();
+      return;
+    }
+    const resolveMember = (found: Pick<PeerProbeResult, 'started' | 'clientUrls'>): void =>
+      resolve({ clusterId: BigInt(`0x${id}`), ...found });
+    let body = '';
+    response.setEncoding('utf8');
+    response.on('data', (text: string) => {
+      body += text;
+      if (body.length > MAX_MEMBER_LIST_BYTES) response.destroy();
+    });
+    response.on('end', () => resolveMember(parseMemberUrls(body)));
+    // The headers already contained the cluster ID.
+    response.on('close', () => resolveMember({ started: [] }));
+    response.on('error', () => resolveMember({ started: [] }));
+  });
+  request.on('socket', (socket) => socket.once('connect', () => (connected = true)));
+  request.on('error', (error) => resolve(connected ? { clusterId: undefined, why: reasonOf(error, timeoutMs), started: [] } : undefined));
+  request.end();
+  return promise;
+}
+
+/** Members are identified by URL, because JSON.parse would round their IDs. */
+function parseMemberUrls(body: string): Required<Pick<PeerProbeResult, 'started' | 'clientUrls'>> {
+  let list: unknown;
+  try {
+    list = JSON.parse(body);
+  } catch {
+    return { started: [], clientUrls: [] };
+  }
+  const strings = (value: unknown): string[] => (Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []);
+  const members = (Array.isArray(list) ? list : []).map((member: unknown) => {
+    const { peerURLs, clientURLs } = Object(member) as { readonly peerURLs?: unknown; readonly clientURLs?: unknown };
+    return { peerUrls: strings(peerURLs), clientUrls: strings(clientURLs) };
+  });
+  return {
+    started: members.flatMap(({ peerUrls, clientUrls }) => (clientUrls.length > 0 ? peerUrls : [])),
+    clientUrls: members.flatMap(({ clientUrls }) => clientUrls),
+  };
+}
+
+/**
+ * Sends the client certificate if there is one. The server certificate is not verified: peers often use a different CA,
+ * nothing secret is sent, and a forged response can only make etcd-warden refuse a restore.
+ */
+async function clientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
+  if (tls === undefined) return {};
+  const { TlsMaterial } = await import('../transport/tls.ts');
+  try {
+    return { secureContext: new TlsMaterial(tls).context() };
+  } catch {
+    return {}; // the files may have been lost together with the cluster
+  }
+}
+
+function reasonOf(error: Error, timeoutMs: number): string {
+  return error.name === 'AbortError' || error.name === 'TimeoutError' ? `no response within ${timeoutMs} ms` : asError(error).message;
+}
+
+/** Returns only the endpoints that respond. Tries without authentication first, because authentication waits for quorum. */
+export async function probeEndpoints(access: ClusterAccess, { signal, timeoutMs }: ProbeLimits): Promise<EndpointObservation[]> {
+  const probeAccess: ClusterAccess = { ...access, requestTimeoutMs: timeoutMs, dialTimeoutMs: timeoutMs };
+  const observations = await Promise.all(
+    access.endpoints.map(async (endpoint) => {
+      const observation = await probeEndpoint({ ...probeAccess, user: undefined, password: undefined }, endpoint, signal);
+      if (access.user === undefined || (observation !== undefined && observation.peerUrls.length > 0)) return observation;
+      // Since 3.5.28 and 3.6.9, etcd reports less to unauthenticated clients.
+      return (await probeEndpoint(probeAccess, endpoint, signal)) ?? observation;
+    }),
+  );
+  return observations.filter((observation) => observation !== undefined);
+}
+
+async function probeEndpoint(access: ClusterAccess, address: string, signal: AbortSignal): Promise<EndpointObservation | undefined> {
+  try {
+    if (!(await isListening(address, { signal, timeoutMs: access.dialTimeoutMs }))) return undefined;
+    const { withMember } = await import('../client/member-client.ts');
+    const [status, list] = await withMember(access, address, (client) =>
+      Promise.all([client.status(signal), client.memberList({ signal }).catch(() => undefined)]),
+    );
+    const peerUrls = list?.members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
+    const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
+    return { endpoint: status.endpoint, clusterId: status.clusterId, peerUrls, started };
+  } catch {
+    return undefined; // the peer URLs are probed too
+  }
+}
+
+/** Opens a TCP connection and sends nothing. @throws WardenError `config-invalid` */
+export function isListening(address: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
+  const { host, port } = parseEndpoint(address, false);
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  // A host name may resolve to two addresses, so each gets half of the timeout.
+  const socket = connect({
+    host,
+    port,
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
+  });
+  socket.once('connect', () => resolve(true));
+  socket.once('error', () => resolve(false));
+  return promise.finally(() => socket.destroy());
+}
+
+export async function resolvesToThisHost(url: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
+  const endpoint = parseEndpoint(url, false);
+  if (isLoopback(endpoint)) return true;
+  const own = new Set(Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address) ?? []));
+  if (own.has(endpoint.host)) return true;
+  const { promise: timedOut, resolve } = Promise.withResolvers<undefined>();
+  const timer = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+  timer.addEventListener('abort', () => resolve(undefined), { once: true });
+  const found = await Promise.race([lookup(endpoint.host, { all: true }).catch(() => undefined), timedOut]);
+  return found?.some(({ address }) => own.has(address)) === true;
+}

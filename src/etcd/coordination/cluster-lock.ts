@@ -1,0 +1,239 @@
+/**
+ * The cluster lock makes backups, proofs, maintenance and membership changes mutually exclusive. etcd cannot always
+ * grant it. The table below defines what each operation does in that case.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobContext } from '../../context.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { command } from '../../util/quote.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { Coordination, Lock, LockResult } from './coordination.ts';
+import { hex } from '../ids.ts';
+import { isClusterMismatch } from './leased-key.ts';
+import { OTHER_CLUSTER_HINT } from '../cluster/cluster-selection.ts';
+import { SEPARATE_HINT } from '../cluster/separate-clusters.ts';
+
+/**
+ * `refuse` fails the operation, and `continue` proceeds without the lock. A backup must not fail because etcd cannot
+ * grant the lock, and `member replace` must work while members are broken.
+ */
+const POLICIES = {
+  // Another process holds the lock. `outlive`: wait until the holder renews its lease, then refuse; the lease of a dead
+  // process expires instead. `wait`: refuse after ten minutes.
+  busy: { backup: 'outlive', proof: 'outlive', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'wait' },
+  // NOSPACE is active, so etcd grants no leases. `elected`: if there is an active daemon, only that daemon continues,
+  // because it runs the NOSPACE recovery.
+  noSpace: { backup: 'continue', proof: 'continue', maintenance: 'elected', memberChange: 'elected', memberReplace: 'elected' },
+  // CORRUPT is active, so etcd grants no leases. No daemon recovers from this alarm.
+  corrupt: { backup: 'continue', proof: 'continue', maintenance: 'continue', memberChange: 'continue', memberReplace: 'continue' },
+  // Quorum is lost, the request timed out, or another error occurred.
+  noAnswer: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+  noPermission: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'refuse' },
+  // The endpoints belong to different clusters, or to a different cluster than before.
+  otherCluster: { backup: 'refuse', proof: 'refuse', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+  // Another process acquired the lock during the operation. `stop`: abort the operation. `refuse`: `confirm` refuses the next step.
+  lost: { backup: 'stop', proof: 'stop', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+} as const;
+
+const LOCK_WAIT_TIMEOUT_MS = 10 * 60_000;
+const LOCK_POLL_INTERVAL_MS = 2_000;
+
+export interface ClusterLockOptions {
+  readonly work: keyof (typeof POLICIES)['busy'];
+  /** Shown to processes that wait for the lock, for example `backup of main`. */
+  readonly purpose: string;
+  readonly keyPrefix: string;
+  readonly logger: Logger;
+  readonly elected?: boolean;
+  /** Must exceed three times the longest defragmentation pause, because a blocked leader renews no leases. */
+  readonly ttlSeconds?: number;
+  /**
+   * An operator started this command, so it waits up to ten minutes for the lock. A daemon can start a backup at any
+   * time, even right after the operator checked.
+   */
+  readonly manual?: boolean | undefined;
+  /** Receives the holder that this process is waiting for. */
+  readonly progress?: JobContext['progress'];
+}
+
+/** The state of the lock, as the maintenance planner needs it. */
+export interface LockState {
+  readonly state: 'held' | 'without' | 'elsewhere' | 'unasked';
+  readonly detail: string | undefined;
+  readonly elected: boolean;
+}
+
+export class ClusterLock {
+  readonly #coordination: Pick<Coordination, 'lock'> | undefined;
+  readonly #options: ClusterLockOptions;
+  readonly #stop = new AbortController();
+  #lock: Lock | undefined;
+  #takenBy: string | undefined;
+  #waitedFor: string | undefined;
+  #state: LockState;
+
+  /** @param coordination undefined if coordination is disabled: every operation then continues without the lock */
+  constructor(coordination: Pick<Coordination, 'lock'> | undefined, options: ClusterLockOptions) {
+    this.#coordination = coordination;
+    this.#options = options;
+    const [state, detail] =
+      coordination === undefined ? (['without', 'coordination between daemons is disabled'] as const) : (['unasked', undefined] as const);
+    this.#state = { state, detail, elected: options.elected ?? false };
+  }
+
+  get state(): LockState {
+    return this.#state;
+  }
+
+  /** The reason why the operation continues without the lock. */
+  get missing(): string | undefined {
+    return this.#coordination !== undefined && this.#state.state === 'without' ? this.#state.detail : undefined;
+  }
+
+  /** The last process that held the lock while this process waited. */
+  get waitedFor(): string | undefined {
+    return this.#waitedFor;
+  }
+
+  /** Aborts when the policy is `stop`. */
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  /** @throws WardenError `locked`, or the reason why etcd cannot grant the lock, if the policy is `refuse` */
+  async acquire(signal: AbortSignal): Promise<void> {
+    if (this.#coordination === undefined) return;
+    const { work, purpose, ttlSeconds, manual: byHand, progress } = this.#options;
+    const policy = byHand === true ? 'wait' : POLICIES.busy[work];
+    const deadlineMs = performance.now() + LOCK_WAIT_TIMEOUT_MS;
+    for (;;) {
+      const result = await this.#coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
+      if (result.outcome === 'held') return this.#hold(result.lock);
+      if (result.outcome === 'unavailable') return this.#continueWithout(result);
+      const { holder, stays } = result;
+      if (policy !== 'wait' || stays === true || performance.now() > deadlineMs)
+        throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
+      this.#waitedFor = holder;
+      progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
+      await sleep(LOCK_POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+    }
+  }
+
+  /** Call this before each step that must not run twice. @throws WardenError as {@link take} */
+  async confirm(signal: AbortSignal): Promise<void> {
+    if (this.#coordination === undefined) return;
+    if (this.#lock === undefined) return this.acquire(signal);
+    const holder = this.#takenBy ?? (await this.#fetchOtherHolder(this.#lock, signal));
+    if (holder !== undefined) throw this.#refuse(`the cluster lock was lost and is now held by ${holder}`, holder);
+    if (!this.#lock.held) throw this.#refuse('the cluster lock was lost', undefined);
+  }
+
+  /**
+   * The lock and the probe select their cluster independently. A member that comes up in between can change which
+   * cluster has the majority.
+   * @throws WardenError `cluster-ids-disagree` if the lock is in a different cluster
+   */
+  requireCluster(clusterId: bigint): void {
+    const own = this.#lock?.clusterId;
+    if (own === undefined || own === clusterId) return;
+    throw new WardenError(
+      'cluster-ids-disagree',
+      `the lock was acquired in cluster ${hex(own)}, but a majority of the endpoints now belong to ${hex(clusterId)}`,
+      { hint: OTHER_CLUSTER_HINT },
+    );
+  }
+
+  async release(): Promise<void> {
+    await this.#lock
+      ?.release()
+      .catch((error: unknown) =>
+        this.#options.logger.warn({ err: asError(error) }, 'cannot release the cluster lock; it will expire with its lease'),
+      );
+  }
+
+  #hold(lock: Lock): void {
+    this.#lock = lock;
+    this.#state = { ...this.#state, state: 'held', detail: undefined };
+    lock.onLost((holder) => {
+      this.#takenBy = holder;
+      this.#options.logger.warn({ heldByOther: holder }, 'lost the cluster lock');
+      // Losing the lock does not by itself justify aborting a snapshot.
+      if (holder !== undefined && POLICIES.lost[this.#options.work] === 'stop')
+        this.#stop.abort(
+          new WardenError('locked', `the cluster lock was lost and is now held by ${holder}`, {
+            hint: 'the other process continues; this process has not published anything',
+          }),
+        );
+    });
+  }
+
+  #continueWithout({ code, reason, elected }: Extract<LockResult, { outcome: 'unavailable' }>): void {
+    const policy = POLICIES[POLICY_BY_CODE[code] ?? 'noAnswer'][this.#options.work];
+    if (policy === 'refuse')
+      throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? NO_COORDINATE_HINT });
+    if (policy === 'elected' && elected !== undefined && !this.#state.elected) {
+      this.#state = { ...this.#state, state: 'elsewhere', detail: elected };
+      throw new WardenError(
+        'locked',
+        `etcd cannot grant the lock while NOSPACE is active, and another daemon is the active daemon: ${elected}`,
+        {
+          hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
+        },
+      );
+    }
+    if (this.#state.state !== 'without')
+      this.#options.logger.warn({ reason, error: { code, message: reason } }, LOG_MESSAGES.continuingWithoutLock);
+    this.#state = { ...this.#state, state: 'without', detail: reason };
+  }
+
+  /** The lock no longer protects anything once a majority of the endpoints belong to a different cluster. */
+  async #fetchOtherHolder(lock: Lock, signal: AbortSignal): Promise<string | undefined> {
+    try {
+      return await lock.heldByOther(signal);
+    } catch (error) {
+      if (!isClusterMismatch(error)) throw error;
+      throw this.#refuse(`the cluster lock was lost: ${error.message}`, error.message, error);
+    }
+  }
+
+  #refuse(message: string, detail: string | undefined, cause?: Error): WardenError {
+    this.#state = { ...this.#state, state: 'elsewhere', detail };
+    const key = `${this.#options.keyPrefix.replace(/\/+$/, '')}/lock`;
+    return new WardenError('locked', message, {
+      hint: `wait until the lock is released; \`etcd-warden status\` shows details. The lock of a dead process expires with its lease. Only a manually written lock never expires; remove it with \`${command('etcdctl', 'del', key)}\``,
+      cause,
+    });
+  }
+}
+
+const POLICY_BY_CODE: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPermission' | 'otherCluster'>> = {
+  'no-space': 'noSpace',
+  corrupt: 'corrupt',
+  'permission-denied': 'noPermission',
+  'cluster-ids-disagree': 'otherCluster',
+  'separate-clusters': 'otherCluster',
+};
+
+const NO_COORDINATE_HINT = 'nothing was changed. If no other process is operating on this cluster, add --no-coordinate';
+const HINTS: Partial<Record<WardenError['code'], string>> = {
+  // With --no-coordinate, etcd would deny the next call for the same reason.
+  'permission-denied': 'use a user with the root role; the operation itself also needs that role',
+  'cluster-ids-disagree': OTHER_CLUSTER_HINT,
+  'separate-clusters': SEPARATE_HINT,
+};
+
+export async function withClusterLock<T>(
+  coordination: Coordination | undefined,
+  options: ClusterLockOptions,
+  signal: AbortSignal,
+  work: (lock: ClusterLock) => Promise<T>,
+): Promise<T> {
+  const lock = new ClusterLock(coordination, options);
+  await lock.acquire(signal);
+  try {
+    return await work(lock);
+  } finally {
+    await lock.release();
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Daemons with the same configuration coordinate through a few small keys in etcd:
+ * - `<prefix>/lock`: the cluster lock, see cluster-lock.ts
+ * - `<prefix>/leader/<name>`: the active daemon, which runs the schedule of the cluster configured as <name>
+ * - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
+ * - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
+ * Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
+ */
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
+import { WardenError } from '../../errors.ts';
+import { silentLogger, type Logger } from '../../telemetry/logger.ts';
+import { FailoverClient } from '../kv/failover-client.ts';
+import { type Campaign, runCampaign } from './leader-election.ts';
+import { holdLock, type Lock } from './lock-renewal.ts';
+import { describeHolder, type Holder, LeasedKey } from './leased-key.ts';
+import { identityKey } from '../kv/own-keys.ts';
+import { readKey, swapKey } from '../kv/single-key.ts';
+import { readSlot, recordSlot, isSlotServed } from './slots.ts';
+import type { ClusterAccess } from '../types.ts';
+
+export type { Campaign } from './leader-election.ts';
+export type { Lock } from './lock-renewal.ts';
+
+export type LockResult =
+  | { readonly outcome: 'held'; readonly lock: Lock }
+  | {
+      readonly outcome: 'held-by-other';
+      readonly holder: string;
+      /** The key was written manually. It has no lease, so it never expires. */
+      readonly stays?: boolean | undefined;
+    }
+  | {
+      readonly outcome: 'unavailable';
+      readonly reason: string;
+      readonly code: WardenError['code'];
+      /** The active daemon. Set only while NOSPACE or CORRUPT is active. */
+      readonly elected?: string | undefined;
+    };
+
+export interface LockOptions {
+  /** A blocked leader renews no leases. Before a defragmentation, set this to more than three times the predicted pause. */
+  readonly ttlSeconds?: number | undefined;
+  /** Wait until the other holder renews its lease, or the lease expires. */
+  readonly outlive?: boolean;
+}
+
+/** A field is undefined if its key does not exist. */
+export interface Holders {
+  readonly elected: Holder | undefined;
+  readonly lock: Holder | undefined;
+}
+
+export interface Coordination {
+  /** Makes one attempt. Use cluster-lock.ts, which decides what to do without the lock. */
+  lock(purpose: string, signal?: AbortSignal, options?: LockOptions): Promise<LockResult>;
+  /**
+   * Returns the active daemon of this cluster, or undefined if there is none.
+   * @throws WardenError if the key cannot be read
+   */
+  elected(signal?: AbortSignal): Promise<string | undefined>;
+  /** Returns the active daemon and the lock holder, as stored in etcd. @throws WardenError if the keys cannot be read */
+  holders(signal?: AbortSignal): Promise<Holders>;
+  /**
+   * @param slot an RFC 3339 timestamp
+   * @throws WardenError if the key cannot be read
+   */
+  slotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
+  /** Never replaces a newer slot with an older one. @throws WardenError */
+  recordSlot(slot: string, id: string, signal?: AbortSignal): Promise<void>;
+  /**
+   * The revision at which the identity key was written; writes the key if it is missing.
+   * @throws WardenError
+   */
+  identityRevision(signal?: AbortSignal): Promise<bigint>;
+  campaign(purpose: string): Campaign;
+  close(): Promise<void>;
+}
+
+export interface CoordinationOptions {
+  readonly keyPrefix: string;
+  /** Defaults to the cluster that a majority of the reachable endpoints belong to. */
+  readonly clusterId?: bigint | undefined;
+  readonly logger?: Logger | undefined;
+  readonly lockTtlSeconds?: number | undefined;
+  readonly leaderTtlSeconds?: number | undefined;
+}
+
+/** Sends no request yet. @throws WardenError `config-invalid` if an endpoint cannot be used */
+export function openCoordination(access: ClusterAccess, options: CoordinationOptions): Coordination {
+  const { lockTtlSeconds = 30, leaderTtlSeconds = 15 } = options;
+  const holder = `${hostname()} pid ${process.pid} ${randomBytes(3).toString('hex')}`;
+  const prefix = options.keyPrefix.replace(/\/+$/, '');
+  const logger = (options.logger ?? silentLogger).child({ cluster: access.name });
+  const client = new FailoverClient(access, { clusterId: options.clusterId, logger });
+  const held = new Set<Lock>();
+  const campaigns = new Set<Campaign>();
+  const slotKey = `${prefix}/slots/${access.name}`;
+  const leaderKey = `${prefix}/leader/${access.name}`;
+  const value = (purpose: string): Holder => ({ holder, purpose, since: new Date().toISOString() });
+
+  async function lock(
+    purpose: string,
+    signal?: AbortSignal,
+    { ttlSeconds = lockTtlSeconds, outlive = false }: LockOptions = {},
+  ): Promise<LockResult> {
+    // Two locks in the same process also exclude each other.
+    const own = { ...value(purpose), holder: `${holder} ${randomBytes(3).toString('hex')}` };
+    const key = new LeasedKey(client, `${prefix}/lock`, own, ttlSeconds);
+    let acquired = await key.acquire(signal);
+    if (outlive && acquired.outcome === 'held-by-other' && !(await key.isHolderAlive(signal))) acquired = await key.acquire(signal);
+    if (acquired.outcome === 'held-by-other') return { ...acquired, holder: describeHolder(acquired.holder) };
+    if (acquired.outcome === 'unavailable') return unavailable(acquired.error, signal);
+    const lock = holdLock(key, ttlSeconds, logger);
+    held.add(lock);
+    return { outcome: 'held', lock };
+  }
+
+  async function unavailable({ code, message }: WardenError, signal: AbortSignal | undefined): Promise<LockResult> {
+    if (code !== 'no-space' && code !== 'corrupt') return { outcome: 'unavailable', reason: message, code };
+    try {
+      const leader = await readActiveDaemon(signal);
+      const alarm = code === 'no-space' ? 'NOSPACE' : 'CORRUPT';
+      // acquire() read the key before it requested a lease, so no other process holds the lock.
+      const reason = `${alarm} is active, so etcd grants no leases; no process holds the lock, active daemon: ${leader ?? 'none'}`;
+      return { outcome: 'unavailable', reason, code, elected: leader };
+    } catch (error) {
+      if (!(error instanceof WardenError) || signal?.aborted === true) throw error;
+      return { outcome: 'unavailable', reason: error.message, code: error.code };
+    }
+  }
+
+  function readHolder(key: string, signal: AbortSignal | undefined): Promise<Holder | undefined> {
+    return new LeasedKey(client, key, value(''), leaderTtlSeconds).read(signal);
+  }
+
+  async function readActiveDaemon(signal?: AbortSignal): Promise<string | undefined> {
+    const found = await readHolder(leaderKey, signal);
+    return found && describeHolder(found);
+  }
+
+  return {
+    lock,
+    elected: readActiveDaemon,
+    holders: async (signal) => {
+      const [leader, lockHolder] = await Promise.all([readHolder(leaderKey, signal), readHolder(`${prefix}/lock`, signal)]);
+      return { elected: leader, lock: lockHolder };
+    },
+    slotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
+    recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
+    identityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
+    campaign: (purpose) => {
+      const campaign = runCampaign(new LeasedKey(client, leaderKey, value(purpose), leaderTtlSeconds), leaderTtlSeconds, logger);
+      campaigns.add(campaign);
+      return campaign;
+    },
+    close: async () => {
+      // Nothing can be released without quorum. The leases then expire.
+      await Promise.allSettled([...[...held].map((one) => one.release()), ...[...campaigns].map((one) => one.resign())]);
+      client.close();
+    },
+  };
+}
+
+/**
+ * All etcd instances started with default settings have the same cluster ID and member ID, but the revision of this key
+ * differs. A copy of a cluster has the key too, so the key alone never proves identity.
+ */
+async function ensureIdentityRevision(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<bigint> {
+  return client.run(`reading ${key}`, signal, async (attempt) => {
+    const present = await readKey(attempt, key);
+    if (present !== undefined) return present.modRevision;
+    const { done, revision, found } = await swapKey(attempt, { key, value: randomBytes(16).toString('hex'), modRevision: 0n });
+    // Another process may have written the key in between.
+    return done || found === undefined ? revision : found.modRevision;
+  });
+}

@@ -1,0 +1,97 @@
+/**
+ * Leader election among daemons with the same configuration. The active daemon runs the schedule of a cluster. The
+ * election polls instead of watching, because the active daemon reads its key after each renewal anyway.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { asError } from '../../errors.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { describeHolder, isClusterMismatch, type LeasedKey } from './leased-key.ts';
+
+/**
+ * - `leader`: this daemon is active, and its lease is valid.
+ * - `standby`: another daemon was active at the last poll.
+ * - `unknown`: etcd is unavailable or grants no lease. Backups continue, because duplicates are better than none.
+ */
+export type Leadership =
+  | { readonly role: 'leader' }
+  | { readonly role: 'standby'; readonly leader: string }
+  | { readonly role: 'unknown'; readonly reason: string };
+
+export interface Campaign {
+  readonly leadership: Leadership;
+  /** The listener is called after the first poll and on each change. */
+  onChange(listener: (leadership: Leadership) => void): void;
+  readonly settled: Promise<void>;
+  resign(): Promise<void>;
+}
+
+export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger): Campaign {
+  const stop = new AbortController();
+  const listeners: ((leadership: Leadership) => void)[] = [];
+  const settled = Promise.withResolvers<void>();
+  let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been queried yet' };
+  let announced = false;
+
+  function transitionTo(next: Leadership): void {
+    const changed =
+      !announced ||
+      next.role !== leadership.role ||
+      (next.role === 'standby' && leadership.role === 'standby' && next.leader !== leadership.leader);
+    leadership = next;
+    announced = true;
+    settled.resolve();
+    if (!changed) return;
+    logger.info({ ...next }, 'leadership');
+    for (const listener of listeners) listener(next);
+  }
+
+  async function poll(): Promise<void> {
+    if (leadership.role === 'leader') {
+      const renewed = await key.renew(stop.signal);
+      if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) return;
+    }
+    let acquired = await key.acquire(stop.signal);
+    if (acquired.outcome === 'unavailable' && isClusterMismatch(acquired.error)) {
+      // A majority of the endpoints now belong to a different cluster, for example after a restore. Campaign there.
+      transitionTo({ role: 'unknown', reason: acquired.error.message });
+      key.leave();
+      acquired = await key.acquire(stop.signal);
+    }
+    if (acquired.outcome === 'held') transitionTo({ role: 'leader' });
+    else if (acquired.outcome === 'held-by-other') transitionTo({ role: 'standby', leader: describeHolder(acquired.holder) });
+    else transitionTo({ role: 'unknown', reason: acquired.error.message });
+  }
+
+  async function run(): Promise<void> {
+    const periodMs = (ttlSeconds * 1000) / 3;
+    for (;;) {
+      const startedMs = performance.now();
+      await poll();
+      // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
+      const spentMs = leadership.role === 'leader' ? performance.now() - startedMs : 0;
+      await sleep(Math.max(0, periodMs - spentMs), undefined, { signal: stop.signal, ref: false });
+    }
+  }
+
+  const running = run().catch((error: unknown) => {
+    settled.resolve();
+    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped participating in leader election');
+  });
+
+  return {
+    get leadership() {
+      return leadership;
+    },
+    onChange: (listener) => {
+      listeners.push(listener);
+      if (announced) listener(leadership);
+    },
+    settled: settled.promise,
+    resign: async () => {
+      stop.abort();
+      await running;
+      transitionTo({ role: 'unknown', reason: 'this daemon has resigned' });
+      await key.release();
+    },
+  };
+}

@@ -1,0 +1,316 @@
+/**
+ * A key that exists while its holder is alive: it is created only if absent, and attached to a lease that the holder
+ * renews. The cluster lock and leader election use it. The holder chooses the lease ID and writes a unique name into
+ * the key, so a call that is retried after an ambiguous failure recognizes its own earlier success.
+ */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { asError, WardenError } from '../../errors.ts';
+import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from '../transport/codecs.ts';
+import type { Attempt, FailoverClient } from '../kv/failover-client.ts';
+import { upstreamMessage } from '../error-causes.ts';
+import { hex } from '../ids.ts';
+import { LEASE_TTL } from '../transport/lease-ttl.ts';
+import { readKey, swapKey } from '../kv/single-key.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+
+/** The value of the key, readable with etcdctl. */
+export interface Holder {
+  /** The host name, process ID and a random suffix. */
+  readonly holder: string;
+  readonly purpose: string;
+  /** An RFC 3339 timestamp. */
+  readonly since: string;
+}
+
+/** `cluster` is the hex ID of the cluster in which the key was written. It may be absent. */
+interface StoredHolder extends Holder {
+  readonly cluster?: string | undefined;
+}
+
+export type AcquireResult =
+  | { readonly outcome: 'held' }
+  | { readonly outcome: 'held-by-other'; readonly holder: Holder; readonly stays?: boolean }
+  | { readonly outcome: 'unavailable'; readonly error: WardenError };
+
+const TTL_REQUEST_TIMEOUT_MS = 2_000;
+const HOLDER_POLL_INTERVAL_MS = 1_000;
+/** The holder is assumed to be alive after this many polls without a response. */
+const MAX_FAILED_POLLS = 10;
+
+interface KeyState {
+  readonly holder: Holder;
+  readonly modRevision: bigint;
+  /**
+   * The holder no longer holds the key, for one of two reasons. Either the lease expired more than a second ago: while
+   * CORRUPT is active, etcd revokes no leases, not even expired ones (server/etcdserver/apply/corrupt.go). Or the key
+   * was written in a different cluster: a backup contains the lock under which it was taken, and each restore brings it
+   * back with a fresh lease.
+   */
+  readonly dead: boolean;
+  /** The key has no lease: it was written manually and remains until it is deleted. */
+  readonly stays: boolean;
+}
+
+/** The holder that is reported when another process changed the key between two requests. */
+const UNKNOWN_HOLDER: Holder = { holder: 'unknown process', purpose: '', since: '' };
+
+export class LeasedKey {
+  readonly #client: FailoverClient;
+  readonly #key: string;
+  readonly #value: Holder;
+  readonly #ttlSeconds: number;
+  #lease = 0n;
+  /** The cluster in which the key was acquired. It protects nothing in any other cluster. */
+  #clusterId: bigint | undefined;
+  /** The performance.now() time until which the lease is guaranteed, measured from before the request. */
+  #validUntilMs = 0;
+
+  constructor(client: FailoverClient, key: string, value: Holder, ttlSeconds: number) {
+    this.#client = client;
+    this.#key = key;
+    this.#value = value;
+    this.#ttlSeconds = ttlSeconds;
+  }
+
+  get clusterId(): bigint | undefined {
+    return this.#clusterId;
+  }
+
+  /** Whether the lease is still valid according to the local clock. */
+  get alive(): boolean {
+    return performance.now() < this.#validUntilMs;
+  }
+
+  /** Once acquired, the key can only be acquired again in the same cluster; see {@link leave}. */
+  async acquire(signal: AbortSignal | undefined): Promise<AcquireResult> {
+    try {
+      // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
+      const present = await this.#readState(signal);
+      if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
+        return { outcome: 'held-by-other', holder: present.holder, stays: present.stays };
+      const dead = present?.dead === true ? present.modRevision : undefined;
+      const lease = newLeaseId();
+      const startedMs = performance.now();
+      const ttlSeconds = this.#ttlSeconds;
+      const { found, clusterId } = await this.#run(`acquiring ${this.#key}`, signal, async (attempt) => {
+        await grant(attempt, lease, ttlSeconds);
+        return { found: await this.#create(attempt, lease, dead), clusterId: attempt.clusterId };
+      });
+      if (found !== undefined && found.holder !== this.#value.holder) {
+        await this.#revoke(lease, signal).catch(() => {}); // the lease expires anyway
+        return { outcome: 'held-by-other', holder: found };
+      }
+      this.#lease = lease;
+      this.#clusterId = clusterId;
+      this.#validUntilMs = startedMs + ttlSeconds * 1000;
+      return { outcome: 'held' };
+    } catch (error) {
+      const wardenError = error instanceof WardenError ? error : new WardenError('etcd-failed', asError(error).message, { cause: error });
+      if (wardenError.code === 'interrupted') throw wardenError;
+      return { outcome: 'unavailable', error: wardenError };
+    }
+  }
+
+  /** Ignores a holder that is {@link KeyState.dead}. @throws WardenError if the key cannot be read */
+  async read(signal: AbortSignal | undefined): Promise<Holder | undefined> {
+    const present = await this.#readState(signal);
+    return present === undefined || present.dead ? undefined : present.holder;
+  }
+
+  /**
+   * Returns the holder if it is another process. If the key is gone, {@link alive} becomes false too.
+   * @throws WardenError if the key cannot be read
+   */
+  async otherHolder(signal: AbortSignal | undefined): Promise<Holder | undefined> {
+    const present = await this.read(signal);
+    if (present?.holder === this.#value.holder) return undefined;
+    this.#validUntilMs = 0;
+    return present;
+  }
+
+  /**
+   * `lost`: the lease or the key is gone, or the endpoints belong to a different cluster. `unclear`: rely on {@link
+   * alive}. The key is read after each renewal, because etcd may renew a lease that it is revoking: before 3.4.38,
+   * 3.5.23 and 3.6.5, and again since 3.7 with FastLeaseKeepAlive.
+   */
+  async renew(signal: AbortSignal | undefined): Promise<'renewed' | 'lost' | 'unclear'> {
+    const startedMs = performance.now();
+    // A renewal must finish before the next one is due, and each endpoint gets half of that time. A member that is
+    // blocked by a defragmentation accepts the call but does not respond.
+    const periodMs = Math.ceil((this.#ttlSeconds * 1000) / 3);
+    try {
+      const ttl = await withTimeout(periodMs, signal, (timeoutSignal) =>
+        this.#run(`renewing ${this.#key}`, timeoutSignal, (attempt) => this.#keepAlive(attempt), periodMs / 2),
+      );
+      if (ttl <= 0) {
+        this.#validUntilMs = 0;
+        return 'lost';
+      }
+      this.#validUntilMs = startedMs + ttl * 1000;
+      return 'renewed';
+    } catch (error) {
+      if (error instanceof WardenError && error.code === 'interrupted') throw error;
+      if (!isClusterMismatch(error)) return 'unclear';
+      this.#validUntilMs = 0;
+      return 'lost';
+    }
+  }
+
+  /**
+   * Only a lease renewal proves that the other holder is alive: a restored cluster can have the same ID as the old one,
+   * and bring back the key of a dead process with a fresh lease. So this polls the remaining TTL until it increases or
+   * the lease expires. A key that disappears before its lease expires was released by a live holder.
+   */
+  async isHolderAlive(signal: AbortSignal | undefined): Promise<boolean> {
+    let before: { readonly lease: bigint; readonly ttl: number; readonly untilMs: number } | undefined;
+    for (let failedPolls = 0; failedPolls < MAX_FAILED_POLLS;) {
+      const kv = await this.#run(`reading ${this.#key}`, signal, (attempt) => readKey(attempt, this.#key));
+      if (kv === undefined) return before !== undefined && performance.now() < before.untilMs;
+      if (kv.lease === 0n) return true;
+      const ttl = await this.#fetchRemainingTtl(kv.lease, signal);
+      if (ttl !== undefined && ttl < 0) return false;
+      if (before !== undefined && (before.lease !== kv.lease || (ttl !== undefined && ttl > before.ttl))) return true;
+      if (ttl === undefined) failedPolls++;
+      else before = { lease: kv.lease, ttl, untilMs: performance.now() + ttl * 1000 };
+      await sleep(HOLDER_POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+    }
+    return true;
+  }
+
+  /** Abandons the cluster in which the key was held, because a majority of the endpoints now belong to a different one. */
+  leave(): void {
+    this.#validUntilMs = 0;
+    this.#lease = 0n;
+    this.#clusterId = undefined;
+    this.#client.chooseAgain();
+  }
+
+  /** Revokes the lease, which deletes the key. This works even while NOSPACE is active. */
+  async release(signal?: AbortSignal): Promise<void> {
+    this.#validUntilMs = 0;
+    if (this.#lease === 0n) return;
+    const lease = this.#lease;
+    this.#lease = 0n;
+    await this.#revoke(lease, signal);
+  }
+
+  async #readState(signal: AbortSignal | undefined): Promise<KeyState | undefined> {
+    const { kv, clusterId } = await this.#run(`reading ${this.#key}`, signal, async (attempt) => ({
+      kv: await readKey(attempt, this.#key),
+      clusterId: attempt.clusterId,
+    }));
+    if (kv === undefined) return undefined;
+    const { cluster, ...holder } = parseHolder(kv.value.toString());
+    const { modRevision } = kv;
+    const stays = kv.lease === 0n;
+    if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, stays };
+    // The remaining TTL is truncated to seconds. At 0 the lease may still be valid, so only -1 counts as expired.
+    const ttl = stays || holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
+    return { holder, modRevision, dead: ttl !== undefined && ttl < 0, stays };
+  }
+
+  /** Returns undefined if etcd does not respond, for example because the leader is blocked. */
+  async #fetchRemainingTtl(lease: bigint, signal: AbortSignal | undefined): Promise<number | undefined> {
+    try {
+      return await withTimeout(TTL_REQUEST_TIMEOUT_MS, signal, (timeoutSignal) =>
+        this.#run(`checking the lease of ${this.#key}`, timeoutSignal, async ({ call }) => Number((await call(LEASE_TTL, lease)).left)),
+      );
+    } catch (error) {
+      if (signal?.aborted === true) throw error;
+      return undefined;
+    }
+  }
+
+  /** @returns the remaining seconds, or 0 if the key is lost */
+  async #keepAlive(attempt: Attempt): Promise<number> {
+    const ttl = await keepAliveOnce(attempt, this.#lease);
+    if (ttl <= 0) return 0;
+    const kv = await readKey(attempt, this.#key);
+    return kv?.lease === this.#lease ? ttl : 0;
+  }
+
+  /**
+   * @param dead mod revision of a key to take over, because its holder is {@link KeyState.dead}
+   * @returns undefined when this process holds the key, otherwise the holder
+   */
+  async #create(attempt: Attempt, lease: bigint, dead: bigint | undefined): Promise<Holder | undefined> {
+    const stored: StoredHolder = { ...this.#value, cluster: hex(attempt.clusterId) };
+    const own = { key: this.#key, value: JSON.stringify(stored), lease };
+    const { done, found } = await swapKey(attempt, { ...own, modRevision: 0n });
+    if (done) return undefined;
+    if (found === undefined) return UNKNOWN_HOLDER;
+    const present = parseHolder(found.value.toString());
+    if (found.modRevision !== dead && (present.holder !== this.#value.holder || found.lease === lease)) return present;
+    // The key belongs to a dead process, or to an earlier lease of this process and would expire with that lease.
+    const moved = await swapKey(attempt, { ...own, modRevision: found.modRevision });
+    return moved.done ? undefined : UNKNOWN_HOLDER;
+  }
+
+  #run<T>(what: string, signal: AbortSignal | undefined, operation: (attempt: Attempt) => Promise<T>, timeoutMs?: number): Promise<T> {
+    return this.#client.run(what, signal, operation, { timeoutMs, clusterId: this.#clusterId });
+  }
+
+  async #revoke(lease: bigint, signal: AbortSignal | undefined): Promise<void> {
+    await this.#run(`releasing ${this.#key}`, signal, async ({ call }) => {
+      try {
+        await call(LEASE_REVOKE, { id: lease });
+      } catch (error) {
+        if (!upstreamMessage(error).includes('lease not found')) throw error;
+      }
+    });
+  }
+}
+
+/**
+ * Whether the endpoint that responded belongs to a different cluster, or the endpoints belong to several clusters and
+ * none has a majority.
+ */
+export function isClusterMismatch(error: unknown): error is WardenError {
+  return error instanceof WardenError && error.code === 'cluster-ids-disagree';
+}
+
+async function grant({ call }: Attempt, lease: bigint, ttlSeconds: number): Promise<void> {
+  try {
+    await call(LEASE_GRANT, { id: lease, ttl: BigInt(ttlSeconds) });
+  } catch (error) {
+    // An earlier attempt granted the lease, and the response was lost.
+    if (!upstreamMessage(error).includes('lease already exists')) throw error;
+  }
+}
+
+/**
+ * etcd renews leases over a stream. Exchanging a single message leaves no stream open between renewals.
+ * @returns the remaining seconds, or 0 if the lease is gone
+ */
+function keepAliveOnce({ exchange }: Attempt, lease: bigint): Promise<number> {
+  return exchange(LEASE_KEEP_ALIVE, { id: lease }, { onResponse: ({ ttl }) => Number(ttl), ends: true });
+}
+
+/** Returns 62 random bits. The ID is positive and never 0, which would let etcd choose the ID. */
+function newLeaseId(): bigint {
+  return (randomBytes(8).readBigUInt64BE() & 0x3fff_ffff_ffff_ffffn) | 1n;
+}
+
+function parseHolder(text: string): StoredHolder {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value === 'object' && value !== null && 'holder' in value && typeof value.holder === 'string') {
+      const { purpose, since, cluster } = value as { purpose?: unknown; since?: unknown; cluster?: unknown };
+      return {
+        holder: value.holder,
+        purpose: typeof purpose === 'string' ? purpose : '',
+        since: typeof since === 'string' ? since : '',
+        cluster: typeof cluster === 'string' ? cluster : undefined,
+      };
+    }
+  } catch {
+    // The key was written manually.
+  }
+  return { holder: text.slice(0, 100) || UNKNOWN_HOLDER.holder, purpose: '', since: '' };
+}
+
+/** For example `host pid 12 (backup of a) since 2026-…`. Omits the random suffixes that only make holders unique. */
+export function describeHolder({ holder, purpose, since }: Holder): string {
+  return `${holder.replace(/( pid \d+)(?: [\da-f]{6})+$/, '$1')}${purpose === '' ? '' : ` (${purpose})`}${since === '' ? '' : ` since ${since}`}`;
+}

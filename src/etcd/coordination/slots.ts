@@ -1,0 +1,56 @@
+/** Records the last served slot of a schedule, so that no other daemon serves it again. */
+import type { FailoverClient } from '../kv/failover-client.ts';
+import { readKey, swapKey } from '../kv/single-key.ts';
+
+export interface SlotRecord {
+  /** An RFC 3339 timestamp. */
+  readonly slot: string;
+  readonly id: string;
+  readonly by: string;
+  readonly at: string;
+}
+
+/** A record further in the future than this comes from a wrong clock, and must not suppress backups until then. */
+const CLOCK_TOLERANCE_MS = 10 * 60_000;
+
+export async function readSlot(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
+  const found = await client.run(`reading ${key}`, signal, (attempt) => readKey(attempt, key));
+  return found === undefined ? undefined : parseSlot(found.value.toString());
+}
+
+/** Whether this slot or a later one was served. Slots before a served slot no longer need a backup. */
+export function isSlotServed(record: SlotRecord | undefined, slot: string, now: number): boolean {
+  if (record === undefined) return false;
+  const recorded = Date.parse(record.slot);
+  const requested = Date.parse(slot);
+  if (recorded === requested) return true;
+  return recorded > requested && recorded <= now + CLOCK_TOLERANCE_MS;
+}
+
+/** Uses compare-and-swap, so that the newer slot wins if two daemons finish concurrently. */
+export async function recordSlot(client: FailoverClient, key: string, record: SlotRecord, signal: AbortSignal | undefined): Promise<void> {
+  await client.run(`recording ${key}`, signal, async (attempt) => {
+    let found = await readKey(attempt, key);
+    for (;;) {
+      const present = found === undefined ? undefined : parseSlot(found.value.toString());
+      if (isSlotServed(present, record.slot, Date.now())) return;
+      const swapped = await swapKey(attempt, { key, value: JSON.stringify(record), modRevision: found?.modRevision ?? 0n });
+      if (swapped.done) return;
+      // Another daemon wrote first. The deadline of the attempt bounds this loop.
+      found = swapped.found;
+    }
+  });
+}
+
+/** An unreadable record counts as absent, because an extra backup is better than none. */
+function parseSlot(text: string): SlotRecord | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value !== 'object' || value === null) return undefined;
+    const { slot, id, by, at } = value as Readonly<Record<string, unknown>>;
+    if (typeof slot !== 'string' || Number.isNaN(Date.parse(slot))) return undefined;
+    return { slot, id: String(id), by: String(by), at: String(at) };
+  } catch {
+    return undefined;
+  }
+}

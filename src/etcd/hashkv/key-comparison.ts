@@ -1,0 +1,97 @@
+/**
+ * Compares member data key by key when no hash has a majority. Two members can be damaged at different keys: all hashes
+ * then differ, but a majority still agrees on each key. Each page is a serializable read at one revision, which blocks
+ * no writes.
+ */
+import type { JobContext } from '../../context.ts';
+import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { keyText } from '../kv/keys-client.ts';
+import { MemberClient } from '../client/member-client.ts';
+import type { RangePage } from '../transport/range-page.ts';
+import type { ClusterAccess, Member } from '../types.ts';
+import { labelOf } from '../cluster/cluster-view.ts';
+
+export interface KeyDifferences {
+  /** The IDs of members that differ from the majority of voters in some key. */
+  readonly wrong: readonly bigint[];
+  /** One sentence for each of these members, with the first key that differs. */
+  readonly evidence: readonly string[];
+}
+
+/** Large clusters are compared only partially. */
+const COMPARISON_TIMEOUT_MS = 20_000;
+/** etcd treats this as the lowest key, and as "no upper bound" in a range end. */
+const NUL = Buffer.alloc(1);
+const PAGE_BYTES = 4 * 2 ** 20;
+const FIRST_PAGE_KEYS = 16;
+const MAX_PAGE_KEYS = 1_000;
+const MAX_SHOWN_KEY_LENGTH = 80;
+
+/**
+ * @param members the voters that respond
+ * @param voters the number of voters in the cluster
+ * @returns undefined if some key has no majority, or if the latest data does not differ
+ * @throws WardenError a member's error, for example if the revision was compacted
+ */
+export async function compareByKey(
+  members: readonly Pick<Member, 'id' | 'name' | 'endpoint'>[],
+  { voters, revision }: { readonly voters: number; readonly revision: bigint },
+  { access, context }: { readonly access: ClusterAccess; readonly context: Pick<JobContext, 'signal' | 'progress'> },
+): Promise<KeyDifferences | undefined> {
+  const signal = AbortSignal.any([context.signal, AbortSignal.timeout(COMPARISON_TIMEOUT_MS)]);
+  const clients = members.map(({ endpoint = '' }) => new MemberClient(access, endpoint));
+  const found = new Map<bigint, string>();
+  context.progress({ step: 'compare', message: `comparing the keys of ${members.map(labelOf).join(', ')}` });
+  try {
+    let limit = FIRST_PAGE_KEYS;
+    for (let from: Buffer | undefined = NUL; from !== undefined;) {
+      const [first, ...others] = clients as [MemberClient, ...MemberClient[]];
+      const page = await first.page({ key: from, rangeEnd: NUL, limit: BigInt(limit), revision, serializable: true }, signal);
+      const last = page.records.at(-1);
+      const next = page.more && last !== undefined ? Buffer.concat([parseKeyValue(last).key, NUL]) : undefined;
+      // With one extra key, a member that has more keys in this range returns at least one of them.
+      const rest = { key: from, rangeEnd: next ?? NUL, limit: BigInt(limit + 1), revision, serializable: true };
+      const pages = [page, ...(await Promise.all(others.map((client) => client.page(rest, signal))))];
+      const outvoted = outvotedIn(pages, voters);
+      if (outvoted === undefined) return undefined;
+      for (const [index, key] of outvoted) if (!found.has(members[index]!.id)) found.set(members[index]!.id, key);
+      const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
+      limit = Math.max(1, Math.min(MAX_PAGE_KEYS, Math.floor((PAGE_BYTES * page.records.length) / Math.max(1, bytes))));
+      from = next;
+    }
+  } catch (error) {
+    // Differences that were found before the timeout still count.
+    if (context.signal.aborted || !signal.aborted) throw error;
+  } finally {
+    for (const client of clients) client.close();
+  }
+  if (found.size === 0) return undefined;
+  const evidence = members.flatMap((member) => {
+    const key = found.get(member.id);
+    return key === undefined ? [] : [`${labelOf(member)} has different data than the majority, first at key ${key}`];
+  });
+  return { wrong: [...found.keys()], evidence };
+}
+
+/**
+ * Takes a majority vote on each key.
+ * @returns the index of each outvoted member with the first key that differs, or undefined if some key has no majority
+ */
+export function outvotedIn(pages: readonly Pick<RangePage, 'records'>[], voters: number): ReadonlyMap<number, string> | undefined {
+  const found = new Map<number, string>();
+  const texts = pages.map(({ records }) => Buffer.concat(records).toString('latin1'));
+  if (new Set(texts).size === 1) return found;
+  const byKey = pages.map(
+    ({ records }) => new Map(records.map((record) => [keyText(parseKeyValue(record).key), record.toString('latin1')])),
+  );
+  for (const key of [...new Set(byKey.flatMap((records) => [...records.keys()]))].sort()) {
+    const records = byKey.map((own) => own.get(key));
+    const majority = records.find((record) => records.filter((other) => other === record).length * 2 > voters);
+    // `undefined` can win the vote too: the majority then lacks the key.
+    if (records.filter((record) => record === majority).length * 2 <= voters) return undefined;
+    for (const [index, record] of records.entries())
+      if (record !== majority && !found.has(index))
+        found.set(index, JSON.stringify(Buffer.from(key, 'latin1').toString().slice(0, MAX_SHOWN_KEY_LENGTH)));
+  }
+  return found;
+}

@@ -1,0 +1,53 @@
+/** Renders clusters as table rows, for a page with hundreds of clusters. */
+import { formatBytes } from '../../util/units.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { html, name, type Html } from './html.ts';
+import { icon, VERDICT_LABELS } from './icons.ts';
+import type { PageCluster } from './model.ts';
+import { ago, formatSpan } from './times.ts';
+
+export interface ClusterEntry {
+  /** The ID is unique on the page and stable across refreshes. */
+  readonly id: string;
+  readonly cluster: PageCluster;
+}
+
+export function clusterTable(entries: readonly ClusterEntry[], nowMs: number): Html {
+  return html`<table class="many">
+    <thead>
+      <tr>
+        <th scope="col">Cluster</th>
+        <th scope="col">Newest backup</th>
+        <th scope="col">Too old after</th>
+        <th scope="col">Backups</th>
+        <th scope="col">Size</th>
+        <th scope="col">Verified</th>
+        <th scope="col">Restore drill</th>
+      </tr>
+    </thead>
+    <tbody>
+      ${entries.map((each) => row(each, nowMs))}
+    </tbody>
+  </table>`;
+}
+
+function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
+  const { verdict, findings, backups, stores } = cluster;
+  const { newestMs, maxAgeMs, verifiedMs, drilledMs, complete, partial, damaged } = backups;
+  const [worst] = findings;
+  const at = (ms: number | undefined): Html | string => (ms === undefined ? 'never' : ago(ms, nowMs));
+  // One store may have fewer backups than another.
+  const bytes = Math.max(0, ...stores.map((store) => store.bytes));
+  return html`<tr id="${id}">
+    <th scope="row">
+      ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[verdict]}</span
+      >${worst !== undefined && html`<small class="problem">${FINDINGS[worst.code].title}</small>`}
+    </th>
+    <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>
+    <td>${maxAgeMs === undefined ? '–' : formatSpan(maxAgeMs)}</td>
+    <td>${complete + partial + damaged}</td>
+    <td>${formatBytes(bytes)}</td>
+    <td>${at(verifiedMs)}</td>
+    <td>${at(drilledMs)}</td>
+  </tr>`;
+}

@@ -1,0 +1,80 @@
+/** The summary at the top of the page: is everything protected? */
+import type { Verdict } from '../../doctor/types.ts';
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import type { PageCluster, PageModel } from './model.ts';
+import { capitalize } from './text.ts';
+
+export interface PageSummary {
+  readonly verdict: Verdict;
+  readonly headline: string;
+  /** Details that the headline omits. */
+  readonly detail: string | undefined;
+}
+
+/** `unknown`: the daemon has not listed the stores yet. */
+export type Protection = 'protected' | 'exposed' | 'unknown';
+
+/** Problems with etcd itself do not count: they may be serious, but the backups exist. */
+export function protectionOf({ backups, findings, verdict, listing }: PageCluster, nowMs: number): Protection {
+  const isBroken = findings.some(({ code }) => code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready);
+  if (isBroken) return 'exposed';
+  if (backups.newestMs === undefined) return listing === true || verdict === 'unknown' ? 'unknown' : 'exposed';
+  return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
+}
+
+export function summarize({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
+  const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
+  if (broken !== undefined) return { verdict: 'bad', headline: capitalize(FINDINGS[broken.code].title), detail: FINDINGS[broken.code].why };
+  if (clusters.length === 0) {
+    if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', detail: undefined };
+    return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
+  }
+
+  const byProtection = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
+  const {
+    exposed = [],
+    unknown = [],
+    protected: safe = [],
+  } = Object.fromEntries(byProtection) as Partial<Record<Protection, PageCluster[]>>;
+  if (exposed.length > 0) {
+    return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
+  }
+  if (unknown.length > 0)
+    return { verdict: 'unknown', headline: 'Listing backups', detail: `The state of ${namesOf(unknown)} is not known yet.` };
+
+  const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
+  if (unhealthy.length > 0) return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: 'All backups are healthy.' };
+  const headline = `${subject(safe, clusters)} protected`;
+  const warned = clusters.filter(({ verdict }) => verdict === 'warn');
+  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: undefined };
+  return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+}
+
+function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
+  const [first] = unhealthy;
+  const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
+  if (unhealthy.length > 1 || first === undefined || worst === undefined)
+    return `${namesOf(unhealthy)} ${unhealthy.length === 1 ? 'needs' : 'need'} immediate attention`;
+  return `${first.name}: ${FINDINGS[worst.code].title}`;
+}
+
+/** Returns the subject and verb of the headline. */
+function subject(some: readonly PageCluster[], all: readonly PageCluster[]): string {
+  if (some.length === 1) return `${some[0]!.name} is`;
+  if (some.length === 2 && all.length === 2) return 'Both clusters are';
+  return some.length === all.length ? `All ${all.length} clusters are` : `${some.length} of ${all.length} clusters are`;
+}
+
+/** Returns the reason for a single cluster, or the names of the clusters that the headline counts. */
+function reasonOf(exposed: readonly PageCluster[]): string {
+  if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
+  const finding = exposed[0]!.findings.find(({ code }) => code in BACKUP_FINDINGS);
+  return finding === undefined ? 'It has no recent backup.' : `${capitalize(FINDINGS[finding.code].title)}.`;
+}
+
+function namesOf(clusters: readonly PageCluster[]): string {
+  const names = clusters.map(({ name }) => name);
+  if (names.length > 3) return `${names.length} clusters`;
+  return names.length === 1 ? names[0]! : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+}

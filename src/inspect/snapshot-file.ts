@@ -1,0 +1,146 @@
+/** Opens a snapshot file: as etcdctl saves it, or compressed, zipped or encrypted. Reports the type of any other file. */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { isAge } from '../archive/age/age.ts';
+import { decodeBytes } from '../archive/decode.ts';
+import { diskError } from '../archive/disk-errors.ts';
+import { checkedAccess, openFile } from '../archive/file-access.ts';
+import { openPath, type OpenArchive } from '../archive/open.ts';
+import { isZip, readZip, unzip } from '../archive/zip.ts';
+import { readMetas } from '../boltdb/meta.ts';
+import type { RandomAccess } from '../boltdb/random-access.ts';
+import { WardenError } from '../errors.ts';
+import type { Scratch } from '../mvcc/scratch.ts';
+import { command } from '../util/quote.ts';
+import { foreignKind } from './file-type.ts';
+import { inspectScratch } from './scratch.ts';
+import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
+
+type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchDirectory' | 'note' | 'progress'> & {
+  /** Holds the contents of a zip archive. Default: an unencrypted file in the scratch directory. */
+  readonly scratch?: Scratch;
+};
+
+/** The path of the database within an etcd data directory. */
+const DATABASE = 'member/snap/db';
+
+/** Enough to recognize every kind of file, and to read the title of an error page. */
+const START_LENGTH = 4096;
+
+/** @throws WardenError `nothing-found`, `usage`, `not-bolt`, `key-missing`, `verification-failed`, `disk-failed`, `disk-full` */
+export async function openSnapshotFile(path: string, options: FileOptions): Promise<OpenedSnapshot> {
+  await requireFile(path);
+  const file = await openAnyFile(path, options);
+  try {
+    await requireDatabase(file, path, options.signal);
+    return { name: path, file, backup: undefined, store: undefined, close: () => file.close() };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+async function requireFile(path: string): Promise<void> {
+  const found = await stat(path).catch(async (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw await diskError(error, 'open', path, 0);
+    throw new WardenError('nothing-found', `the file ${path} does not exist`, {
+      hint: 'for a backup in a store, pass the backup ID and name the store with --from',
+    });
+  });
+  if (found.isDirectory()) {
+    const database = await stat(`${path}/${DATABASE}`).catch(() => undefined);
+    const hint =
+      database === undefined
+        ? `to list backups in this directory: ${command('etcd-warden', 'list', '--from', path)}`
+        : `this is an etcd data directory: stop the member, then use ${path}/${DATABASE}`;
+    throw new WardenError('usage', `${path} is a directory, not a snapshot`, { hint });
+  }
+  if (!found.isFile()) throw new WardenError('usage', `${path} is not a regular file`, { hint: 'save the snapshot to a file first' });
+}
+
+async function openAnyFile(path: string, options: FileOptions): Promise<OpenArchive> {
+  const { signal, progress } = options;
+  const start = await readFileStart(path);
+  if (isZip(start)) {
+    const entry = await readZip(path);
+    const plain = counted(unzip(path, entry, signal), (bytes) =>
+      progress?.({ step: 'read', message: `unpacking ${path}`, bytes, totalBytes: entry.plainBytes }),
+    );
+    const scratch = options.scratch ?? inspectScratch(options.scratchDirectory, { encrypted: false });
+    return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
+  }
+  const kind = foreignKind(path, start);
+  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
+  try {
+    return await openPath(path, options);
+  } catch (error) {
+    if (!(error instanceof WardenError && error.code === 'not-seekable')) throw error;
+  }
+  const totalBytes = (await stat(path)).size;
+  const stored = counted(readAll(path, signal), (bytes) =>
+    progress?.({ step: 'read', message: `decompressing ${path}, which has no seek table`, bytes, totalBytes }),
+  );
+  const encrypted = isAge(start);
+  const scratch = inspectScratch(options.scratchDirectory, { encrypted });
+  return { ...(await unpack(path, decodeBytes(stored, path, options), scratch, signal)), encrypted, compressed: true };
+}
+
+async function readFileStart(path: string): Promise<Buffer> {
+  const file = await openFile(path);
+  try {
+    return await file.read(0, Math.min(START_LENGTH, file.size));
+  } finally {
+    await file.close();
+  }
+}
+
+/** Checks that the decoded content is a database. Errors name the compressed or encrypted file that contains it. */
+async function requireDatabase(file: OpenArchive, path: string, signal: AbortSignal): Promise<void> {
+  const kind = foreignKind('', await file.read(0, Math.min(START_LENGTH, file.size), signal));
+  if (kind !== undefined) throw new WardenError('not-bolt', `${path} contains ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
+  try {
+    await readMetas(file, signal);
+  } catch (error) {
+    if (!(error instanceof WardenError && error.code === 'not-bolt')) throw error;
+    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}`, { hint: error.hint, cause: error });
+  }
+}
+
+/** Writes the decoded bytes to a scratch file, because the format can only be read sequentially. */
+async function unpack(
+  path: string,
+  plain: AsyncIterable<Buffer>,
+  scratch: Scratch,
+  signal: AbortSignal,
+): Promise<RandomAccess & { close(): Promise<void> }> {
+  const file = await scratch.create();
+  try {
+    for await (const chunk of plain) await file.append(chunk);
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+  const access = checkedAccess(path, file.size, async (offset, length, own) => {
+    (own ?? signal).throwIfAborted();
+    return file.read(offset, length);
+  });
+  return { ...access, close: () => file.close() };
+}
+
+async function* readAll(path: string, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  try {
+    yield* createReadStream(path, { highWaterMark: 2 ** 20, signal }) as AsyncIterable<Buffer>;
+  } catch (error) {
+    signal.throwIfAborted();
+    throw await diskError(error, 'read', path, 0);
+  }
+}
+
+async function* counted(chunks: AsyncIterable<Buffer>, report: (bytes: number) => void): AsyncGenerator<Buffer, void, undefined> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    report(bytes);
+    yield chunk;
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Determines whether a write changed an object. The API server never writes an unchanged object. The remaining no-op
+ * writes only change managedFields, or come from controllers that only record the time of their last check in the
+ * status.
+ */
+import { WardenError } from '../errors.ts';
+import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
+import { messageOfKind } from './fields.ts';
+import { Draft, isObject } from './manifest-draft.ts';
+import { MessageReader } from './message-reader.ts';
+import { contentsOf, recordsIn } from './field-records.ts';
+import type { Json, JsonObject, StoredObject } from './types.ts';
+import { MANAGED_FIELDS, RAW } from './last-writer.ts';
+
+/** The metadata fields that change on every write, with their protobuf field numbers. */
+const BOOKKEEPING: ReadonlyMap<string, number> = new Map([
+  ['managedFields', MANAGED_FIELDS],
+  ['resourceVersion', 6],
+  ['generation', 7],
+]);
+const ANNOTATIONS = 12;
+/** kubectl writes this copy of the manifest. */
+const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+
+/** The meaningful content of an object, without the fields that change on every write. */
+export function contentOf({ data }: Pick<StoredObject, 'data'>): JsonObject {
+  const draft = new Draft(data);
+  for (const name of BOOKKEEPING.keys()) draft.remove('metadata', name);
+  draft.remove('metadata', 'annotations', LAST_APPLIED);
+  draft.removeEmpty('metadata', 'annotations');
+  return draft.data;
+}
+
+/** Returns a form that is equal for two values of a key if the write between them changed nothing. */
+export function comparable(value: Buffer): Buffer | string {
+  if (isProtobuf(value)) return comparableMessage(value.subarray(MAGIC_LENGTH)) ?? value;
+  const stored = decodeStored(value);
+  if (stored === undefined || stored.sealed !== undefined) return value;
+  const { status, ...content } = contentOf(stored);
+  return JSON.stringify([sorted(content), sorted(status ?? null, true)]);
+}
+
+/** Decodes only the status: most written objects have none, and decoding takes most of the time. */
+function comparableMessage(bytes: Buffer): Buffer | undefined {
+  try {
+    const [type] = contentsOf(bytes, 1);
+    const [apiVersion = '', kind = ''] = [1, 2].map((number) => contentsOf(type, number)[0]?.toString());
+    const { fields, positions } = messageOfKind(apiVersion, kind);
+    const parts = contentsOf(bytes, RAW)
+      .flatMap(recordsIn)
+      .flatMap(({ number, bytes, content }) => {
+        const field = fields[positions.get(number) ?? -1];
+        if (field?.name === 'metadata') return metadataParts(content);
+        const message = field?.name === 'status' ? field.message() : undefined;
+        const status = message && content && new MessageReader().read(message, content);
+        return status === undefined ? [bytes] : [Buffer.from(JSON.stringify(sorted(status, true)))];
+      });
+    return Buffer.concat([type ?? bytes, ...parts]);
+  } catch (error) {
+    if (error instanceof WardenError) return undefined;
+    throw error;
+  }
+}
+
+function metadataParts(metadata: Buffer | undefined): Buffer[] {
+  const ignored = new Set(BOOKKEEPING.values());
+  return recordsIn(metadata).flatMap(({ number, bytes, content }) =>
+    ignored.has(number) || (number === ANNOTATIONS && contentsOf(content, 1)[0]?.toString() === LAST_APPLIED) ? [] : [bytes],
+  );
+}
+
+const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
+
+/** Sorts fields, because JSON and CBOR order the fields of custom resources differently. */
+function sorted(value: Json, ignoreTimes = false): unknown {
+  if (typeof value === 'string') return ignoreTimes && TIME.test(value) ? 0 : value;
+  if (typeof value === 'bigint') return String(value);
+  if (Array.isArray(value)) return value.map((each: Json) => sorted(each, ignoreTimes));
+  if (!isObject(value)) return value;
+  return Object.keys(value)
+    .sort()
+    .map((name) => [name, sorted(value[name]!, ignoreTimes)]);
+}

@@ -1,0 +1,180 @@
+/** Observes one member: its status, its metrics, and whether it is compacting. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { asError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import { isListening } from '../../etcd/cluster/address-probes.ts';
+import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
+import { isDialTimeout, isStopped } from '../../etcd/cluster/cluster-view.ts';
+import { rateOf } from '../planner/defrag-rate.ts';
+import type { MemberState, MaintenanceHistory } from '../planner/types.ts';
+import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
+import type { MetricsReader } from './metrics.ts';
+import type { MetricsReading } from './metrics-parser.ts';
+import { quotaOf } from './quota.ts';
+
+export interface MemberProbeContext {
+  readonly access: ClusterAccess;
+  readonly metrics: MetricsReader;
+  readonly past: MaintenanceHistory;
+  /** `maintenance.quota`, in bytes. */
+  readonly configuredQuota: number | undefined;
+}
+
+/** A listed member or, if there is no member list, an endpoint that does not respond. */
+export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error'> {
+  readonly id: string;
+  readonly name: string;
+  readonly voter: boolean;
+  readonly neverStarted: boolean;
+}
+
+export function probeTargetsOf({ members, listed, silent }: ClusterView): ProbeTarget[] {
+  const known = members.map(({ id, name, learner, status, askedAt, readMs, error }): ProbeTarget => {
+    // A member publishes its name when it starts.
+    return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt, readMs, error };
+  });
+  if (listed !== undefined) return known;
+  // These endpoints may be voters, so the members that respond may not be the whole cluster.
+  const unknown = silent.map(({ endpoint, error }): ProbeTarget => {
+    const absent = { neverStarted: false, status: undefined, readMs: undefined, error };
+    return { id: endpoint, name: endpoint, voter: true, askedAt: endpoint, ...absent };
+  });
+  return [...known, ...unknown];
+}
+
+export interface ObservedMember {
+  readonly state: MemberState;
+  readonly compactRevision: bigint | undefined;
+}
+
+/** While clients write, etcd commits and updates its metrics at least every 100 ms. */
+const READING_INTERVAL_MS = 250;
+/** A snapshot outlasts this many readings, and most other reads do not. */
+const MAX_READINGS = 4;
+/**
+ * Every commit changes the bytes in use by a few pages. A compaction frees far more: a thousand revisions every 10 ms,
+ * each of at least a few hundred bytes.
+ */
+const COMPACTION_DROP_BYTES = 256 * 1024;
+
+/** @throws only when the signal aborts */
+export async function probeMember(target: ProbeTarget, context: MemberProbeContext, signal: AbortSignal): Promise<ObservedMember> {
+  const { status } = target;
+  // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
+  const [metrics, silent] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
+  const last = metrics.readings.at(-1);
+  const compacting = status !== undefined && (await isCompacting(context.access, status, last, signal));
+  signal.throwIfAborted();
+  // The metric is -1 before the first compaction.
+  const compacted = status === undefined ? undefined : last?.compactRevision;
+  return {
+    state: stateOf(target, { ...metrics, compacting, silent }, context),
+    compactRevision: compacted === undefined ? undefined : BigInt(Math.max(0, compacted)),
+  };
+}
+
+const CONNECT_TIMEOUT_MS = 2_000;
+
+/**
+ * A process that hangs or is blocked by defragmentation still holds its port. The resulting error depends on the
+ * timeouts. A proxy also accepts connections for a dead member, but then closes them.
+ */
+async function isUnresponsive({ status, askedAt, error }: ProbeTarget, signal: AbortSignal): Promise<boolean> {
+  if (status !== undefined || error === undefined) return false;
+  if (error.code === 'timeout') return true;
+  return askedAt !== undefined && isDialTimeout(error) && isListening(askedAt, { signal, timeoutMs: CONNECT_TIMEOUT_MS });
+}
+
+interface Readings {
+  readonly readings: readonly MetricsReading[];
+  readonly gaugesError: string | undefined;
+}
+
+async function fetchReadings(
+  { id, askedAt, status }: ProbeTarget,
+  { metrics }: MemberProbeContext,
+  signal: AbortSignal,
+): Promise<Readings> {
+  const readings: MetricsReading[] = [];
+  if (askedAt === undefined) return { readings, gaugesError: undefined };
+  const member = { id, isSilent: status === undefined };
+  try {
+    do {
+      if (readings.length > 0) await sleep(READING_INTERVAL_MS, undefined, { signal });
+      readings.push(await metrics.read(askedAt, { signal, member }));
+    } while (needsAnotherReading(readings) && readings.length < MAX_READINGS);
+    return { readings, gaugesError: undefined };
+  } catch (error) {
+    return { readings, gaugesError: readings.length > 0 ? undefined : asError(error).message };
+  }
+}
+
+/**
+ * Uses the member's counters, or else compares two size readings. Neither detects the first second of a large
+ * compaction, which etcd spends on its index.
+ */
+async function isCompacting(
+  access: ClusterAccess,
+  before: MemberStatus,
+  reading: MetricsReading | undefined,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const counted = reading === undefined ? undefined : isCompactionRunning(reading);
+  if (counted !== undefined) return counted;
+  try {
+    await sleep(READING_INTERVAL_MS, undefined, { signal });
+    const after = await withMember(access, before.endpoint, (client) => client.status(signal));
+    return before.dbSizeInUse - after.dbSizeInUse > COMPACTION_DROP_BYTES;
+  } catch {
+    // The member responded a moment ago. The next probe will show what is wrong.
+    return false;
+  }
+}
+
+function stateOf(
+  { id, name, voter, neverStarted, status, readMs, error }: ProbeTarget,
+  { readings, gaugesError, compacting, silent }: Readings & Pick<MemberState, 'compacting' | 'silent'>,
+  { past, configuredQuota }: MemberProbeContext,
+): MemberState {
+  const { leader, ...reported } = status ?? ABSENT;
+  return {
+    id,
+    name,
+    voter,
+    neverStarted: neverStarted && status === undefined,
+    reachable: status !== undefined,
+    silent,
+    stopped: status === undefined && isStopped(error),
+    error: error?.message,
+    endpoint: reported.endpoint,
+    version: reported.version,
+    storageVersion: reported.storageVersion,
+    dbSize: reported.dbSize,
+    dbSizeInUse: reported.dbSizeInUse,
+    raftIndex: reported.raftIndex,
+    raftAppliedIndex: reported.raftAppliedIndex,
+    raftTerm: reported.raftTerm,
+    revision: reported.revision,
+    leader: leader === 0n ? '' : hex(leader),
+    readMs,
+    quota: quotaOf(status, readings.at(-1), configuredQuota),
+    gauges: readings.length === 0 ? undefined : gaugesOf(readings),
+    gaugesError: status && gaugesError,
+    compacting,
+    rate: rateOf(past, id),
+  };
+}
+
+const ABSENT = {
+  endpoint: '',
+  version: '',
+  storageVersion: undefined,
+  dbSize: 0,
+  dbSizeInUse: 0,
+  raftIndex: 0n,
+  raftAppliedIndex: 0n,
+  raftTerm: 0n,
+  revision: 0n,
+  leader: 0n,
+} as const;

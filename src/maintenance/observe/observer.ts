@@ -1,0 +1,156 @@
+/**
+ * Observes everything that the planner needs to know about a cluster. A probe changes nothing. Each call has a deadline
+ * of at most two seconds, so that a blocked member shows up as slow instead of delaying the probe.
+ */
+import type { ClusterConfig } from '../../config/types.ts';
+import { windowAt } from '../../config/time-window.ts';
+import { asError } from '../../errors.ts';
+import { interruption } from '../../etcd/client/call-errors.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { hex } from '../../etcd/ids.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import { type RecordedDifference, unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
+import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
+import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import type { AlarmState, ClusterState, MaintenanceHistory, RevisionMark } from '../planner/types.ts';
+import type { Observation } from '../types.ts';
+import { probeMember, probeTargetsOf } from './member-probe.ts';
+import { openMetrics } from './metrics.ts';
+
+export interface ObserverOptions {
+  readonly cluster: ClusterConfig;
+  readonly access: ClusterAccess;
+  readonly maintenanceClient: MaintenanceClient;
+  /** Used for the first probe if the caller has just probed the cluster with reads. */
+  readonly first?: ClusterView | undefined;
+  /** `past` and `marks` take the cluster ID in hex. */
+  readonly past: (clusterId: string) => MaintenanceHistory;
+  readonly marks: (clusterId: string) => readonly RevisionMark[];
+  readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
+  readonly lock: () => ClusterState['lock'];
+  readonly now: () => Date;
+  readonly logger: Logger;
+}
+
+export interface Observer {
+  /** @throws WardenError when no member responds, or members of several clusters do; `timeout`, `interrupted` */
+  probe(signal: AbortSignal): Promise<Observation>;
+  close(): void;
+}
+
+/** The timeout of each call, unless a shorter one is configured. */
+const CALL_TIMEOUT_MS = 2_000;
+/** The timeout of the whole probe, which makes a few calls in sequence. */
+const PROBE_TIMEOUT_MS = 20_000;
+/** Kubernetes and Calico coordinate their compactions with this key (storage/etcd3/compact.go). */
+const KUBERNETES_KEY = 'compact_rev_key';
+
+/** Cached because each access object authenticates separately, which costs the members a password check. */
+const shortTimeoutAccesses = new WeakMap<ClusterAccess, ClusterAccess>();
+
+export function openObserver(options: ObserverOptions): Observer {
+  const access = withShortTimeouts(options.access);
+  const metrics = openMetrics(access, options.cluster.maintenance.metrics);
+  const closed = new AbortController();
+  let { first } = options;
+
+  async function probe(signal: AbortSignal): Promise<Observation> {
+    const stop = AbortSignal.any([signal, closed.signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
+    try {
+      return await probeOnce(stop);
+    } catch (error) {
+      if (stop.aborted) throw interruption(stop, `the probe of ${access.name}`);
+      throw error;
+    }
+  }
+
+  async function probeOnce(signal: AbortSignal): Promise<Observation> {
+    const { cluster, logger, maintenanceClient } = options;
+    const view = first ?? (await probeCluster(access, { signal, logger, reads: true }));
+    first = undefined;
+    const notes = notesOf(view);
+    const clusterId = hex(view.clusterId);
+    const past = options.past(clusterId);
+    const context = { access, metrics, past, configuredQuota: cluster.maintenance.quota };
+    const [observed, alarms, compactRevision, kubernetes] = await Promise.all([
+      Promise.all(probeTargetsOf(view).map((one) => probeMember(one, context, signal))),
+      fetchAlarms(access, view, signal),
+      view.quorum ? maintenanceClient.compactRevision(signal) : undefined,
+      view.quorum ? detectKubernetes(maintenanceClient, notes, signal) : undefined,
+    ]);
+    const members = observed.map(({ state }) => state);
+    for (const { name, gaugesError } of members)
+      if (gaugesError !== undefined) notes.push(`cannot read the metrics of ${name}: ${gaugesError}`);
+    const nowMs = options.now().getTime();
+    const { window } = cluster.maintenance;
+    const recorded = options.disagreement();
+    const { open, nextMs } = windowAt(window, nowMs);
+    const state: ClusterState = {
+      nowMs,
+      clusterId,
+      members,
+      alarms,
+      revision: newest(members.map(({ revision }) => revision)) ?? 0n,
+      // A compaction that one member has applied will reach all members.
+      compactRevision: compactRevision ?? newest(observed.map((one) => one.compactRevision)),
+      kubernetes,
+      marks: options.marks(clusterId),
+      disagreement: recorded === 'unknown' ? recorded : unrepaired(recorded, view),
+      window: { configured: window !== undefined, open, nextMs },
+      lock: options.lock(),
+      past,
+    };
+    return { state, notes };
+  }
+
+  return { probe, close: () => closed.abort() };
+}
+
+function withShortTimeouts(access: ClusterAccess): ClusterAccess {
+  let cached = shortTimeoutAccesses.get(access);
+  if (cached === undefined) {
+    const { requestTimeoutMs, dialTimeoutMs } = access;
+    cached = {
+      ...access,
+      requestTimeoutMs: Math.min(requestTimeoutMs, CALL_TIMEOUT_MS),
+      dialTimeoutMs: Math.min(dialTimeoutMs, CALL_TIMEOUT_MS),
+    };
+    shortTimeoutAccesses.set(access, cached);
+  }
+  return cached;
+}
+
+/** With quorum, reads the alarms from the leader or one other voter. Otherwise takes them from the statuses of all members. */
+async function fetchAlarms(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AlarmState[]> {
+  const voters = statusesOf(view)
+    .filter(({ role }) => role !== 'learner')
+    .sort((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
+  for (const { endpoint } of view.quorum ? voters.slice(0, 2) : []) {
+    try {
+      return alarmStates(await withMember(access, endpoint, (client) => client.alarms(signal)));
+    } catch (error) {
+      if (signal.aborted) throw error;
+    }
+  }
+  return alarmStates(view.alarms);
+}
+
+function alarmStates(alarms: readonly Alarm[]): AlarmState[] {
+  return alarms.map(({ type, memberId }) => ({ type, memberId: hex(memberId) }));
+}
+
+async function detectKubernetes(maintenanceClient: MaintenanceClient, notes: string[], signal: AbortSignal): Promise<boolean | undefined> {
+  try {
+    return await maintenanceClient.exists(KUBERNETES_KEY, signal);
+  } catch (error) {
+    if (signal.aborted) throw error;
+    notes.push(`cannot determine whether Kubernetes compacts this cluster: ${asError(error).message}`);
+    return undefined;
+  }
+}
+
+function newest(revisions: readonly (bigint | undefined)[]): bigint | undefined {
+  return revisions.reduce((max, one) => (one !== undefined && (max === undefined || one > max) ? one : max), undefined);
+}

@@ -1,0 +1,63 @@
+/** Finds the revision to compact to. It is never the newest one. */
+import { formatDurationShort } from '../../util/units.ts';
+import type { ClusterState, Keep } from './types.ts';
+
+export type CompactTarget =
+  | { readonly revision: bigint; readonly rule?: undefined }
+  | {
+      readonly revision?: undefined;
+      readonly rule: 'no-time-known' | 'keeps-everything';
+      readonly message: string;
+      readonly hint?: string;
+    };
+
+type KeepView = Pick<ClusterState, 'nowMs' | 'revision' | 'compactRevision' | 'marks' | 'recorded' | 'alarms'>;
+
+export function compactTo(keep: Keep, state: KeepView): CompactTarget {
+  const found = 'revisions' in keep ? state.revision - BigInt(Math.max(1, Math.ceil(keep.revisions))) : revisionBefore(keep.ms, state);
+  if (found === undefined) {
+    const oldest = state.marks[0];
+    const observed =
+      oldest === undefined
+        ? 'has not observed this cluster yet'
+        : `has observed this cluster for ${formatDurationShort(Math.max(0, state.nowMs - oldest.timeMs))}`;
+    return {
+      rule: 'no-time-known',
+      message: `no history is known to be older than ${formatDurationShort('ms' in keep ? keep.ms : 0)}, so nothing is compacted: etcd-warden ${observed}`,
+      hint: 'let the daemon run longer, or keep a number of revisions (`--keep 10000`, `maintenance.keep: 10000`)',
+    };
+  }
+  // Without writes, the newest revision may itself be old enough. It remains readable anyway.
+  const old = found < state.revision ? found : state.revision - 1n;
+  const compacted = state.compactRevision ?? 0n;
+  // Compacted revisions can no longer be added to the change log. But under NOSPACE the cluster rejects writes, and
+  // recovery takes priority.
+  const recorded = state.alarms.some(({ type }) => type === 'NOSPACE') ? undefined : state.recorded;
+  const revision = recorded !== undefined && recorded < old ? recorded : old;
+  if (revision > compacted) return { revision };
+  if (old > compacted)
+    return { rule: 'keeps-everything', message: `the revisions after ${revision} are not in the change log yet (\`changes.keep\` is set)` };
+  return {
+    rule: 'keeps-everything',
+    message: `there is no history beyond what must be kept: the newest revision is ${state.revision}, and ${compacted} is already compacted`,
+  };
+}
+
+/**
+ * Returns the newest revision that is certainly this old. If the clock jumped, the marks contradict each other. The
+ * older revision is then used, because compacted history cannot be recovered.
+ */
+function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigint | undefined {
+  let newest: bigint | undefined;
+  let bound: bigint | undefined;
+  for (const mark of marks) {
+    // This mark is from before the cluster was restored.
+    if (mark.revision > revision) continue;
+    if (mark.timeMs <= nowMs - ms) {
+      if (newest === undefined || mark.revision > newest) newest = mark.revision;
+    } else if (bound === undefined || mark.revision < bound) {
+      bound = mark.revision;
+    }
+  }
+  return newest !== undefined && bound !== undefined && bound < newest ? bound : newest;
+}

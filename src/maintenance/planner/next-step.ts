@@ -1,0 +1,168 @@
+/** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
+import { isRefused, mergeChecks, refused, type Check, type Decision } from './check.ts';
+import { candidatesAmong } from './candidates.ts';
+import { requestedCompaction, routineCompaction } from './compaction.ts';
+import { planRecovery, planDisarm, planOrphanDisarm } from './nospace-recovery.ts';
+import { defragmentation } from './defragmentation.ts';
+import { simulateStep } from './simulation.ts';
+import { fullOfLiveData } from './live-data.ts';
+import { gatesFor } from './gates.ts';
+import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
+import { isRecoveryRequest, mayBeDefragmenting, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
+
+/** This is enough for a nine-member cluster, which needs 22 steps. */
+const MAX_STEPS = 40;
+
+export interface DraftPlan extends Omit<Plan, 'refusals' | 'gates'> {
+  readonly refusals: readonly Check[];
+  readonly gates: readonly Check[];
+}
+
+export function draftPlan(state: ClusterState, policy: Policy, request: RoundRequest): DraftPlan {
+  const view = viewOf(state, policy, withClockSetBack(request, state));
+  const found = decide(view);
+  const obstacles = recoveryObstacles(view, found);
+  const { action, checks, reasons, complete = false } = obstacles === undefined ? found : harmlessOnly(found, obstacles);
+  const refusals = reasons.filter(isRefused);
+  const times = refusals.flatMap(({ againMs }) => againMs ?? []);
+  return {
+    action,
+    refusals,
+    complete,
+    noSpace: view.noSpace.length > 0,
+    gates: checks,
+    steps: obstacles === undefined ? simulateRound(view, action).steps : action === undefined ? [] : [stepOf(action)],
+    ...(obstacles === undefined ? {} : { cannotEndNospace: true }),
+    ...(isDefragmentingElsewhere(view) ? { frozenElsewhere: true } : {}),
+    againMs: times.length === 0 ? undefined : Math.min(...times),
+  };
+}
+
+/**
+ * A member still serves its metrics during defragmentation. Only if no metrics can be read does an unresponsive member
+ * count as defragmenting.
+ */
+function isDefragmentingElsewhere({ members, down, noSpace }: View): boolean {
+  if (members.some(({ gauges }) => gauges !== undefined)) return members.some(({ gauges }) => gauges?.defragInflight === true);
+  return noSpace.length > 0 && down.some(mayBeDefragmenting);
+}
+
+function decide(view: View): Decision {
+  const { request, noSpace } = view;
+  switch (request.kind) {
+    case 'compact':
+      return requestedCompaction(request.keep ?? view.policy.keep, request.yes, view);
+    case 'disarm':
+      return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planDisarm(view) : noActiveAlarm(view));
+    case 'routine':
+      return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planRecovery(view) : routine(view));
+    case 'defrag':
+      return manualDefragmentation(view, request);
+  }
+}
+
+/** Compaction comes first: it may free space that defragmentation then reclaims. */
+function routine(view: View): Decision {
+  const compaction = routineCompaction(view);
+  // The size of a member that is down is unknown.
+  const rolling = defragmentation(view.up, 'routine', view);
+  if (compaction.action !== undefined) return { ...compaction, checks: mergeChecks(compaction.checks, rolling.checks) };
+  const isNew = ({ rule, member }: Check): boolean => !rolling.reasons.some((each) => each.rule === rule && each.member === member);
+  return {
+    ...rolling,
+    checks: mergeChecks(rolling.checks, compaction.checks),
+    reasons: [...rolling.reasons, ...compaction.reasons.filter(isNew)],
+    complete: rolling.complete === true && compaction.complete === true,
+  };
+}
+
+function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defrag' }): Decision {
+  if (isRecoveryRequest(request)) {
+    const orphans = planOrphanDisarm(view);
+    if (orphans !== undefined) return orphans;
+    if (view.noSpace.length > 0) return planRecovery(view);
+    if (request.unarmed !== true && wasInRound(view.state.past.disarmedMs, view)) {
+      const others = candidatesAmong(view.up, 'cure', view).flatMap(({ checks }) => checks.filter(isRefused));
+      const { reasons, ...end } = finished('NOSPACE recovery finished in this round');
+      return { ...end, reasons: [...reasons, ...others] };
+    }
+  }
+  const { members, worthwhile } = request;
+  const ineligible = members === 'all' ? [] : ineligibleAmong(members, view);
+  if (ineligible.length > 0) return { checks: ineligible, reasons: ineligible };
+  const all = worthwhile ? view.up : view.voters;
+  const chosen = members === 'all' ? all : view.members.filter(({ id }) => members.includes(id));
+  const found = defragmentation(chosen, worthwhile ? 'worthwhile' : 'asked', view);
+  return found.complete === true && found.reasons.length === 0
+    ? finished('all requested members have been defragmented', found.checks)
+    : found;
+}
+
+/** Invalid members are refused before any member is defragmented. */
+function ineligibleAmong(ids: readonly string[], { members }: View): readonly Check[] {
+  return [...new Set(ids)].sort().flatMap((id) => {
+    const member = members.find((each) => each.id === id);
+    if (member === undefined) {
+      const hint = `the members are ${members.map(({ name }) => name).join(', ')}`;
+      return refused('unknown-member', `there is no member ${id}`, { hint });
+    }
+    const { name, voter } = member;
+    return voter
+      ? []
+      : refused('learner', `${name} is a learner, and etcd does not defragment learners`, { member: name, hint: 'promote it first' });
+  });
+}
+
+function noActiveAlarm(view: View): Decision {
+  if (wasInRound(view.state.past.disarmedMs, view)) return finished('NOSPACE was disarmed in this round');
+  const check = refused('not-armed', 'NOSPACE is not active');
+  // The user may have meant CORRUPT.
+  const corrupt = gatesFor('disarm', view).filter((each) => isRefused(each) && each.rule === 'corrupt-alarm');
+  return { checks: [check, ...corrupt], reasons: [check, ...corrupt], complete: corrupt.length === 0 };
+}
+
+function finished(message: string, checks: readonly Check[] = []): Decision {
+  return { checks, reasons: [refused('done', message)], complete: true };
+}
+
+/** Simulates the whole round, assuming that every step succeeds. `reasons` explain why it ends. */
+function simulateRound(
+  { state, policy, request }: View,
+  first: Action | undefined,
+): { readonly steps: readonly PlannedStep[]; readonly reasons: readonly Check[] } {
+  const steps: PlannedStep[] = [];
+  let now = state;
+  let next: Pick<Decision, 'reasons'> & { readonly action?: Action | undefined } = { action: first, reasons: [] };
+  while (next.action !== undefined && steps.length < MAX_STEPS) {
+    steps.push(stepOf(next.action));
+    now = simulateStep(next.action, now, policy);
+    next = decide(viewOf(now, policy, request));
+  }
+  return { steps, reasons: next.reasons };
+}
+
+function stepOf(action: Action): PlannedStep {
+  return { action, predictedMs: action.kind === 'defrag' ? action.predictedMs : undefined };
+}
+
+/**
+ * Returns why recovery cannot clear NOSPACE even if every step succeeds. In that case no member is defragmented. The
+ * daemon stops only for live keys, because other obstacles may clear while it works.
+ */
+function recoveryObstacles(view: View, { action }: Decision): readonly Check[] | undefined {
+  const { request, noSpace } = view;
+  if (noSpace.length === 0 || !isRecoveryRequest(request)) return undefined;
+  const full = fullOfLiveData(view);
+  if (full !== undefined) return [full];
+  if (action === undefined || request.kind !== 'defrag') return undefined;
+  // Obstacles that --yes overrides do not count.
+  const { steps, reasons } = simulateRound({ ...view, request: { ...request, yes: true } }, action);
+  return steps.length === MAX_STEPS || steps.some((step) => step.action.kind === 'disarm') ? undefined : reasons;
+}
+
+/** Keeps only harmless steps, such as a compaction that retains some history. */
+function harmlessOnly({ action, checks }: Decision, reasons: readonly Check[]): Decision {
+  const isHarmless = action?.kind.startsWith('await-') === true || (action?.kind === 'compact' && action.newest !== true);
+  const isUseful = isHarmless && !reasons.some(({ rule }) => rule === 'live-data');
+  return { ...(isUseful ? { action } : {}), checks: mergeChecks(checks, reasons), reasons };
+}

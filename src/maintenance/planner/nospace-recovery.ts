@@ -1,0 +1,118 @@
+/**
+ * NOSPACE recovery: wait for snapshots that are being read, compact, defragment every member that is too full, and
+ * disarm. Each step starts only when the previous one has finished.
+ */
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import {
+  checkOf,
+  mergeChecks,
+  passed,
+  refusalAmong,
+  refused,
+  unlessRefused,
+  type ManualCommands,
+  type Check,
+  type Decision,
+} from './check.ts';
+import { configuredHistory, emergencyCompaction } from './compaction.ts';
+import { defragmentation } from './defragmentation.ts';
+import { gatesFor } from './gates.ts';
+import { freeSpaceHint } from './live-data.ts';
+import { isNearQuota, quotaShareOf, shareText, sizesForDisarming, sizesInRecovery } from './thresholds.ts';
+import type { AlarmState } from './types.ts';
+import { isZeroId, isStreaming, isWithin, memberCommand, type View } from './view.ts';
+
+/** Measured from the start of the round. A stalled reader must not block recovery forever. */
+const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
+
+export function planRecovery(view: View): Decision {
+  const rolling = defragmentation(view.up, 'cure', view);
+  const isFull = view.members.some((member) => member.reachable && isNearQuota(sizesInRecovery(member, view), view.policy));
+  const before = isFull ? (snapshotWait(view) ?? emergencyCompaction(view)) : undefined;
+  if (before !== undefined) return { ...before, checks: mergeChecks(before.checks, rolling.checks) };
+  // With a member down, compaction is the only step that needs no confirmation.
+  const refusal = refusalAmong(gatesFor('disarm', view));
+  if (refusal !== undefined) return { ...refusal, checks: rolling.checks };
+  if (rolling.complete !== true) return rolling;
+  const last = planDisarm(view);
+  const history = last.action === undefined ? configuredHistory(view) : [];
+  return { ...last, checks: mergeChecks(last.checks, rolling.checks), reasons: [...last.reasons, ...history, ...rolling.reasons] };
+}
+
+/** etcd cannot reuse the pages that a compaction frees until readers of older snapshots have finished. */
+function snapshotWait(view: View): Decision | undefined {
+  const atMostMs = view.request.since + SNAPSHOT_WAIT_TIMEOUT_MS - view.state.nowMs;
+  const members = view.voters.filter(isStreaming).map(({ id }) => id);
+  if (members.length === 0 || atMostMs <= 0) return undefined;
+  const checks = gatesFor('compaction', view);
+  return unlessRefused({ kind: 'await-snapshot', members, atMostMs }, checks);
+}
+
+/** Alarms of removed members remain active (etcd #14379). @returns undefined if there are none */
+export function planOrphanDisarm(view: View): Decision | undefined {
+  if (view.orphans.length === 0) return undefined;
+  return disarm(view.orphans, true, 'NOSPACE is active for removed members', gatesFor('orphans', view));
+}
+
+export function planDisarm(view: View): Decision {
+  const checks = [...gatesFor('disarm', view), ...memberlessAlarm(view), ...aboveThreshold(view), tooSoon(view)];
+  return disarm(view.noSpace, false, `every member is below ${shareText(view.policy.quotaShare)} of its quota`, checks);
+}
+
+function disarm(alarms: readonly AlarmState[], orphans: boolean, why: string, checks: readonly Check[]): Decision {
+  const members = [...new Set(alarms.map(({ memberId }) => memberId))].filter((id) => !isZeroId(id));
+  return unlessRefused({ kind: 'disarm', members, orphans, why }, checks);
+}
+
+function memberlessAlarm({ noSpace }: View): readonly Check[] {
+  if (!noSpace.every(({ memberId }) => isZeroId(memberId))) return [];
+  const message = 'NOSPACE is active for member ID 0, which is not a member';
+  return [refused('not-armed', message, { hint: 'the alarm must have been raised manually; `etcdctl alarm disarm` clears it' })];
+}
+
+/** Learners count too: they apply every write, and can also raise the alarm. */
+function aboveThreshold(view: View): readonly Check[] {
+  const { members, policy } = view;
+  const limit = shareText(policy.quotaShare);
+  const full = members.filter((member) => member.reachable && isNearQuota(sizesForDisarming(member, view), policy));
+  if (full.length === 0) return [passed('above-threshold', `every member is below ${limit} of its quota`)];
+  return full.map((member) => {
+    const { name, dbSize, dbSizeInUse, quota, voter } = member;
+    const quotaText = `${formatBytes(sizesForDisarming(member, view).quotaBytes!)} (${quota.source})`;
+    const message = `the database of ${name} is ${formatBytes(dbSize)}, which is not below ${limit} of its quota of ${quotaText}; ${formatBytes(dbSizeInUse)} are in use`;
+    const hint = voter
+      ? (commands: ManualCommands) => `${freeSpaceHint(view, commands)}, or restart the members with a larger --quota-backend-bytes`
+      : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', name, view)})`;
+    return refused('above-threshold', message, { member: name, hint });
+  });
+}
+
+/** If little was freed, disarming more often would only hide that the quota is too small. */
+const MIN_DISARM_INTERVAL_MS = 3_600_000;
+/** With this share of every quota free, the cluster has space again, because keys were deleted or history was removed. */
+const AMPLE_FREE_SHARE = 0.5;
+
+function tooSoon(view: View): Check {
+  const { state, request } = view;
+  const { disarmedMs } = state.past;
+  if (disarmedMs === undefined || !isWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
+    return passed('disarm-too-soon', 'NOSPACE was not disarmed recently');
+  const share = Math.max(
+    0,
+    ...view.members.filter(({ reachable }) => reachable).map((member) => quotaShareOf(sizesForDisarming(member, view))),
+  );
+  const ago = formatDurationShort(Math.max(0, state.nowMs - disarmedMs));
+  if (share <= 1 - AMPLE_FREE_SHARE)
+    return passed('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
+  const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used`;
+  if (request.kind !== 'routine' && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
+  return refused(
+    'disarm-too-soon',
+    `${message}; the daemon disarms it at most once every ${formatDurationShort(MIN_DISARM_INTERVAL_MS)}, unless half of the quota is free`,
+    {
+      hint: ({ all }) =>
+        `find the client that fills the database, delete its keys, or raise the quota${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
+      againMs: disarmedMs + MIN_DISARM_INTERVAL_MS,
+    },
+  );
+}

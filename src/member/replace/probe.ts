@@ -1,0 +1,135 @@
+/** Probes the state that a replacement depends on. */
+import { connect } from 'node:net';
+import type { JobContext } from '../../context.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
+import { type Endpoint, parseEndpoint, dialRefusalReason } from '../../etcd/transport/endpoint.ts';
+import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import type { ClusterAccess, Stray } from '../../etcd/types.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
+import { inspectDataDir, type DataPaths, findFreshStartObstacle } from '../../local-data/data-dir.ts';
+import { symptomsOf, symptomsOfLog, type Evidence } from './diagnose.ts';
+import type { ServiceManager } from './local/service-manager.ts';
+import { findObstacles } from './local/obstacles.ts';
+import { subjectOf, validRecord } from './subject.ts';
+import type { StepContext } from './step-context.ts';
+import type { ProcessState, ReplaceState } from './types.ts';
+
+export interface ProbeOptions {
+  readonly access: ClusterAccess;
+  readonly manager: ServiceManager | undefined;
+  readonly runState: StepContext['runState'];
+  readonly now: () => Date;
+}
+
+export async function probeReplaceState(
+  {
+    member: name,
+    peerUrls,
+    dataPaths,
+  }: { readonly member: string; readonly peerUrls: ReplaceState['peerUrls']; readonly dataPaths: DataPaths | undefined },
+  { access, manager, runState, now }: ProbeOptions,
+  signal: AbortSignal,
+): Promise<ReplaceState> {
+  const [view, data, running] = await Promise.all([
+    probeCluster(access, { signal, reads: true }),
+    dataPaths === undefined ? undefined : inspectDataDir(dataPaths, signal),
+    manager?.running(signal),
+  ]);
+  const record = validRecord(runState.recordStore, name, view.clusterId, now().getTime());
+  const strays = record === undefined ? [] : await probeStrays(record.clientUrls, access, view.clusterId, signal);
+  const others = strays.filter(({ endpoint }) => !view.strays.some((stray) => stray.endpoint === endpoint));
+  const known = { name, view: { ...view, strays: [...view.strays, ...others] }, record, peerUrls };
+  return {
+    ...known,
+    data,
+    process: {
+      peerPort: await probePeers(subjectOf(known).peerUrls ?? [], signal),
+      managed: running === undefined ? undefined : running ? 'running' : 'stopped',
+    },
+    dataMoved: runState.dataMoved,
+    checked: runState.checked,
+  };
+}
+
+/**
+ * After the removal, no other probe queries the old addresses. This requests only the status, and only from addresses
+ * that may be dialed.
+ */
+async function probeStrays(urls: readonly string[], access: ClusterAccess, clusterId: bigint, signal: AbortSignal): Promise<Stray[]> {
+  const credentials = credentialsOf(access);
+  const found = await Promise.all(
+    urls.map(async (url): Promise<Stray[]> => {
+      try {
+        if (dialRefusalReason(credentials.parse(url), credentials.endpoints) !== undefined) return [];
+        const {
+          endpoint,
+          clusterId: reportedClusterId,
+          memberId,
+          version,
+        } = await withMember(access, url, (client) => client.status(signal));
+        return reportedClusterId === clusterId
+          ? []
+          : [{ endpoint, clusterId: reportedClusterId, memberId, version, advertisedBy: undefined, removed: false }];
+      } catch {
+        return []; // Usually nothing is running there anymore.
+      }
+    }),
+  );
+  return found.flat();
+}
+
+const PORT_PROBE_TIMEOUT_MS = 2_000;
+
+/** Connects without sending any data. */
+export async function probePeers(urls: readonly string[], signal: AbortSignal): Promise<ProcessState['peerPort']> {
+  const portStates = await Promise.all(urls.map((url) => probe(parseEndpoint(url, false), signal)));
+  signal.throwIfAborted();
+  if (portStates.includes('open')) return 'open';
+  return portStates.length === 0 || portStates.includes('unknown') ? 'unknown' : 'silent';
+}
+
+function probe({ host, port }: Endpoint, signal: AbortSignal): Promise<ProcessState['peerPort']> {
+  const { promise, resolve } = Promise.withResolvers<ProcessState['peerPort']>();
+  const socket = connect({ host, port });
+  const stop = (): void => resolve('unknown');
+  const timer = setTimeout(stop, PORT_PROBE_TIMEOUT_MS);
+  signal.addEventListener('abort', stop, { once: true });
+  socket.once('connect', () => resolve('open'));
+  // A powered-off host, or a firewall that drops packets, does not prove that no etcd is running there.
+  socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'));
+  return promise.finally(() => {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', stop);
+    socket.destroy();
+  });
+}
+
+/** Runs only once, because the log describes the past, and HashKV blocks writes on each member. */
+export async function gatherEvidence(
+  state: ReplaceState,
+  access: ClusterAccess,
+  { manager, place: dataPaths }: { readonly manager: ServiceManager | undefined; readonly place: DataPaths | undefined },
+  context: JobContext,
+): Promise<Evidence> {
+  const { view } = state;
+  const { signal } = context;
+  const log = symptomsOfLog(subjectOf(state).old === undefined ? [] : ((await manager?.log(signal)) ?? []));
+  // An unreadable configuration is reported when the member is started.
+  const managed = await manager?.config(signal).catch(() => undefined);
+  const obstacles = manager === undefined || dataPaths === undefined ? [] : await findObstacles(dataPaths, manager, signal);
+  const bytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
+  // For an unreadable disk, `obstacles` has more detail.
+  const freshStartObstacle =
+    dataPaths === undefined ? undefined : await findFreshStartObstacle(dataPaths, bytes, signal).catch(() => undefined);
+  const known = { log, managed, obstacles, freshStartObstacle };
+  // Wrong data has no other symptom. But HashKV blocks writes on each member, so the comparison is skipped if the
+  // member is broken anyway.
+  const { old } = subjectOf(state);
+  const seemsHealthy = old !== undefined && symptomsOf(old, state, { log, differing: undefined }).length === 0;
+  if (!seemsHealthy && !view.alarms.some(({ type }) => type === 'CORRUPT')) return { ...known, differing: undefined };
+  const { kind, wrong, evidence } = evaluateMemberData({ view, hashes: await compareHashes(view, { access, context }) });
+  if (kind === 'unknown') return { ...known, differing: undefined, uncertainty: evidence[0] };
+  return { ...known, differing: wrong.map(({ id }) => id) };
+}

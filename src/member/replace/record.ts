@@ -1,0 +1,119 @@
+/**
+ * Stores the record of a replacement in progress. It is written to etcd, so that other hosts can find it, and to the
+ * state directory, because CORRUPT and NOSPACE block writes exactly when a member must be replaced. Without a record,
+ * --peer-urls is required to continue.
+ */
+import { createHash } from 'node:crypto';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { asError } from '../../errors.ts';
+import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
+import type { Logger } from '../../telemetry/logger.ts';
+import { hex } from '../../etcd/ids.ts';
+import { replaceSmallFile } from '../../store/local/small-file.ts';
+import type { ReplaceRecord } from './types.ts';
+
+export interface ReplaceRecordStore {
+  /** Returns the newer of the two copies. */
+  read(signal: AbortSignal): Promise<ReplaceRecord | undefined>;
+  /** @returns where it was written */
+  write(record: ReplaceRecord, signal: AbortSignal): Promise<readonly ('etcd' | 'state')[]>;
+  clear(signal: AbortSignal): Promise<void>;
+}
+
+const REQUEST_TIMEOUT_MS = 5_000;
+const MAX_RECORD_LENGTH = 16 * 1024;
+
+export interface RecordStoreOptions {
+  readonly maintenanceClient: Pick<MaintenanceClient, 'readKey' | 'writeKey'>;
+  readonly keyPrefix: string;
+  readonly stateDir: string;
+  readonly cluster: string;
+  readonly member: string;
+  readonly logger: Logger;
+}
+
+export function openRecordStore({
+  maintenanceClient,
+  keyPrefix,
+  stateDir,
+  cluster,
+  member,
+  logger,
+}: RecordStoreOptions): ReplaceRecordStore {
+  // There is one key per cluster, because only one member is replaced at a time, whether it is given by name or by ID.
+  const key = `${keyPrefix.replace(/\/+$/, '')}/replace/${cluster}`;
+  // The file name uses a hash, because a member name may contain any character.
+  const path = join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
+
+  async function bestEffort<T>(what: string, signal: AbortSignal, work: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await work();
+    } catch (error) {
+      signal.throwIfAborted();
+      logger.debug({ err: asError(error) }, what);
+      return undefined;
+    }
+  }
+  const withTimeout = (signal: AbortSignal): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
+
+  return {
+    async read(signal) {
+      const [fromEtcd, fromFile] = await Promise.all([
+        bestEffort('cannot read the replacement record from etcd', signal, () => maintenanceClient.readKey(key, withTimeout(signal))),
+        bestEffort('no replacement record in the state directory', signal, () => readFile(path, 'utf8')),
+      ]);
+      const records = [fromEtcd, fromFile].flatMap((text) => (text === undefined ? [] : (decodeReplaceRecord(text) ?? [])));
+      return records
+        .filter(({ name, oldId }) => name === member || hex(oldId) === member)
+        .toSorted((a, b) => b.since.localeCompare(a.since))[0];
+    },
+    async write(record, signal) {
+      const text = encodeReplaceRecord(record);
+      const file = await bestEffort('cannot write the replacement record to the state directory', signal, async () => {
+        await replaceSmallFile(path, text, { synced: true });
+        return 'state' as const;
+      });
+      const inEtcd = await bestEffort('cannot write the replacement record to etcd', signal, async () => {
+        await maintenanceClient.writeKey(key, text, withTimeout(signal));
+        return 'etcd' as const;
+      });
+      return [inEtcd, file].filter((one) => one !== undefined);
+    },
+    async clear(signal) {
+      await bestEffort('cannot remove the replacement record from the state directory', signal, () => rm(path, { force: true }));
+      // Writes an empty record, because the etcd user may lack permission to delete.
+      await bestEffort('cannot clear the replacement record in etcd', signal, async () => {
+        const fromEtcd = await maintenanceClient.readKey(key, withTimeout(signal));
+        if (fromEtcd !== undefined && decodeReplaceRecord(fromEtcd) !== undefined)
+          await maintenanceClient.writeKey(key, '{}', withTimeout(signal));
+      });
+    },
+  };
+}
+
+export function encodeReplaceRecord(record: ReplaceRecord): string {
+  return JSON.stringify({ ...record, clusterId: hex(record.clusterId), oldId: hex(record.oldId) });
+}
+
+export function decodeReplaceRecord(text: string): ReplaceRecord | undefined {
+  if (text.length > MAX_RECORD_LENGTH) return undefined;
+  try {
+    const found = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { name, clusterId, oldId, peerUrls, clientUrls, learner, since } = found;
+    if (typeof name !== 'string' || typeof since !== 'string' || Number.isNaN(Date.parse(since)) || typeof learner !== 'boolean')
+      return undefined;
+    if (!isStringArray(peerUrls) || !isStringArray(clientUrls) || !isId(clusterId) || !isId(oldId)) return undefined;
+    return { name, clusterId: BigInt(`0x${clusterId}`), oldId: BigInt(`0x${oldId}`), peerUrls, clientUrls, learner, since };
+  } catch {
+    return undefined;
+  }
+}
+
+function isStringArray(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((one) => typeof one === 'string');
+}
+
+function isId(value: unknown): value is string {
+  return typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value);
+}

@@ -1,0 +1,148 @@
+/**
+ * Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
+ * response it is never retried: the member list shows whether it was applied.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobContext } from '../context.ts';
+import { asError, WardenError } from '../errors.ts';
+import { interruption } from '../etcd/client/call-errors.ts';
+import { hex } from '../etcd/ids.ts';
+import { MemberClient } from '../etcd/client/member-client.ts';
+import { changedNothing } from '../etcd/client/membership-errors.ts';
+import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
+import { healthyOf } from '../etcd/cluster/voters.ts';
+
+export interface ChangeOptions {
+  readonly access: ClusterAccess;
+  readonly context: Pick<JobContext, 'signal' | 'progress'>;
+  /**
+   * How long to retry after a transient rejection. etcd requires members to be connected for 5 s, and restarts that
+   * count after an election.
+   */
+  readonly timeoutMs?: number;
+  /** How long to poll the member list after a lost response. A proposal is decided within a few elections. */
+  readonly settleMs?: number;
+}
+
+const RETRY_TIMEOUT_MS = 30_000;
+const SETTLE_MS = 15_000;
+const POLL_MS = 500;
+/** Rejections that clear without intervention. */
+const TRANSIENT_CODES = new Set<WardenError['code']>(['peers-not-connected', 'learner-behind']);
+
+type Members = readonly ListedMember[];
+
+/**
+ * @returns the new member and the complete member list
+ * @throws WardenError the rejection by etcd; `outcome-unknown` if the response was lost and the member list does not
+ *   show the change
+ */
+export async function addMember(
+  view: ClusterView,
+  { peerUrls, learner }: { readonly peerUrls: readonly string[]; readonly learner: boolean },
+  options: ChangeOptions,
+): Promise<{ readonly member: ListedMember; readonly members: Members }> {
+  const before = new Set(view.members.map(({ id }) => id));
+  return sendChange(view, `the addition of ${peerUrls.join(', ')}`, options, {
+    call: (client, signal) => client.memberAdd({ peerUrls, learner, signal }),
+    found: (members) => {
+      const member = members.find(({ id, peerUrls: urls }) => !before.has(id) && urls.some((url) => peerUrls.includes(url)));
+      return member === undefined ? undefined : { member, members };
+    },
+  });
+}
+
+export async function removeMember(view: ClusterView, memberId: bigint, options: ChangeOptions): Promise<Members> {
+  return sendChange(view, `the removal of ${hex(memberId)}`, options, {
+    call: (client, signal) => client.memberRemove(memberId, signal),
+    found: (members) => (members.some(({ id }) => id === memberId) ? undefined : members),
+    avoid: memberId,
+  });
+}
+
+/** @throws WardenError `learner-behind` when the learner does not catch up in time */
+export async function promoteMember(view: ClusterView, memberId: bigint, options: ChangeOptions): Promise<Members> {
+  return sendChange(view, `the promotion of ${hex(memberId)}`, options, {
+    call: (client, signal) => client.memberPromote(memberId, signal),
+    found: (members) => (members.some(({ id, learner }) => id === memberId && !learner) ? members : undefined),
+  });
+}
+
+interface Request<Result> {
+  readonly call: (client: MemberClient, signal: AbortSignal) => Promise<Result>;
+  /** Derives the result of the call from the member list. Returns undefined while the list does not show the change. */
+  readonly found: (members: Members) => Result | undefined;
+  /** Do not send the request to this member: once removed, it may exit before it responds. */
+  readonly avoid?: bigint;
+}
+
+async function sendChange<Result>(view: ClusterView, what: string, options: ChangeOptions, request: Request<Result>): Promise<Result> {
+  const { access, context, timeoutMs = RETRY_TIMEOUT_MS } = options;
+  const clients = clientsFor(view, access, request.avoid);
+  const deadlineMs = performance.now() + timeoutMs;
+  try {
+    for (let turn = 0; ;) {
+      if (context.signal.aborted) throw interruption(context.signal, what);
+      try {
+        return await request.call(clients[turn % clients.length]!, context.signal);
+      } catch (error) {
+        const failure = asError(error);
+        if (!changedNothing(failure)) return await pollForOutcome(failure, what, clients, options, request);
+        if (!(failure instanceof WardenError && TRANSIENT_CODES.has(failure.code)) || performance.now() >= deadlineMs) throw failure;
+        context.progress({ step: 'wait', message: `etcd temporarily rejects ${what}: ${failure.message}` });
+        if (failure.code === 'peers-not-connected') turn++;
+      }
+      await sleep(POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
+    }
+  } finally {
+    for (const client of clients) client.close();
+  }
+}
+
+/**
+ * Returns clients for the healthy voters. The leader comes first, because it is connected to all members and knows a
+ * learner's progress, followed by the other voters in order of latency. Each voter decides based on its own
+ * connections: after a late failure it may consider a peer unreachable for as long as its streams last, although all
+ * messages arrive (rafthttp/peer_status.go).
+ */
+function clientsFor(view: ClusterView, access: ClusterAccess, avoid: bigint | undefined): MemberClient[] {
+  const order = healthyOf(view)
+    .filter(({ id }) => id !== avoid)
+    .toSorted((a, b) => Number(b.id === view.leader) - Number(a.id === view.leader) || (a.readMs ?? 0) - (b.readMs ?? 0));
+  if (order.length === 0) throw new WardenError('no-quorum', `no other voter of ${view.cluster} responds`);
+  return order.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [new MemberClient(access, endpoint)]));
+}
+
+async function pollForOutcome<Result>(
+  lost: Error,
+  what: string,
+  clients: readonly MemberClient[],
+  { context: { signal, progress }, settleMs = SETTLE_MS }: ChangeOptions,
+  { found }: Request<Result>,
+): Promise<Result> {
+  progress({ step: 'wait', message: `the response to ${what} was lost (${lost.message}); checking the member list` });
+  const deadlineMs = performance.now() + settleMs;
+  while (!signal.aborted) {
+    for (const client of clients) {
+      // etcd 3.4 responds from memory, which contains only applied changes. A member that does not respond is queried again.
+      const list = await client.memberList({ linearizable: true, signal }).catch(() => undefined);
+      const result = list && found(list.members);
+      if (result !== undefined) return result;
+    }
+    if (performance.now() >= deadlineMs) break;
+    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
+  }
+  if (signal.aborted)
+    throw new WardenError('interrupted', `interrupted during ${what}, which may have been applied`, {
+      hint: 'run the same command again to continue',
+      cause: signal.reason,
+    });
+  throw new WardenError(
+    'outcome-unknown',
+    `the response to ${what} was lost (${lost.message}), and the member list does not show the change`,
+    {
+      hint: 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue',
+      cause: lost,
+    },
+  );
+}

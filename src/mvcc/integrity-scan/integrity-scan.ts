@@ -1,0 +1,184 @@
+/** The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the contract. */
+import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
+import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { checkContinuity } from '../continuity.ts';
+import { type Head, readHead } from '../head.ts';
+import { openRecords } from '../records.ts';
+import { mainOf, subOf } from '../revision.ts';
+import type { Scratch } from '../scratch.ts';
+import { scanByTreeWalk } from './tree-walk-scan.ts';
+import { foldChanges, type LiveRecords } from './changes.ts';
+import { sumLeaves } from './hash-leaves.ts';
+import { LeafReader } from './leaf-reader.ts';
+import type { LeafTable } from './leaf-table.ts';
+import { RecordTable } from './record-table.ts';
+import { rereadLeaves } from './reread.ts';
+import { PageScanner } from './page-scanner.ts';
+import { findLiveRecords } from './live-records.ts';
+import { orderLeaves, withCachedBranches } from './leaf-order.ts';
+import type { IntegrityScan, IntegrityScanResult } from './types.ts';
+
+/**
+ * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
+ * skipped, and the key count is derived from creations and deletions.
+ */
+const MAX_EAGER_RECORDS = 2 ** 20;
+
+export interface IntegrityScanOptions {
+  readonly scratch: Scratch;
+  /** The 32-bit seed for key digests, ideally random. */
+  readonly seed?: number | undefined;
+  /** Called periodically during a long walk, to trigger garbage collection. */
+  readonly freeMemory?: (() => void) | undefined;
+  /** Awaited every few milliseconds during `finish`, so that the process can do other work. */
+  readonly yieldToEventLoop?: (() => Promise<void>) | undefined;
+  /**
+   * For tests: a smaller limit for records in memory, for MAX_EAGER_RECORDS, and for the tables of
+   * keys.
+   */
+  readonly heldBytes?: number | undefined;
+  readonly eagerRecords?: number | undefined;
+  readonly foldBytes?: number | undefined;
+}
+
+interface FinishOptions extends IntegrityScanOptions {
+  readonly seed: number;
+  readonly signal: AbortSignal;
+}
+
+export function createIntegrityScan(options: IntegrityScanOptions): Promise<IntegrityScan> {
+  const { seed = 0 } = options;
+  const records = new RecordTable(options.scratch, options.heldBytes);
+  const reader = new LeafReader(seed);
+  const scan = new PageScanner(records, reader);
+  return Promise.resolve({
+    write: (bytes) => scan.write(bytes),
+    keysSince: (revision) => (revision === 0n ? records.count : scan.leaves.creationsSince(Number(revision))),
+    async finish(file, signal) {
+      try {
+        return await finish(withCachedBranches(file, scan, options.yieldToEventLoop), scan, reader, { ...options, seed, signal });
+      } finally {
+        scan.end();
+      }
+    },
+    close: () => records.close(),
+  });
+}
+
+async function finish(file: RandomAccess, scan: PageScanner, reader: LeafReader, options: FinishOptions): Promise<IntegrityScanResult> {
+  const { signal, eagerRecords = MAX_EAGER_RECORDS } = options;
+  const { leaves, records, layout, seen } = scan;
+  const db = await openBolt(file, signal);
+  const head = await readHead(db, signal);
+  const order = await orderLeaves(db, scan, reader, options);
+  options.freeMemory?.();
+  if (head.revision > BigInt(Number.MAX_SAFE_INTEGER)) return await scanByTreeWalk(db, head, options);
+  await records.settle();
+  const [floor, compactRevision] = [Number(head.compactionFinished), Number(head.compactRevision)];
+  if (!(await isGapless(db, leaves, order, compactRevision, signal))) return await recheckByTreeWalk(db, head, options);
+  const totals = totalsOf(leaves, order, floor);
+
+  const { scratch, foldBytes, yieldToEventLoop } = options;
+  const input = { leaves, records, order, scratch, foldBytes, yieldToEventLoop };
+  let survivors: Promise<LiveRecords> | undefined;
+  let { keyCount } = totals;
+  if (totals.inHistory <= eagerRecords || compactRevision > 0) {
+    const changes = await foldChanges({ ...input, floor, compactRevision, keys: totals.inHistory, signal });
+    if (changes.broken) return await recheckByTreeWalk(db, head, options);
+    keyCount = changes.liveCount;
+    survivors = Promise.resolve(changes);
+  }
+  function survivorsOnce(inner: AbortSignal): Promise<LiveRecords> {
+    survivors ??= findLiveRecords({ ...input, signal: inner });
+    survivors.catch(() => (survivors = undefined)); // an aborted call may be retried
+    return survivors;
+  }
+  // Any later leaves were not read in file order, so their locations are unknown.
+  const locationsKnown = layout?.littleEndian === true && order.every((leaf) => leaf < seen);
+  return {
+    head,
+    keyCount,
+    recordCount: totals.recordCount,
+    kubernetes: totals.kubernetes,
+    encryptedAtRest: totals.encryptedAtRest,
+    async hashKv(memberCompactRevision, inner) {
+      const compacted = Number(memberCompactRevision);
+      const filtered = compacted > 0 && order.some((leaf) => leaves.firstMain(leaf) <= compacted);
+      return await sumLeaves({
+        leaves,
+        records,
+        order,
+        compacted,
+        survivors: filtered ? await survivorsOnce(inner) : undefined,
+        signal: inner,
+      });
+    },
+    readLeaves: locationsKnown
+      ? async (read, { live, signal: inner }) => {
+          const { pageSize } = layout;
+          return rereadLeaves({ leaves, order, pageSize, survivors: live ? await survivorsOnce(inner) : undefined, signal: inner }, read);
+        }
+      : undefined,
+  };
+}
+
+/** Walks all records to locate the problem. If there is none, two keys share a digest, and the result of the walk is used. */
+async function recheckByTreeWalk(db: Bolt, head: Head, options: FinishOptions): Promise<IntegrityScanResult> {
+  await checkContinuity(await openRecords(db, options.signal), head.compactRevision, options);
+  return await scanByTreeWalk(db, head, { ...options, seed: options.seed ^ 0x5bd1e995 });
+}
+
+/** Whether no revision and no change is missing above the compact revision. */
+async function isGapless(db: Bolt, leaves: LeafTable, order: Uint32Array, compactRevision: number, signal: AbortSignal): Promise<boolean> {
+  // The first write to an empty store has revision 2.
+  let [main, sub] = [Math.max(1, compactRevision), Infinity];
+  const isNext = (nextMain: number, nextSub: number): boolean =>
+    nextSub === 0 ? nextMain === main + 1 : nextMain === main && nextSub === sub + 1;
+  for (const leaf of order) {
+    const lastMain = leaves.lastMain(leaf);
+    if (lastMain <= compactRevision) continue;
+    if (leaves.hasBumpMarker(leaf)) return false;
+    if (leaves.firstMain(leaf) > compactRevision) {
+      if (!leaves.gapless(leaf) || !isNext(leaves.firstMain(leaf), leaves.firstSub(leaf))) return false;
+    } else {
+      // Only one leaf can have records on both sides of the compact revision.
+      const source = await openRecords(db, signal);
+      above: for await (const batch of source.records({ from: BigInt(compactRevision) + 1n, signal })) {
+        for (const { key } of batch) {
+          const [nextMain, nextSub] = [Number(mainOf(key)), Number(subOf(key))];
+          if (nextMain > lastMain) break above;
+          if (!isNext(nextMain, nextSub)) return false;
+          [main, sub] = [nextMain, nextSub];
+        }
+        if (main === lastMain) break;
+      }
+    }
+    // Two statements, because destructuring would create an array for each leaf.
+    main = lastMain;
+    sub = leaves.lastSub(leaf);
+  }
+  return true;
+}
+
+interface Totals {
+  readonly recordCount: number;
+  /** The number of records in leaves that reach above the floor. */
+  readonly inHistory: number;
+  /** Creations minus deletions, which is correct only if there are no records at or below the floor. */
+  readonly keyCount: number;
+  readonly kubernetes: boolean;
+  readonly encryptedAtRest: boolean;
+}
+
+function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals {
+  let [recordCount, inHistory, keyCount, kubernetes, sealed] = [0, 0, 0, false, false];
+  for (const leaf of order) {
+    const size = leaves.size(leaf);
+    recordCount += size;
+    if (leaves.lastMain(leaf) > floor) inHistory += size;
+    keyCount += leaves.creations(leaf) - leaves.tombstones(leaf);
+    kubernetes ||= leaves.kubernetes(leaf);
+    sealed ||= leaves.encryptedAtRest(leaf);
+  }
+  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest: sealed };
+}

@@ -1,0 +1,145 @@
+import { describe, expect, test } from 'vitest';
+import { recordingLogger, settle } from '../../test/support/daemon-fakes.ts';
+import type { Config, Receiver } from '../config/types.ts';
+import { createMetrics } from '../telemetry/metrics.ts';
+import { Notifier } from './notifier.ts';
+import type { Condition } from './types.ts';
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const receiver = (kind: Receiver['kind'], url = 'http://a', secret = 'x'): Receiver => ({
+  kind,
+  url: { origin: 'test', read: () => url },
+  secret: { origin: 'test', read: () => secret },
+});
+const config = (...kinds: Receiver['kind'][]): Config['notify'] => ({
+  receivers: kinds.map((kind) => receiver(kind)),
+  afterMs: MINUTE,
+  repeatMs: 24 * HOUR,
+});
+const failed = (part: Partial<Condition> = {}): Condition => ({
+  cluster: 'prod',
+  code: 'backup-failed',
+  severity: 'warning',
+  text: 'it failed',
+  ...part,
+});
+
+function notifier(notify = config('webhook')) {
+  let nowMs = 0;
+  const sent: string[] = [];
+  const broken = new Set<string>();
+  const stop = new AbortController();
+  const { logger, lines } = recordingLogger();
+  const subject = new Notifier(notify, {
+    clock: { now: () => nowMs, monotonicMs: () => nowMs },
+    logger,
+    metrics: createMetrics(),
+    signal: stop.signal,
+    send: async ({ kind }, notices) => {
+      if (broken.has(kind)) throw new Error('500');
+      const labels = notices.map(({ code, resolved, cluster }) => `${resolved ? 'resolved ' : ''}${cluster} ${code}`);
+      sent.push(`${kind}: ${labels.join(', ')}`);
+      return Promise.resolve();
+    },
+  });
+  return {
+    subject,
+    sent,
+    broken,
+    lines,
+    stop,
+    /** Updates every half minute, as the daemon does. */
+    async pass(ms: number, conditions: readonly Condition[], ours = (_cluster: string): boolean => true) {
+      for (const end = nowMs + ms; nowMs < end;) {
+        nowMs += MINUTE / 2;
+        subject.update(conditions, ours);
+        await settle();
+      }
+      return sent.splice(0);
+    },
+  };
+}
+
+describe('the notifier', () => {
+  test('sends a problem once after a minute, and once when it is resolved', async () => {
+    const { pass } = notifier();
+    expect(await pass(MINUTE, [failed()])).toEqual([]);
+    expect(await pass(5 * HOUR, [failed()])).toEqual(['webhook: prod backup-failed']);
+    expect(await pass(MINUTE, [])).toEqual([]);
+    expect(await pass(HOUR, [])).toEqual(['webhook: resolved prod backup-failed']);
+    expect(await pass(2 * MINUTE, [failed()])).toEqual(['webhook: prod backup-failed']);
+  });
+
+  test('sends nothing about a brief problem, and one notification about a flapping problem', async () => {
+    const { pass } = notifier();
+    for (let turn = 0; turn < 10; turn++) expect([...(await pass(MINUTE, [failed()])), ...(await pass(MINUTE, []))]).toEqual([]);
+    await pass(2 * MINUTE, [failed()]);
+    for (let turn = 0; turn < 10; turn++) expect([...(await pass(MINUTE, [])), ...(await pass(MINUTE, [failed()]))]).toEqual([]);
+  });
+
+  test('repeats a problem daily, and to Alertmanager every five minutes', async () => {
+    const { pass } = notifier(config('webhook', 'alertmanager'));
+    const sent = await pass(24 * HOUR + 5 * MINUTE, [failed()]);
+    expect(sent.filter((line) => line.startsWith('webhook'))).toHaveLength(2);
+    expect(sent.filter((line) => line.startsWith('alertmanager')).length).toBeGreaterThan(250);
+  });
+
+  test('waits an hour before it reports refused maintenance', async () => {
+    const { pass } = notifier();
+    const refused = failed({ code: 'maintenance-refused', transient: true });
+    expect(await pass(HOUR, [refused])).toEqual([]);
+    expect(await pass(MINUTE, [refused])).toEqual(['webhook: prod maintenance-refused']);
+  });
+
+  test('sends one notification about a hundred clusters', async () => {
+    const { pass } = notifier();
+    const all = Array.from({ length: 100 }, (_, index) => failed({ cluster: `c${index}` }));
+    expect(await pass(HOUR, all)).toHaveLength(1);
+  });
+
+  test('retries a failing receiver with backoff and with the current problems, without delaying other receivers', async () => {
+    const { pass, broken, lines } = notifier(config('webhook', 'slack'));
+    broken.add('webhook');
+    expect(await pass(10 * HOUR, [failed()])).toEqual(['slack: prod backup-failed']);
+    expect(lines.filter(({ message }) => message.includes('cannot send')).length).toBeLessThan(20);
+    broken.clear();
+    expect(await pass(HOUR, [failed({ code: 'too-old' })])).toContain('webhook: prod too-old');
+  });
+
+  test('sends nothing on a standby, and does not report problems as resolved when another daemon takes over', async () => {
+    const { pass } = notifier();
+    expect(await pass(HOUR, [failed()], () => false)).toEqual([]);
+    await pass(HOUR, [failed()]);
+    expect(await pass(HOUR, [], () => false)).toEqual([]);
+    expect(await pass(HOUR, [])).toEqual([]);
+  });
+
+  test('repeats no notification after a reload', async () => {
+    const { pass, subject } = notifier();
+    await pass(HOUR, [failed()]);
+    subject.configure(config('webhook', 'slack'));
+    expect(await pass(HOUR, [failed()])).toEqual(['slack: prod backup-failed']);
+  });
+
+  test.each([
+    ['address', receiver('webhook', 'http://b')],
+    ['secret', receiver('webhook', 'http://a', 'y')],
+  ])('a corrected %s resets the backoff', async (_, corrected) => {
+    const { pass, subject, broken } = notifier();
+    broken.add('webhook');
+    await pass(10 * HOUR, [failed()]);
+    broken.clear();
+    subject.configure({ ...config(), receivers: [corrected] });
+    expect(await pass(MINUTE, [failed()])).toEqual(['webhook: prod backup-failed']);
+  });
+
+  test('current problems are resent to a new address, but not after a new secret', async () => {
+    const { pass, subject } = notifier();
+    await pass(HOUR, [failed()]);
+    subject.configure({ ...config(), receivers: [receiver('webhook', 'http://a', 'y')] });
+    expect(await pass(HOUR, [failed()])).toEqual([]);
+    subject.configure({ ...config(), receivers: [receiver('webhook', 'http://b', 'y')] });
+    expect(await pass(HOUR, [failed()])).toEqual(['webhook: prod backup-failed']);
+  });
+});

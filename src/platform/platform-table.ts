@@ -1,0 +1,205 @@
+/** Defines how each platform stops, starts, configures and locates etcd. All manual steps for operators are built from this table. */
+import { command } from '../util/quote.ts';
+import type { Step } from '../step.ts';
+import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
+import type { NewSetting } from './settings.ts';
+import { kubectlFor } from './statefulset/hosts.ts';
+import { changeManifest, PARKED, parkPods, PODS_GONE, unparkPods } from './static-pods.ts';
+import { changeUnit } from './systemd-change.ts';
+import type { SettingsFile } from './systemd-unit.ts';
+
+/** The ways in which etcd can run on a host. */
+export const PLATFORMS = ['systemd', 'kubeadm', 'rke2', 'k3s', 'plain'] as const;
+/** Only restore plans support `statefulset`, because they are given its manifest. */
+export type Platform = (typeof PLATFORMS)[number] | 'statefulset';
+
+/** `plain` means that an operator starts etcd manually, or that the start method is unknown. */
+export type PlatformName = Platform | 'openshift';
+
+/** A host that runs a member. */
+export interface MemberHost {
+  readonly platform: PlatformName;
+  /** The etcd systemd unit without `.service`, or `NAMESPACE/NAME` of a StatefulSet. */
+  readonly unit?: string;
+  /** The files of this unit, in override order. */
+  readonly files?: readonly SettingsFile[];
+}
+
+interface Certificates {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface PlatformRow {
+  /** Any of these paths, relative to the root, identifies a host of this platform. */
+  readonly markerPaths: readonly string[];
+  /** Set if restores and member replacements must follow the platform's own procedure. */
+  readonly rancher?: Rancher;
+  /** On `plain`, only the user knows how etcd is started. */
+  readonly stop: (unit: string) => { readonly commands: readonly string[]; readonly answer?: string; readonly notes?: readonly string[] };
+  readonly start: (unit: string) => readonly string[];
+  /** Starts an etcd that has exited although the platform should keep it running. */
+  readonly revive: (unit: string) => readonly string[];
+  /** Stops a hung etcd and starts it again. */
+  readonly restart: (unit: string) => readonly string[];
+  /** Prints the last hour of the etcd log, or the entire log. */
+  readonly log: (unit: string) => string | undefined;
+  /** The commands to run on the host of one member. They end with an etcd restart. */
+  readonly change?: (settings: readonly NewSetting[], host: MemberHost) => readonly string[];
+  /** Set if the platform reconfigures and restarts all members itself. */
+  readonly changeAll?: (rounds: readonly (readonly NewSetting[])[], host: MemberHost) => Step[];
+  /** The step that persists the change, run once after all members were changed. */
+  readonly keepChange?: Step;
+  /** Text that precedes the instruction to continue only when all members respond. */
+  readonly settle?: string;
+  /** The client certificates on a member's host. */
+  readonly certificates?: Certificates;
+  /** Builds an `etcdctl` command with these certificates. etcd images include etcdctl, but their hosts usually do not. */
+  readonly etcdctl?: (...args: readonly string[]) => string;
+  readonly install: (release: string) => string;
+  /** What etcd needs besides its data. Snapshots do not contain these files. */
+  readonly files: readonly { readonly what: string; readonly where: string }[];
+}
+
+function etcdFiles(certificates: string, settings: string): PlatformRow['files'] {
+  return [
+    { what: "the etcd PKI: the CA, and each member's server, peer and client certificates with their keys", where: certificates },
+    { what: 'the etcd settings: quota, compaction, listen URLs, ...', where: settings },
+  ];
+}
+
+function localEtcdctl({ ca, cert, key }: Certificates, crictl: string | undefined): (...args: readonly string[]) => string {
+  const inPod = crictl === undefined ? '' : `${crictl} exec $(${crictl} ps -q --name '^etcd$') `;
+  const flags = ['--endpoints=https://127.0.0.1:2379', `--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`];
+  return (...args) => `${inPod}${command('etcdctl', ...flags, ...args)}`;
+}
+
+const MANIFEST = 'etc/kubernetes/manifests/etcd.yaml';
+const KUBEADM_PKI = '/etc/kubernetes/pki/etcd';
+const KUBEADM_CERTIFICATES: Certificates = {
+  ca: `${KUBEADM_PKI}/ca.crt`,
+  cert: `${KUBEADM_PKI}/healthcheck-client.crt`,
+  key: `${KUBEADM_PKI}/healthcheck-client.key`,
+};
+
+const byUnit = {
+  // Without --no-block, systemctl would wait until the other members have started too.
+  revive: (unit: string) => [command('systemctl', 'start', '--no-block', unit)],
+  restart: (unit: string) => [command('systemctl', 'restart', '--no-block', unit)],
+  log: (unit: string) => command('journalctl', '-o', 'cat', '--since', '-1h', '-u', unit),
+};
+
+function podLog(crictl: string): string {
+  return `${crictl} logs $(${crictl} ps -aq --name '^etcd$' | head -n 1) 2>&1`;
+}
+
+function rancherRow(rancher: Rancher): PlatformRow {
+  const { name, product, unit, kill, crictl, server } = rancher;
+  const pki = `${server}/tls/etcd`;
+  const certificates = { ca: `${pki}/server-ca.crt`, cert: `${pki}/server-client.crt`, key: `${pki}/server-client.key` };
+  return {
+    markerPaths: [`etc/rancher/${name}`, server.slice(1), `etc/systemd/system/${unit}.service`],
+    rancher,
+    stop: () => ({ commands: [command('systemctl', 'stop', unit), ...(kill === undefined ? [] : [kill])] }),
+    start: () => [command('systemctl', 'start', unit)],
+    revive: () => byUnit.revive(unit),
+    restart: () => byUnit.restart(unit),
+    log: () => (crictl === undefined ? byUnit.log(unit) : podLog(crictl)),
+    change: (settings) => changeRancher(rancher, settings),
+    ...(crictl === undefined ? {} : { settle: 'wait until crictl shows a new etcd container, and ' }),
+    certificates,
+    etcdctl: localEtcdctl(certificates, crictl),
+    install: (release) => `install a release of ${product} with etcd ${release}, restart it`,
+    files: [
+      { what: 'the server token, which decrypts the certificates and keys in the snapshot', where: `${server}/token` },
+      { what: 'the configuration of the servers and agents', where: `/etc/rancher/${name}` },
+    ],
+  };
+}
+
+/** This row also supplies the defaults for the other rows. */
+const PLAIN: PlatformRow = {
+  markerPaths: [],
+  stop: () => ({
+    commands: [],
+    notes: ['stop etcd in your usual way; `pgrep -ax etcd` prints nothing once all etcd processes have stopped'],
+  }),
+  start: () => [],
+  revive: () => [],
+  restart: () => [],
+  log: () => undefined,
+  install: (release) => `install etcd ${release}, restart it`,
+  files: etcdFiles(
+    'the paths in --trusted-ca-file, --cert-file, --key-file and the --peer-* flags of etcd',
+    'its unit, environment file or configuration file',
+  ),
+};
+
+export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
+  plain: PLAIN,
+  systemd: {
+    ...PLAIN,
+    stop: (unit) => ({
+      commands: [command('systemctl', 'stop', unit), `! ${command('systemctl', 'is-active', unit)}`],
+      answer: '"inactive"',
+    }),
+    start: byUnit.revive,
+    ...byUnit,
+    change: changeUnit,
+  },
+  kubeadm: {
+    markerPaths: [
+      MANIFEST,
+      // Restores and replacements keep the manifest here while etcd is stopped.
+      `${PARKED.slice(1)}/etcd.yaml`,
+      'etc/kubernetes/etcd.yaml.held-by-etcd-warden',
+    ],
+    stop: () => ({ commands: parkPods('etcd'), answer: PODS_GONE }),
+    start: () => unparkPods('etcd'),
+    // The kubelet keeps the pod running, so either an unfinished restore has moved the manifest away or the kubelet is unhealthy.
+    revive: () => [`test -e /${MANIFEST} || ${unparkPods('etcd').join()}`, 'systemctl restart kubelet'],
+    restart: () => ["crictl stop $(crictl ps -q --name '^etcd$')"],
+    log: () => podLog('crictl'),
+    change: changeManifest,
+    // kubeadm regenerates the manifest from its own configuration (ClusterConfiguration).
+    keepChange: {
+      title: 'add the settings to `etcd.local.extraArgs` too, or the next `kubeadm upgrade` removes them',
+      where: 'one of these hosts',
+      commands: ['kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system edit configmap kubeadm-config'],
+    },
+    settle: 'wait 30 seconds for the kubelet, and ',
+    certificates: KUBEADM_CERTIFICATES,
+    etcdctl: localEtcdctl(KUBEADM_CERTIFICATES, 'crictl'),
+    install: (release) => `have kubeadm run the etcd ${release} image (\`etcd.local.imageTag\`)`,
+    files: etcdFiles(KUBEADM_PKI, `/${MANIFEST}`),
+  },
+  rke2: rancherRow(RKE2),
+  k3s: rancherRow(K3S),
+  openshift: {
+    ...PLAIN,
+    markerPaths: ['etc/kubernetes/static-pod-resources'],
+    changeAll: () => [
+      {
+        title:
+          'on OpenShift, edit the etcd/cluster resource instead: `backendQuotaGiB` for the quota, `controlPlaneHardwareSpeed` for the timing settings. The etcd operator restarts the members',
+        commands: ['oc edit etcd/cluster'],
+      },
+    ],
+    install: (release) => `update OpenShift to a release with etcd ${release}`,
+  },
+  statefulset: {
+    ...PLAIN,
+    changeAll: (rounds, { unit = 'NAMESPACE/NAME' }) => {
+      const [, name = ''] = unit.split('/');
+      return rounds.map((settings) => ({
+        title: `set ${settings.map(({ flag, value }) => `${flag}=${value}`).join(' and ')} in the StatefulSet ${name}, and wait until Kubernetes has restarted its pods one at a time`,
+        where: 'a host with kubectl',
+        commands: [kubectlFor(unit, 'edit', 'statefulset', name), kubectlFor(unit, 'rollout', 'status', 'statefulset', name)],
+        notes: ['if Helm or another tool manages the StatefulSet, change the setting there, or that tool will revert the edit'],
+      }));
+    },
+    install: (release) => `set the etcd ${release} image in the StatefulSet, wait for its pod`,
+    files: [{ what: 'the StatefulSet, its Service, Secrets and ConfigMaps', where: 'in Kubernetes, and in Git or the Helm values' }],
+  },
+};

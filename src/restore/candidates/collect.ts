@@ -1,0 +1,148 @@
+/** Collects the candidates from which lost data could be recovered. This module only reads. */
+import { readdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { isImported, type Catalog } from '../../catalog/types.ts';
+import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { asError, WardenError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { findProcessUsing } from '../../local-data/in-use.ts';
+import { newerSchema } from '../../mvcc/schema.ts';
+import { isEligible } from '../choose-backup.ts';
+import { type DataDirectory, lastPoint, inspectDataDir } from '../from-data/inspect.ts';
+import { newerRestorePoints } from '../preview/newer-restore-points.ts';
+import { PLACEHOLDER } from '../targets.ts';
+import type { DataSource, DiskLocation } from './types.ts';
+
+/**
+ * Returns the members that respond although the cluster has no quorum. With quorum nothing is lost, and a restore is a
+ * deliberate rollback.
+ */
+export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | 'quorum'>): DataSource[] {
+  if (quorum) return [];
+  return members.flatMap((member): DataSource[] => {
+    const { status, endpoint = '' } = member;
+    if (status === undefined) return [];
+    return [
+      {
+        kind: 'member',
+        name: labelOf(member),
+        memberId: hex(status.memberId),
+        place: endpoint,
+        clusterId: hex(status.clusterId),
+        term: String(status.raftTerm),
+        index: String(status.raftIndex),
+        revision: String(status.revision),
+        time: undefined,
+        doubts: status.alarms.some(({ type }) => type === 'CORRUPT') ? ['the CORRUPT alarm is active: its data may be incorrect'] : [],
+      },
+    ];
+  });
+}
+
+/** Returns the newest usable backup, and the latest point in time after it that the change log covers. */
+export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: readonly StoredSegment[]): DataSource[] {
+  const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
+  if (newest === undefined) return [];
+  const { id, manifest, asOfMs, copies } = newest;
+  const common = { name: id, clusterId: manifest.clusterId, doubts: [], place: copies.map(({ store }) => store).join(', ') };
+  const revision = BigInt(manifest.revision);
+  const pointInTime = newerRestorePoints({ timeMs: asOfMs, revision, lineage: manifest.lineage }, { backups }, segments).find(
+    ({ kind }) => kind === 'changes',
+  );
+  return [
+    ...(pointInTime === undefined ? [] : [{ ...common, kind: 'changes' as const, revision: pointInTime.revision, time: pointInTime.time }]),
+    { ...common, kind: 'backup', revision: manifest.revision, time: new Date(asOfMs).toISOString() },
+  ];
+}
+
+/** @param pattern may contain `{member}`, which matches any name. Nothing matches if the parent directory does not exist */
+export async function findDiskLocations(pattern: string, walDir: string | undefined): Promise<DiskLocation[]> {
+  if (!pattern.includes(PLACEHOLDER)) return [{ dataDir: pattern, walDir }];
+  const [before = '', after = ''] = basename(pattern).split(PLACEHOLDER);
+  const directory = dirname(pattern);
+  const names = await readdir(directory).catch(() => []);
+  return names
+    .filter((name) => name.startsWith(before) && name.endsWith(after) && name.length > before.length + after.length)
+    .map((name) => {
+      const member = name.slice(before.length, name.length - after.length);
+      return { dataDir: join(directory, name), walDir: walDir?.replaceAll(PLACEHOLDER, () => member) };
+    });
+}
+
+/** @returns undefined if the directory holds no data */
+export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Promise<DataSource | undefined> {
+  const { dataDir, walDir } = disk;
+  const common = { kind: 'disk', place: dataDir, disk } as const;
+  try {
+    const found = await inspectDataDir(dataDir, walDir, signal);
+    const usedBy = await findProcessUsing([dataDir, ...(walDir === undefined ? [] : [walDir])], signal);
+    const facts = factsOf(found);
+    // The log in a restored directory starts at term 1. The first leader election increases the term to 2.
+    const isUnused = found.log !== undefined && facts.term === '1';
+    const newer = newerSchema(found.summary.head);
+    return {
+      ...common,
+      ...facts,
+      doubts: [
+        ...facts.doubts,
+        ...(usedBy === undefined ? [] : [`etcd is still writing to it: ${usedBy}`]),
+        ...(isUnused ? ['etcd has never run on it'] : []),
+        ...(newer === undefined ? [] : [newer]),
+      ],
+      ...(found.log === undefined || isUnused || newer !== undefined ? { unfit: true } : {}),
+    };
+  } catch (thrown) {
+    signal.throwIfAborted();
+    const error = asError(thrown);
+    if (error instanceof WardenError && (error.code === 'nothing-found' || error.code === 'usage')) return undefined;
+    const nothing = { clusterId: undefined, revision: undefined, time: undefined };
+    return {
+      ...common,
+      ...nothing,
+      name: basename(dataDir),
+      doubts: [
+        `its database cannot be read: ${error.message}. Its Raft log can still be applied to a backup: --from-data-dir ${dataDir} --onto latest`,
+      ],
+      unfit: true,
+    };
+  }
+}
+
+/** Merges a member that runs on this host with its disk into one source. The disk provides more detail than the member's status. */
+export function mergeSources(members: readonly DataSource[], disks: readonly DataSource[]): DataSource[] {
+  const isOf = (disk: DataSource, member: DataSource): boolean => disk.memberId !== undefined && disk.memberId === member.memberId;
+  return [
+    ...members.map((member) => {
+      const own = disks.find((disk) => isOf(disk, member));
+      if (own === undefined) return member;
+      const { term, index, waiting, time, disk } = own;
+      return { ...member, term, index, waiting, time, disk };
+    }),
+    ...disks.filter((disk) => !members.some((member) => isOf(disk, member))),
+  ];
+}
+
+/** Returns the facts that the table, the ranking and the `--survivor` argument share. */
+export function factsOf(
+  found: DataDirectory,
+): Pick<DataSource, 'name' | 'memberId' | 'clusterId' | 'term' | 'index' | 'revision' | 'waiting' | 'time' | 'doubts'> {
+  const { log, summary, warnings, writtenMs } = found;
+  const { index, term } = lastPoint(found);
+  const own = summary.members.find(({ id }) => id === log?.memberId);
+  return {
+    name: own?.name || (log === undefined ? 'an unknown member' : hex(log.memberId)),
+    memberId: log === undefined ? undefined : hex(log.memberId),
+    clusterId: log === undefined ? undefined : hex(log.clusterId),
+    term: String(term),
+    index: String(index),
+    revision: String(summary.head.revision),
+    waiting: log?.entries.length ?? 0,
+    time: new Date(writtenMs).toISOString(),
+    doubts: [
+      ...warnings,
+      ...(log?.flaw?.kind === 'torn' ? ['its last WAL record is only partially written, which is normal after a crash'] : []),
+    ],
+  };
+}

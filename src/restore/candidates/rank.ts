@@ -1,0 +1,97 @@
+/**
+ * Determines which data is the newest. This module is pure.
+ *
+ * Among members of one cluster, the log whose last entry has the higher term is newer, then the log with the higher
+ * index. Raft elects a leader by the same rule, so no acknowledged write is lost. Revisions cannot decide this: an
+ * entry that no majority accepted may have the highest revision.
+ */
+import { formatDuration } from '../../util/units.ts';
+import type { DataSource, RankedSources } from './types.ts';
+
+/** @param restored the IDs of the clusters that were restored from these backups */
+export function rankSources(found: readonly DataSource[], restored: ReadonlySet<string> = new Set()): RankedSources {
+  const marked = markForeign(found, restored);
+  const [fit, unfit] = [marked.filter((source) => source.unfit !== true), marked.filter((source) => source.unfit === true)];
+  const survivors = newestFirst(fit.filter(isSurvivor));
+  const stored = fit.filter((source) => !isSurvivor(source)).toSorted((a, b) => compare(b.revision, a.revision));
+  const ordered = isAhead(survivors[0], stored[0]) ? [...survivors, ...stored] : [...stored, ...survivors];
+  const [best, ...others] = ordered;
+  const why = best === undefined ? 'no source was found from which the data could be recovered' : whyBest(best, others);
+  return { sources: [...ordered, ...unfit], best, why, open: unfit.filter((each) => each.foreign === true && timeOf(each) > timeOf(best)) };
+}
+
+/**
+ * Ranks the sources for a restore that reads only backups. Without quorum a member accepts no more writes, so a backup
+ * at the same revision has everything that the member has applied.
+ */
+export function rankSourcesForPods(found: readonly DataSource[]): RankedSources {
+  const sources = found.filter(({ kind }) => kind !== 'disk');
+  const stored = sources.find((source) => !isSurvivor(source) && source.unfit !== true);
+  const isSaved = (source: DataSource): boolean =>
+    isSurvivor(source) && stored !== undefined && compare(source.revision, stored.revision) <= 0;
+  return rankSources(sources.filter((source) => !isSaved(source)));
+}
+
+/** Logs of different clusters cannot be compared: a restored cluster starts at term 1 again, and the old disks may still exist. */
+function newestFirst(survivors: readonly DataSource[]): DataSource[] {
+  const byLog = (a: DataSource, b: DataSource): number => compare(b.term, a.term) || compare(b.index, a.index);
+  return [...Map.groupBy(survivors, ({ clusterId }) => clusterId).values()]
+    .map((group) => ({ group: group.toSorted(byLog), lastMs: Math.max(...group.map(lastWrittenMs)) }))
+    .toSorted((a, b) => (a.lastMs === b.lastMs ? byLog(a.group[0]!, b.group[0]!) : b.lastMs - a.lastMs))
+    .flatMap(({ group }) => group);
+}
+
+/** A running member belongs to the current cluster, so it counts as the most recently written. */
+function lastWrittenMs(source: DataSource): number {
+  return source.kind === 'member' ? Infinity : timeOf(source);
+}
+
+function isSurvivor({ kind }: DataSource): boolean {
+  return kind === 'member' || kind === 'disk';
+}
+
+/** Revisions are comparable only within one history. Nearly every log entry creates one revision. */
+function isAhead(survivor: DataSource | undefined, stored: DataSource | undefined): boolean {
+  if (survivor === undefined || stored === undefined) return survivor !== undefined;
+  if (survivor.clusterId !== stored.clusterId) return survivor.kind === 'member' || timeOf(survivor) > timeOf(stored);
+  return BigInt(survivor.revision ?? 0) + BigInt(survivor.waiting ?? 0) >= BigInt(stored.revision ?? 0);
+}
+
+function timeOf(source: DataSource | undefined): number {
+  return source?.time === undefined ? 0 : Date.parse(source.time);
+}
+
+/** The expected cluster is that of a running member, or else that of the newest backup, or a cluster restored from that backup. */
+function markForeign(found: readonly DataSource[], restored: ReadonlySet<string>): DataSource[] {
+  const known = found.filter(({ clusterId }) => clusterId !== undefined);
+  const reference = known.find(({ kind }) => kind === 'member') ?? known.find(({ kind }) => kind === 'backup');
+  return found.map((source) => {
+    const { kind, clusterId, unfit, doubts: warnings } = source;
+    if (reference === undefined || kind !== 'disk' || unfit === true || clusterId === undefined) return source;
+    if (clusterId === reference.clusterId || restored.has(clusterId)) return source;
+    const referenceText = reference.kind === 'member' ? 'the running members belong' : 'the newest backup belongs';
+    const warning = `it belongs to cluster ${clusterId}, but ${referenceText} to cluster ${reference.clusterId}`;
+    return { ...source, doubts: [...warnings, warning], unfit: true, foreign: true };
+  });
+}
+
+function compare(a: string | undefined, b: string | undefined): number {
+  const [first, second] = [BigInt(a ?? 0), BigInt(b ?? 0)];
+  return first < second ? -1 : first > second ? 1 : 0;
+}
+
+function whyBest(best: DataSource, others: readonly DataSource[]): string {
+  const runnerUp = others.find((other) => isSurvivor(other) !== isSurvivor(best)) ?? others[0];
+  if (runnerUp === undefined) return `${describeSource(best)} is the only source`;
+  const [own, other] = [best, runnerUp].map(({ time }) => (time === undefined ? undefined : Date.parse(time)));
+  const aheadMs = own === undefined || other === undefined ? 0 : own - other;
+  const newer = aheadMs >= 1000 ? `${formatDuration(Math.round(aheadMs / 1000) * 1000)} newer than` : 'at least as new as';
+  return `${describeSource(best)} is ${newer} ${describeSource(runnerUp)}`;
+}
+
+/** Describes a source as the subject of a sentence. */
+export function describeSource({ kind, name, place: location, host }: DataSource): string {
+  if (kind === 'member') return `the data of ${name}, which is still running,`;
+  if (kind === 'disk') return `the disk of ${name} (${host === undefined ? '' : `${host}: `}${location})`;
+  return kind === 'backup' ? `the backup ${name}` : `the backup ${name} plus the change log`;
+}

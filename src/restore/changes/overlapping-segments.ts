@@ -1,0 +1,130 @@
+/**
+ * Two segments can contain the same revisions if two daemons were recording, or a join was interrupted. Normally they
+ * have the same bytes, and either is enough. If one is damaged, the other is used. If they differ, a hash that a member
+ * reported later decides.
+ */
+import { firstDifference } from '../../changes/join/compare.ts';
+import { readSegments, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
+import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
+import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { WardenError } from '../../errors.ts';
+import type { RecoveryPoint } from './types.ts';
+import { ChangesError } from './errors.ts';
+
+interface Conflict {
+  readonly revision: bigint;
+  readonly chosen: StoredSegment;
+  readonly other: StoredSegment;
+}
+
+/**
+ * Builds the data at a revision from these segments.
+ * @returns the last revision at which the data matches a member's recorded hash
+ */
+export type ProvedAt = (segments: readonly StoredSegment[], revision: bigint) => Promise<bigint | undefined>;
+
+/**
+ * @returns the segments to use
+ * @throws ChangesError `changes-damaged` if it is unknown which content is right
+ */
+export async function resolveOverlaps(
+  point: RecoveryPoint,
+  options: ReadSegmentOptions,
+  provedAt: ProvedAt,
+): Promise<readonly StoredSegment[]> {
+  const { backup, revision, others = [] } = point;
+  if (others.length === 0) return point.segments;
+  const from = BigInt(backup.manifest.revision);
+  const all = [...point.segments, ...others];
+  const hashes = new Map<StoredSegment, readonly bigint[]>();
+  const damaged = new Set<StoredSegment>();
+  // Only overlapping segments can replace each other.
+  for (const segment of all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last))) {
+    const found = await readHashRevisions(segment, options);
+    if (found === undefined) damaged.add(segment);
+    else hashes.set(segment, found);
+  }
+  const usable = all.filter((each) => !damaged.has(each));
+  const chosen = chooseSegments(usable, from, revision);
+  // The build will then report what is damaged.
+  if (chosen === undefined) return point.segments;
+  const conflicts = await findConflicts(chosen, usable, { first: from + 1n, last: revision }, options);
+  const [first] = conflicts.toSorted((a, b) => (a.revision < b.revision ? -1 : 1));
+  if (first === undefined) return chosen;
+  const proved: (readonly StoredSegment[])[] = [];
+  for (const side of ['other', 'chosen'] as const) {
+    const remaining = usable.filter((each) => !conflicts.some((conflict) => conflict[side] === each));
+    const chain = chooseSegments(remaining, from, revision);
+    if (chain === undefined) continue;
+    const wanted = remaining.flatMap((each) => hashes.get(each) ?? []).filter((each) => each >= first.revision);
+    if (await isProved(remaining, from, wanted, provedAt)) proved.push(chain);
+  }
+  if (proved.length === 1) return proved[0]!;
+  throw ambiguous(first, point);
+}
+
+async function findConflicts(
+  chosen: readonly StoredSegment[],
+  usable: readonly StoredSegment[],
+  wanted: RevisionRange,
+  options: ReadSegmentOptions,
+): Promise<Conflict[]> {
+  const conflicts: Conflict[] = [];
+  for (const other of usable.filter((each) => !chosen.includes(each)))
+    for (const each of chosen) {
+      const common = { first: maximum(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
+      if (common.first > common.last) continue;
+      const revision = await firstDifference(readSegments([each], options), readSegments([other], options), common);
+      if (revision !== undefined) conflicts.push({ revision, chosen: each, other });
+    }
+  return conflicts;
+}
+
+/** The first hash after the difference decides, even if its revision is later than the requested revision. */
+async function isProved(segments: readonly StoredSegment[], from: bigint, hashes: readonly bigint[], provedAt: ProvedAt): Promise<boolean> {
+  for (const revision of hashes.toSorted((a, b) => (a < b ? -1 : 1))) {
+    const chain = chooseSegments(segments, from, revision);
+    if (chain === undefined) continue;
+    try {
+      return (await provedAt(chain, revision)) === revision;
+    } catch (error) {
+      // The history is different, or the hash does not match the member's.
+      if (error instanceof ChangesError) return false;
+      throw error;
+    }
+  }
+  return false;
+}
+
+function ambiguous({ revision, chosen, other }: Conflict, { backup }: RecoveryPoint): ChangesError {
+  const before = revision - 1n;
+  const isBackup = before <= BigInt(backup.manifest.revision);
+  return new ChangesError(
+    'changes-damaged',
+    `revision ${revision} is stored with two different contents, in ${chosen.key} and ${other.key}, and no recorded hash shows which is correct`,
+    `the newest data before it is ${backup.id}${isBackup ? '' : ` with --revision ${before}`}; if you know which object is wrong, move it out of the stores`,
+  );
+}
+
+/**
+ * Reads the revisions at which a member's hash was recorded. Returns undefined if no copy is readable, or none has the
+ * required signature.
+ */
+async function readHashRevisions(segment: StoredSegment, options: ReadSegmentOptions): Promise<readonly bigint[] | undefined> {
+  const revisions: bigint[] = [];
+  try {
+    for await (const entry of readSegments([segment], options)) if (entry.kind === 'hash') revisions.push(entry.revision);
+    return revisions;
+  } catch (error) {
+    if (error instanceof WardenError && (error.code === 'changes-damaged' || error.code === 'not-signed')) return undefined;
+    throw error;
+  }
+}
+
+function maximum(...values: readonly bigint[]): bigint {
+  return values.reduce((a, b) => (a > b ? a : b));
+}
+
+function minimum(...values: readonly bigint[]): bigint {
+  return values.reduce((a, b) => (a < b ? a : b));
+}

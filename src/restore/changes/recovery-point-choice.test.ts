@@ -1,0 +1,250 @@
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
+import { LINEAGE_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
+import { writeSegment } from '../../../test/support/backups/change-log.ts';
+import { readCatalog } from '../../catalog/read.ts';
+import { encodeRecordStart, encodeTime } from '../../changes/segments/frames.ts';
+import type { Manifest } from '../../format/types.ts';
+import { WardenError } from '../../errors.ts';
+import { encodeRevision } from '../../mvcc/revision.ts';
+import type { BackupSelector } from '../choose-backup.ts';
+import { withFallbackHint } from '../fallback-hint.ts';
+import { chooseRecoveryPoint, type ChosenRecoveryPoint } from './recovery-point-choice.ts';
+
+const { signal } = new AbortController();
+const NOW = new Date('2026-11-22T20:30:00.000Z');
+const ms = (text: string): number => Date.parse(`2026-11-22T${text}Z`);
+
+let stores: MemoryStore[];
+let [eight, ten]: Manifest[] = [];
+beforeEach(() => {
+  stores = [memoryStore('local'), memoryStore('other')];
+  eight = backup('08:00:00.000', 100);
+  ten = backup('10:00:00.000', 300);
+});
+
+function backup(time: string, revision: number): Manifest {
+  const at = `2026-11-22T${time}Z`;
+  const fields: ManifestFields = {
+    time: at,
+    compactRevision: String(revision),
+    revision: String(revision),
+    marks: [{ time: at, revision: String(revision) }],
+  };
+  return seedBackup(stores, fields);
+}
+
+/**
+ * Records one change per minute, starting at `begin`.
+ * @param closed when the recorder closed the segment
+ */
+function record(first: number, last: number, begin: string, on: readonly MemoryStore[] = stores, closed?: string): string {
+  const { lineage } = eight!;
+  const entries: Buffer[] = [];
+  for (let main = first; main <= last; main += 1)
+    entries.push(
+      encodeRecordStart(encodeRevision({ main: BigInt(main), sub: 0n, tombstone: false }), 0),
+      encodeTime(ms(begin) + (main - first) * 60_000, BigInt(main)),
+    );
+  if (closed !== undefined) entries.push(encodeTime(ms(closed), BigInt(last)));
+  const { key, body } = writeSegment({
+    cluster: 'prod',
+    lineage,
+    first: BigInt(first),
+    last: BigInt(last),
+    entries,
+    records: last - first + 1,
+  });
+  for (const store of on) store.objects.set(key, { body, modified: new Date(ms(begin) + (last - first) * 60_000 + 5_000) });
+  return key;
+}
+
+async function choose(
+  selector: BackupSelector,
+  notes: string[] = [],
+  ask?: (question: string) => Promise<boolean>,
+): Promise<ChosenRecoveryPoint> {
+  const catalog = await readCatalog(stores, 'prod', { signal });
+  const command = (...args: readonly string[]): string => `restore ${args.join(' ')}`;
+  return chooseRecoveryPoint(catalog, selector, {
+    stores,
+    identities: undefined,
+    signal,
+    now: NOW,
+    command,
+    ask,
+    note: (each) => void notes.push(each),
+  });
+}
+
+describe('a time without a zone', () => {
+  /** Node re-reads the host's time zone when TZ changes. */
+  function inZone(zone: string): void {
+    vi.stubEnv('TZ', zone);
+    onTestFinished(() => void vi.unstubAllEnvs());
+  }
+
+  test('the point in time is shown in UTC and in local time', async () => {
+    inZone('Asia/Shanghai');
+    expect((await choose({ at: '2026-11-22T09:30Z' })).notes[0]).toBe(
+      'the point in time is 2026-11-22T09:30:00.000Z, which is 2026-11-22 17:30:00+08:00 in local time',
+    );
+    inZone('UTC');
+    expect((await choose({ at: '2026-11-22T09:30' })).notes[0]).toBe(
+      'the point in time is 2026-11-22T09:30:00.000Z, which is also local time',
+    );
+  });
+
+  test.each([
+    ['Asia/Shanghai', '2026-11-22 17:30', '2026-11-22 17:30+08:00'],
+    ['America/New_York', '2026-11-22 09:30', '2026-11-22 09:30-05:00'],
+    ['Asia/Kolkata', '2026-11-22 14:00', '2026-11-22 14:00+05:30'],
+  ])('%s: a script gets UTC and a warning if local time means different data', async (zone, at, local) => {
+    inZone(zone);
+    const utc = await choose({ at });
+    expect(utc.backup.id).toBe((await choose({ at: `${at}Z` })).backup.id);
+    expect(utc.notes[1]).toContain(`for that, give '${local}'`);
+    expect((await choose({ at: local })).backup.id).not.toBe(utc.backup.id);
+  });
+
+  test('an interactive user is prompted, and gets the intended data', async () => {
+    inZone('Asia/Shanghai');
+    for (const [confirmed, id] of [
+      [true, eight!.id],
+      [false, ten!.id],
+    ] as const) {
+      const prompts: string[] = [];
+      const chosen = await choose({ reference: '2026-11-22 17:30' }, [], async (question) => (prompts.push(question), confirmed));
+      expect(chosen.backup.id).toBe(id);
+      expect(prompts).toEqual([expect.stringMatching(`UTC it means revision 300 of ${ten!.id}, in local time .* revision 100`)]);
+    }
+  });
+
+  test('there is no prompt if both mean the same data, or if only UTC is possible', async () => {
+    const ask = (): never => expect.fail('asked');
+    inZone('Asia/Shanghai');
+    expect((await choose({ at: '2026-11-22 19:00' }, [], ask)).backup.id).toBe(ten!.id);
+    expect((await choose({ at: '2026-11-22 15:00' }, [], ask)).backup.id).toBe(ten!.id);
+    inZone('America/New_York');
+    expect((await choose({ at: '2026-11-22 20:00' }, [], ask)).backup.id).toBe(ten!.id);
+  });
+
+  test('a time more than five minutes in the future is refused, and the hint gives the local time', async () => {
+    inZone('Asia/Shanghai');
+    await expect(choose({ at: '2026-11-23 04:10' })).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('in the future'),
+      hint: "if you mean local time, give '2026-11-23 04:10+08:00'",
+    });
+    await expect(choose({ at: '2026-11-22T20:36Z' })).rejects.toMatchObject({ hint: expect.stringContaining('latest') });
+    expect((await choose({ at: '2026-11-22T20:34Z' })).backup.id).toBe(ten!.id);
+  });
+});
+
+describe('choosing the point in time', () => {
+  test('without a change log, --at chooses the newest backup before the time', async () => {
+    const chosen = await choose({ at: '2026-11-22T09:30' });
+    expect(chosen).toMatchObject({ backup: { id: eight!.id }, moment: undefined, asked: { gapMs: 5_400_000 } });
+  });
+
+  test('after the last change of a segment, the next change is found in the next segment', async () => {
+    record(101, 110, '08:01:00.000', stores, '08:15:00.000');
+    record(111, 120, '08:20:00.000');
+    const { placed, notes } = await choose({ at: '2026-11-22T08:12' });
+    expect(placed!.after).toMatchObject({ revision: 111n, timeMs: ms('08:20:00.000') });
+    expect(notes[1]).toContain('and revision 111 at 2026-11-22T08:20:00.000Z');
+  });
+
+  test('a time between two writes means the earlier revision, and the surrounding marks are reported', async () => {
+    record(101, 130, '08:01:00.000');
+    record(131, 160, '08:31:00.000');
+    const { moment, placed, notes, asked } = await choose({ at: '2026-11-22T08:45:30' });
+    expect(moment).toMatchObject({ backup: { id: eight!.id }, revision: 145n, segments: [{ first: 101n }, { first: 131n }] });
+    expect(placed).toEqual({
+      before: expect.objectContaining({ timeMs: ms('08:45:00.000'), revision: 145n }),
+      after: expect.objectContaining({ timeMs: ms('08:46:00.000'), revision: 146n }),
+    });
+    expect(notes[1]).toContain('revision 145 is the last one known to exist at 2026-11-22T08:45:30.000Z');
+    expect(asked).toBeUndefined();
+  });
+
+  test('in a gap, the nearest earlier recovery point is used, and a command for each side is shown', async () => {
+    record(101, 130, '08:01:00.000');
+    const { moment, notes } = await choose({ at: '2026-11-22T09:30' });
+    expect(moment?.revision).toBe(130n);
+    expect(notes).toContain(
+      `changes after revision 130 are missing. Nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
+    );
+  });
+
+  test('a revision in a gap is refused with the nearest recovery points, but a backup after the gap is accepted', async () => {
+    record(101, 130, '08:01:00.000');
+    await expect(choose({ revision: 200n })).rejects.toMatchObject({
+      code: 'revision-compacted',
+      hint: `nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
+    });
+    expect((await choose({ reference: ten!.id })).moment).toBeUndefined();
+    expect((await choose({ revision: 300n })).backup.id).toBe(ten!.id);
+  });
+
+  test('a note reports that a newer history has the same revision', async () => {
+    record(101, 130, '08:01:00.000');
+    const fields = { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, compactRevision: '0', revision: '140', marks: [] };
+    const { id } = seedBackup(stores, fields);
+    const { moment, notes } = await choose({ revision: 120n });
+    expect(moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
+    expect(notes).toContain(`a newer history of the cluster also has a revision 120: \`restore ${id} --revision 120\``);
+    expect((await choose({ revision: 135n })).backup.id).toBe(id);
+  });
+
+  test('a backup ID and a revision, as in the command for another host, select the recovery point', async () => {
+    record(101, 130, '08:01:00.000');
+    expect((await choose({ reference: eight!.id, revision: 120n })).moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
+  });
+
+  test('--latest reports that later changes are stored', async () => {
+    record(301, 310, '10:01:00.000');
+    const { moment, notes } = await choose({ latest: true });
+    expect(moment).toBeUndefined();
+    expect(notes.join()).toContain(`rerun the command with \`${ten!.id} --revision 310\` instead of --latest`);
+  });
+
+  test('the fallback for a damaged backup is an older backup with the change log', async () => {
+    expect((await choose({ latest: true })).substitute).toBeUndefined();
+    record(101, 310, '08:01:00.000');
+    const newest = { id: eight!.id, revision: 310n };
+    const same = { id: eight!.id, revision: 300n };
+    expect((await choose({ latest: true })).substitute).toEqual(newest);
+    expect((await choose({ reference: ten!.id })).substitute).toEqual(same);
+    expect((await choose({ revision: 310n })).substitute).toEqual(newest);
+    expect((await choose({ reference: eight!.id })).substitute).toBeUndefined();
+    const damage = new WardenError('verification-failed', 'frame 0 is damaged');
+    expect(withFallbackHint(damage, [], newest)).toMatchObject({ hint: expect.stringContaining(`\`${eight!.id} --revision 310\``) });
+  });
+
+  test('a note reports a later backup that is known to be damaged', async () => {
+    record(101, 310, '08:01:00.000');
+    for (const store of stores)
+      seedCheck([store], { id: ten!.id, kind: 'verify', outcome: 'failed', reason: 'page 7 is torn', store: store.name });
+    const { moment, notes } = await choose({ revision: 310n });
+    expect(moment?.backup.id).toBe(eight!.id);
+    expect(notes).toContain(`${ten!.id} is newer, but its verification failed: page 7 is torn`);
+    expect((await choose({ revision: 250n })).notes.join()).not.toContain(ten!.id);
+  });
+
+  test('a damaged segment is read from another store; if no copy is intact, the error names the segment and the previous recovery point', async () => {
+    const key = record(101, 130, '08:01:00.000');
+    const { body, modified } = stores[0]!.objects.get(key)!;
+    stores[0]!.objects.set(key, { body: body.subarray(0, body.length - 9), modified });
+    const notes: string[] = [];
+    expect((await choose({ at: '2026-11-22T08:10:30' }, notes)).moment?.revision).toBe(110n);
+    expect(notes.join()).toContain('reading the copy on other instead');
+    stores[1]!.objects.set(key, { body: body.subarray(0, body.length - 9), modified });
+    await expect(choose({ at: '2026-11-22T08:10:30' })).rejects.toMatchObject({
+      code: 'changes-damaged',
+      message: expect.stringContaining(key),
+      hint: expect.stringContaining('revision 100'),
+    });
+  });
+});

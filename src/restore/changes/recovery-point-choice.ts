@@ -1,0 +1,374 @@
+/** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
+import { findBackup, periodOf } from '../../catalog/find.ts';
+import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
+import {
+  findRestorePath,
+  nearest,
+  bracketTime,
+  type TimeBracket,
+  restorableRanges,
+  searchFrom,
+  type TimeMark,
+  type RestorePath,
+} from '../../changes/point-in-time.ts';
+import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
+import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { firstRevision } from '../../changes/recovery-window.ts';
+import { WardenError } from '../../errors.ts';
+import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice, isEligible } from '../choose-backup.ts';
+import type { RecoveryPoint } from './types.ts';
+import { ChangesError } from './errors.ts';
+import { recoveryPointOf } from './recovery-point.ts';
+import { formatUtcAndLocal, inLocalTime, refuseFuture } from './time-zone.ts';
+
+/** An older backup, with the change log replayed up to this revision. */
+export interface Substitute {
+  readonly id: string;
+  readonly revision: bigint;
+}
+
+export interface ChosenRecoveryPoint extends ChosenBackup {
+  /** Undefined if the backup alone is enough. */
+  readonly moment: RecoveryPoint | undefined;
+  /** The time marks around the requested time, if the user gave a time and there is a change log. */
+  readonly placed: TimeBracket | undefined;
+  /** The fallback if the backup is damaged. It loses less data than an older backup alone. */
+  readonly substitute?: Substitute | undefined;
+}
+
+export interface ChooseRecoveryPointOptions extends ReadSegmentOptions {
+  readonly now: Date;
+  /** Formats a command that uses a backup, for the user to copy. */
+  readonly command: (...args: readonly string[]) => string;
+  /** Prompts the user for confirmation. Undefined without a terminal. */
+  readonly ask?: ((question: string) => Promise<boolean>) | undefined;
+}
+
+interface Base {
+  readonly backup: Backup;
+  readonly revision: bigint;
+  readonly first: bigint;
+}
+
+/** The backups and change log segments of one lineage. */
+interface History {
+  readonly bases: readonly Base[];
+  readonly segments: readonly StoredSegment[];
+}
+
+/** The backups and change log segments of all lineages. */
+interface AllLineages {
+  readonly catalog: Catalog;
+  readonly segments: readonly StoredSegment[];
+}
+
+/** @throws WardenError as `chooseBackup`, and `changes-damaged`, `key-missing` */
+export async function chooseRecoveryPoint(
+  catalog: Catalog,
+  selector: BackupSelector,
+  given: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint> {
+  const time = timeIn(selector);
+  const options = { ...given, trust: trustInChanges(catalog) };
+  if (time === undefined) return choose(catalog, selector, time, options);
+  refuseFuture(time, options.now);
+  const chosen = await choose(catalog, selector, time, options);
+  const { chosen: resolved, time: read, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
+  return {
+    ...resolved,
+    notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(read, options.now))}`, ...notes, ...resolved.notes],
+  };
+}
+
+interface TimeInterpretation {
+  readonly time: string;
+  readonly chosen: ChosenRecoveryPoint;
+}
+
+/** If the time has no zone, and local time would select different data, prompts for the intended zone or warns. */
+async function resolveTimeZone(
+  catalog: Catalog,
+  selector: BackupSelector,
+  utc: TimeInterpretation,
+  options: ChooseRecoveryPointOptions,
+): Promise<TimeInterpretation & { readonly notes: readonly string[] }> {
+  const local = inLocalTime(utc.time);
+  if (local === undefined) return { ...utc, notes: [] };
+  let chosen: ChosenRecoveryPoint;
+  try {
+    refuseFuture(local, options.now);
+    chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, options);
+  } catch (error) {
+    options.signal.throwIfAborted();
+    if (error instanceof WardenError) return { ...utc, notes: [] };
+    throw error;
+  }
+  const [dataUtc, dataLocal] = [dataOf(utc.chosen), dataOf(chosen)];
+  if (dataUtc === dataLocal) return { ...utc, notes: [] };
+  const question = `${utc.time} has no time zone. In UTC it means ${dataUtc}, in local time (${local}) ${dataLocal}. Use local time?`;
+  if (options.ask !== undefined) return { ...((await options.ask(question)) ? { time: local, chosen } : utc), notes: [] };
+  const warning = `${utc.time} has no time zone and was interpreted as UTC. In local time it would mean different data, ${dataLocal}: for that, give '${local}'`;
+  return { ...utc, notes: [warning] };
+}
+
+function dataOf({ backup, moment: point, revision }: ChosenRecoveryPoint): string {
+  return `revision ${point?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
+}
+
+/** If the user accepts a backup without a signature, the changes after it need no signature either. */
+export function trustInChanges({ trust }: Pick<Catalog, 'trust'>): Trust | undefined {
+  return trust?.except.length === 0 ? trust : undefined;
+}
+
+function timeIn({ at, reference }: BackupSelector): string | undefined {
+  return at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
+}
+
+async function choose(
+  catalog: Catalog,
+  selector: BackupSelector,
+  time: string | undefined,
+  options: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint> {
+  const { now, stores, signal } = options;
+  const { reference, revision } = selector;
+  const asBackup = (notes: readonly string[] = []): ChosenRecoveryPoint => {
+    const chosen = chooseBackup(catalog, selector, now);
+    return { ...chosen, notes: [...notes, ...chosen.notes], moment: undefined, placed: undefined };
+  };
+  const selectorCount = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
+  if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
+    return asBackup();
+  const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
+  if (segments.length === 0) return asBackup();
+  const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
+  const known = { catalog, segments };
+  const historyOf = (lineage: string, among?: readonly Backup[]): History => historyIn(known, lineage, among);
+  if (time !== undefined) return (await byTime(known, time, historyOf, options)) ?? asBackup(missing);
+  if (selector.latest === true || reference === 'latest') {
+    const chosen = asBackup();
+    const later = revision === undefined ? laterChangesNotes(chosen.backup, historyOf(chosen.backup.manifest.lineage)) : [];
+    return { ...chosen, notes: [...chosen.notes, ...later], substitute: substituteFor(chosen.backup, revision, known) };
+  }
+  if (reference !== undefined) {
+    const backup = findBackup(catalog, reference);
+    if (revision === undefined || revision <= BigInt(backup.manifest.revision))
+      return { ...asBackup(), substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
+    const history = historyOf(backup.manifest.lineage, [backup]);
+    const restorePath = findRestorePath(revision, history.bases, history.segments);
+    if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.manifest.lineage), options);
+    return toRevision(known, restorePath, revision, missing);
+  }
+  return byRevision(known, revision!, historyOf, { ...options, missing, asBackup });
+}
+
+/** @param among defaults to all eligible backups */
+function historyIn(
+  { catalog, segments }: AllLineages,
+  lineage: string,
+  among: readonly Backup[] = catalog.backups.filter(isEligible),
+): History {
+  return {
+    bases: among
+      .filter(({ manifest }) => manifest.lineage === lineage)
+      .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) })),
+    segments: segments.filter((segment) => segment.lineage === lineage),
+  };
+}
+
+function byRevision(
+  known: AllLineages,
+  revision: bigint,
+  historyOf: (lineage: string) => History,
+  options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
+): ChosenRecoveryPoint {
+  const lineages = [...new Set(known.catalog.backups.map(({ manifest }) => manifest.lineage))].toReversed();
+  for (const lineage of lineages) {
+    const { bases, segments } = historyOf(lineage);
+    const restorePath = findRestorePath(revision, bases, segments);
+    if (restorePath !== undefined) {
+      const newer = lineages.slice(0, lineages.indexOf(lineage)).flatMap((each) => findContainingBackup(revision, historyOf(each)) ?? []);
+      return toRevision(known, restorePath, revision, [...options.missing, ...duplicateRevisionNotes(revision, newer[0], options)]);
+    }
+  }
+  try {
+    return options.asBackup();
+  } catch (error) {
+    if (!(error instanceof WardenError) || !error.code.startsWith('revision-')) throw error;
+    throw revisionUnavailable(revision, historyOf(lineages[0]!), options);
+  }
+}
+
+async function byTime(
+  known: AllLineages,
+  time: string,
+  historyOf: (lineage: string) => History,
+  options: ChooseRecoveryPointOptions,
+): Promise<ChosenRecoveryPoint | undefined> {
+  const timeMs = requestedTimeMs(time, options.now);
+  // If the time of a backup is uncertain, so are the time marks of its revisions.
+  const own = known.catalog.backups.filter((backup) => !isImported(backup) && backup.doubt === undefined);
+  const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
+  if (lineage === undefined) return undefined;
+  const history = historyOf(lineage);
+  if (history.segments.length === 0) return undefined;
+  const backupMarks = own
+    .filter(({ manifest }) => manifest.lineage === lineage)
+    .flatMap(({ manifest }) => manifest.marks.map((mark) => ({ timeMs: Date.parse(mark.time), revision: BigInt(mark.revision) })));
+  const marks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
+    throw withNewestBackupHint(error, history.bases, timeMs, options);
+  });
+  const placed = bracketTime([...backupMarks, ...marks], timeMs);
+  if (placed === undefined) return undefined;
+  const ranges = restorableRanges(history.bases, history.segments);
+  const { before: revision, after } = nearest(ranges, placed.before.revision);
+  if (revision === undefined) return undefined;
+  const restorePath = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history);
+  if (restorePath === undefined) return undefined;
+  const next = after === undefined ? own.find((backup) => isEligible(backup) && backup.timeMs > timeMs) : undefined;
+  const gap = after === undefined ? next !== undefined : after > revision + 1n;
+  const requested = new Date(timeMs).toISOString();
+  const nearby = [
+    `earlier \`${commandFor(revision, history, options)}\``,
+    `later \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
+  ];
+  return toRevision(
+    known,
+    restorePath,
+    revision,
+    [
+      ...(revision === placed.before.revision
+        ? [`revision ${revision} is the last one known to exist at ${requested}: ${describePrecision(placed)}`]
+        : [
+            `revision ${placed.before.revision} existed at ${requested}, but its changes are lost; revision ${revision} is the nearest earlier revision`,
+          ]),
+      ...(gap ? [`changes after revision ${revision} are missing. Nearest recovery points: ${nearby.join(', ')}`] : []),
+    ],
+    placed,
+  );
+}
+
+/** The time of a damaged change is unknown, so the only safe suggestion is the newest backup before the requested time. */
+function withNewestBackupHint(error: unknown, bases: readonly Base[], timeMs: number, { command }: ChooseRecoveryPointOptions): unknown {
+  const newest = bases.findLast(({ backup }) => backup.timeMs <= timeMs);
+  if (!(error instanceof WardenError) || error.code !== 'changes-damaged' || newest === undefined) return error;
+  const { id } = newest.backup;
+  return new ChangesError(
+    error.code,
+    error.message,
+    `the newest backup before the requested time is at revision ${newest.revision}: \`${command(id)}\``,
+    error,
+  );
+}
+
+function describePrecision({ before, after }: TimeBracket): string {
+  const text = ({ timeMs }: TimeMark): string => new Date(timeMs).toISOString();
+  return after === undefined
+    ? `it was observed at ${text(before)}, and no later revision is stored`
+    : `it was observed at ${text(before)}, and revision ${after.revision} at ${text(after)}`;
+}
+
+/** Reads the marks of the segment that was being written at this time, and of the next segment if needed. */
+async function readMarksNear(segments: readonly StoredSegment[], timeMs: number, options: ReadSegmentOptions): Promise<TimeMark[]> {
+  const chain = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
+  // A segment is stored soon after its last change, unless the store was down.
+  const guess = chain.findIndex(({ storedMs }) => storedMs >= timeMs);
+  const at = await searchFrom(guess === -1 ? chain.length - 1 : guess, chain.length, async (index) => {
+    const segment = chain[index]!;
+    const mark = await readFirstMark(segment, options).catch((error: unknown) => {
+      if (error instanceof WardenError && error.code === 'changes-damaged') return { timeMs: segment.storedMs };
+      throw error;
+    });
+    return (mark?.timeMs ?? segment.storedMs) <= timeMs;
+  });
+  const marks = at === -1 ? [] : await readMarks(chain[at]!, options);
+  if (bracketTime(marks, timeMs)?.after !== undefined || at + 1 === chain.length) return marks;
+  const next = await readFirstMark(chain[at + 1]!, options);
+  return next === undefined ? marks : [...marks, next];
+}
+
+function toRevision(
+  known: AllLineages,
+  restorePath: RestorePath<Base, StoredSegment>,
+  revision: bigint,
+  notes: readonly string[],
+  placed?: TimeBracket,
+): ChosenRecoveryPoint {
+  const { catalog, segments } = known;
+  const { backup, revision: newest } = restorePath.base;
+  // Include the later backups that were skipped, so that the notes explain why they are not the base.
+  const among = catalog.backups.filter(
+    (each) =>
+      each === backup ||
+      (each.manifest.lineage === backup.manifest.lineage && BigInt(each.manifest.revision) <= revision && !isEligible(each)),
+  );
+  const chosen = explainChoice(catalog, backup, revision < newest ? revision : undefined, among);
+  const point =
+    restorePath.segments.length === 0
+      ? undefined
+      : recoveryPointOf(restorePath, revision, { backups: catalog.backups, segments, trust: trustInChanges(catalog) });
+  const added = point && `the data is ${backup.id} (revision ${newest}) with the change log replayed up to revision ${revision}`;
+  return {
+    ...chosen,
+    notes: [...notes, ...(added === undefined ? [] : [added]), ...chosen.notes],
+    moment: point,
+    placed,
+    substitute: substituteFor(backup, revision, known),
+  };
+}
+
+/** After a restore or a rollback, the same revision can exist in two histories. */
+function duplicateRevisionNotes(
+  revision: bigint,
+  newer: RestorePath<Base, StoredSegment> | undefined,
+  { command }: ChooseRecoveryPointOptions,
+): string[] {
+  if (newer === undefined) return [];
+  const { id } = newer.base.backup;
+  return [`a newer history of the cluster also has a revision ${revision}: \`${command(id, '--revision', String(revision))}\``];
+}
+
+/** Finds a later backup whose history still contains the revision. */
+function findContainingBackup(revision: bigint, { bases }: History): RestorePath<Base, StoredSegment> | undefined {
+  const base = bases.find((each) => each.first <= revision && revision <= each.revision);
+  return base && { base, segments: [] };
+}
+
+function commandFor(revision: bigint, history: History, { command }: Pick<ChooseRecoveryPointOptions, 'command'>): string {
+  const { base } = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history)!;
+  return command(base.backup.id, ...(base.revision === revision ? [] : ['--revision', String(revision)]));
+}
+
+function laterChangesNotes(backup: Backup, history: History): string[] {
+  const own = BigInt(backup.manifest.revision);
+  const last = restorableRanges(history.bases, history.segments).at(-1)?.last ?? own;
+  if (last <= own) return [];
+  // The user's command has other flags, so suggest only the part that selects the source.
+  const source = commandFor(last, history, { command: (...args) => args.join(' ') });
+  return [
+    `NEWER DATA EXISTS: the change log extends to revision ${last}. To include it, rerun the command with \`${source}\` instead of --latest`,
+  ];
+}
+
+/** @param revision the requested revision; undefined means the newest */
+function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, known: AllLineages): Substitute | undefined {
+  const { bases, segments } = historyIn(known, manifest.lineage);
+  const others = bases.filter(({ backup }) => backup.id !== id);
+  const wanted = revision ?? restorableRanges(others, segments).at(-1)?.last;
+  const restorePath = wanted === undefined ? undefined : findRestorePath(wanted, others, segments);
+  return restorePath === undefined || restorePath.segments.length === 0 ? undefined : { id: restorePath.base.backup.id, revision: wanted! };
+}
+
+function revisionUnavailable(revision: bigint, history: History, options: ChooseRecoveryPointOptions): WardenError {
+  const ranges = restorableRanges(history.bases, history.segments);
+  const { before, after } = nearest(ranges, revision);
+  const hints = [
+    ...(before === undefined ? [] : [`earlier \`${commandFor(before, history, options)}\``]),
+    ...(after === undefined ? [] : [`later \`${commandFor(after, history, options)}\``]),
+  ];
+  const code = after === undefined ? 'revision-future' : 'revision-compacted';
+  return new WardenError(code, `neither a verified backup nor the change log contains revision ${revision}`, {
+    hint: hints.length === 0 ? '`etcd-warden list` shows all backups' : `nearest recovery points: ${hints.join(', ')}`,
+  });
+}

@@ -1,0 +1,76 @@
+/**
+ * Distinguishes lease expirations from client writes. A restore restarts the TTL of every lease, and Kubernetes has
+ * leases of a few seconds. Each expiration increases the revision. After that, etcd before 3.4.27 and 3.5.10 can no
+ * longer hash the restored revision if it is compacted.
+ */
+import { LiveRange } from '../../etcd/kv/live-range.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
+import { watchMember } from '../../etcd/client/watch.ts';
+import type { RestoreRecord } from '../../format/types.ts';
+import { parseKeyValue } from '../../mvcc/key-value.ts';
+import type { ObservedMember } from './probe.ts';
+
+const EXPIRATION_CHECK_TIMEOUT_MS = 15_000;
+const PROGRESS_REQUEST_INTERVAL_MS = 5_000;
+/** Kubernetes events live for an hour, so fewer keys than this expire during a check. */
+const MAX_EXPIRED_KEYS = 1000;
+
+export interface Expirations {
+  readonly expired: number;
+  /** The number of keys at the restored revision. */
+  readonly keyCount: number;
+}
+
+/** @returns undefined if a client has written since the restore, or if that cannot be determined */
+export async function readExpirations(
+  { revision }: RestoreRecord,
+  { status }: ObservedMember,
+  access: ClusterAccess,
+  signal: AbortSignal,
+): Promise<Expirations | undefined> {
+  const restored = BigInt(revision);
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(EXPIRATION_CHECK_TIMEOUT_MS)]);
+  const range = new LiveRange(access);
+  try {
+    const keys = await readDeletedKeys(restored + 1n, status, access, deadline);
+    if (keys === undefined) return undefined;
+    await range.pin({}, deadline, restored);
+    for (const key of keys) if (((await range.get(key, deadline))?.lease ?? 0n) === 0n) return undefined;
+    return { expired: keys.length, keyCount: Number(await range.count(deadline)) };
+  } catch {
+    signal.throwIfAborted();
+    return undefined;
+  } finally {
+    range.close();
+  }
+}
+
+/** @returns undefined if a key was written, or if the history is compacted */
+async function readDeletedKeys(
+  from: bigint,
+  { endpoint, revision }: ObservedMember['status'],
+  access: ClusterAccess,
+  signal: AbortSignal,
+): Promise<readonly Buffer[] | undefined> {
+  const keys: Buffer[] = [];
+  let hasOtherChanges = false;
+  await watchMember(access, {
+    endpoint,
+    from,
+    signal,
+    progressIntervalMs: PROGRESS_REQUEST_INTERVAL_MS,
+    onResponse({ canceled, events }) {
+      let last = 0n;
+      for (const { deleted, record } of events) {
+        const { key, modRevision } = parseKeyValue(record);
+        // The response buffer is valid only until this function returns.
+        keys.push(Buffer.from(key));
+        hasOtherChanges ||= !deleted;
+        last = modRevision;
+      }
+      hasOtherChanges ||= canceled || keys.length > MAX_EXPIRED_KEYS;
+      return hasOtherChanges || last >= revision ? 'stop' : undefined;
+    },
+  });
+  return hasOtherChanges ? undefined : keys;
+}

@@ -1,0 +1,43 @@
+/** Lets a source build its database in place, then reads it once for both the hash and the integrity scan. */
+import { createHash } from 'node:crypto';
+import { createSweeper } from '../../archive/free-memory.ts';
+import { createHashThread } from '../../archive/hash-thread.ts';
+import { release } from '../../store/release-buffer.ts';
+import type { InPlaceDatabase, DatabaseRead, RestoreSource } from '../types.ts';
+
+const BLOCK_BYTES = 2 ** 20;
+
+/** Starting a thread costs as much as hashing 50 MiB. */
+const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;
+
+/** @param onBlock receives the bytes in file order, and must not keep them */
+export async function buildAndRead(
+  build: NonNullable<RestoreSource['buildInto']>,
+  file: InPlaceDatabase,
+  onBlock: (block: Buffer) => void,
+  signal: AbortSignal,
+): Promise<DatabaseRead> {
+  const built = await build(file, signal);
+  const { databaseBytes } = built;
+  const access = file.access(databaseBytes);
+  const sha256 = databaseBytes < HASH_THREAD_MIN_BYTES ? undefined : createHashThread();
+  const inlineHash = createHash('sha256');
+  const sweep = createSweeper();
+  const read = (at: number): Promise<Buffer> => access.read(at, Math.min(BLOCK_BYTES, databaseBytes - at), signal);
+  try {
+    let next = read(0);
+    for (let at = 0; at < databaseBytes; at += BLOCK_BYTES) {
+      const block = await next;
+      if (at + BLOCK_BYTES < databaseBytes) (next = read(at + BLOCK_BYTES)).catch(() => undefined); // awaited in the next iteration
+      onBlock(block);
+      sweep(block.length);
+      if (sha256 === undefined) {
+        inlineHash.update(block);
+        release(block);
+      } else await sha256.update(block as Buffer<ArrayBuffer>);
+    }
+    return { ...built, databaseSha256: sha256 === undefined ? inlineHash.digest('hex') : await sha256.digest(), compared: true };
+  } finally {
+    await sha256?.close();
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Provides the data directory of a stopped member as a restore source: its database, plus every entry that its Raft log
+ * still has. The directory is never modified.
+ */
+import { createHash } from 'node:crypto';
+import { WardenError } from '../../errors.ts';
+import { hex } from '../../etcd/ids.ts';
+import { identifyProcessUsing, type UsingProcess } from '../../local-data/in-use.ts';
+import { releaseOf } from '../../mvcc/head.ts';
+import { command } from '../../util/quote.ts';
+import { provesDamage } from '../../verify/verify.ts';
+import { refused } from '../errors.ts';
+import { type EtcdBinary, findEtcd } from '../etcd-binaries.ts';
+import type { SnapshotSummary } from '../snapshot-summary.ts';
+import type { SourceContext } from '../snapshot-source.ts';
+import type { RestoreSource } from '../types.ts';
+import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText } from './inspect.ts';
+import { SAVED_DATA } from './plan.ts';
+import type { RaftLog } from './raft-log.ts';
+import { readApplied, readFile, type DataDirReadOptions } from './read-database.ts';
+
+export interface DataDirOptions extends DataDirReadOptions {
+  /** The `--wal-dir` directory, if etcd used one. */
+  readonly walDir: string | undefined;
+  /** The etcd binary that applies the log. Defaults to the one on the PATH. */
+  readonly etcd: string | undefined;
+  /** The ID of a backup to use instead of the database. */
+  readonly onto?: string | undefined;
+  /** Only a plan is being created, so etcd may still be running on the directory. */
+  readonly planned: boolean;
+}
+
+export interface DataDirSource extends RestoreSource {
+  readonly summary: SnapshotSummary;
+  readonly directory: DataDirectory;
+  /** The process that is currently writing to the directory. */
+  readonly usedBy: UsingProcess | undefined;
+  /** Why no etcd binary can apply the log. */
+  readonly noEtcd: string | undefined;
+  readonly notes: readonly string[];
+}
+
+const IN_USE_TIMEOUT_MS = 30_000;
+
+/** A backup that replaces a damaged database. */
+export interface BaseBackup {
+  readonly source: RestoreSource;
+  readonly summary: SnapshotSummary;
+}
+
+/** @throws WardenError `refused` if a process is using the directory, and the errors of {@link inspectDataDir} */
+export async function openDataDirSource(options: DataDirOptions, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
+  const { path, walDir } = options;
+  const { signal } = context;
+  const usedBy = await findProcessUsing([path, ...(walDir === undefined ? [] : [walDir])], signal);
+  if (usedBy !== undefined && !options.planned)
+    throw refused(
+      `${path} is in use: ${usedBy.description}`,
+      'first back up that member as a safety copy: `etcd-warden backup`. Then stop etcd on that member and rerun this command',
+    );
+  const directory =
+    base === undefined
+      ? await inspectDataDir(path, walDir, signal).catch((error: unknown) => {
+          throw withOntoHint(error);
+        })
+      : await inspectRaftLog(path, walDir, { ...base, databaseBytes: base.source.databaseBytes }, signal);
+  const { log, applied, summary, databaseBytes } = directory;
+  if (log === undefined) throw missingLogError(directory);
+  if (base !== undefined) requireContinued(base.source, directory, log);
+  const unapplied = log.entries.length;
+  // By the time the plan is run, the log may have more entries.
+  const binary = unapplied === 0 && !options.planned ? undefined : await findCompatibleEtcd(options.etcd, releaseOf(summary.head), signal);
+  const noEtcd = typeof binary === 'string' ? binary : undefined;
+  const etcd = typeof binary === 'string' || unapplied === 0 ? undefined : binary;
+  const last = etcd === undefined ? applied : lastPoint(directory);
+  const parts = [log.clusterId, log.memberId, last.term, last.index, summary.head.revision].map(String);
+  return {
+    name: options.planned ? SAVED_DATA : path,
+    backup: undefined,
+    // Copies of the same directory restore to the same cluster, unless a copy is only partly usable.
+    identity: createHash('sha256').update(JSON.stringify(parts)).digest('hex'),
+    databaseBytes,
+    proof: undefined,
+    encrypted: false,
+    kubernetes: summary.kubernetes,
+    summary,
+    directory,
+    usedBy,
+    noEtcd,
+    notes: [
+      `${path} belongs to ${ownerText(log)}, whose Raft log ends at entry ${log.last.index} of term ${log.last.term}`,
+      ...directory.warnings,
+      ...(noEtcd === undefined || unapplied === 0 || options.planned
+        ? []
+        : [
+            `THE LAST ${unapplied} RAFT LOG ENTRIES ARE MISSING, because ${noEtcd}. They may be writes that clients rely on. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
+          ]),
+    ],
+    readInto(sink, readSignal) {
+      const readContext = { ...context, signal: readSignal };
+      if (base !== undefined && etcd === undefined) return base.source.readInto(sink, readSignal);
+      const reading =
+        etcd === undefined
+          ? readFile(directory.database!, options, sink, readContext)
+          : readApplied({ ...directory, log }, { etcd, order: options, base: base?.source }, sink, readContext);
+      return reading.catch((error: unknown) => {
+        throw base === undefined ? withOntoHint(error) : error;
+      });
+    },
+    close: async () => base?.source.close(),
+  };
+}
+
+function withOntoHint(error: unknown): unknown {
+  if (!(error instanceof WardenError) || !provesDamage(error.code)) return error;
+  return new WardenError(error.code, `the member's database is damaged: ${error.message}`, {
+    hint: "the member's Raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
+    cause: error,
+  });
+}
+
+function requireContinued({ name, backup }: RestoreSource, { path, applied }: DataDirectory, log: RaftLog): void {
+  const { clusterId = '' } = backup?.manifest ?? {};
+  if (clusterId !== hex(log.clusterId))
+    throw refused(
+      `${path} belongs to cluster ${hex(log.clusterId)}, but ${name} belongs to cluster ${clusterId}`,
+      'use a backup of the same cluster, or restore the backup alone',
+    );
+  if (log.last.index < applied.index)
+    throw refused(`the Raft log in ${path} ends before ${name}, so it has nothing to add`, `restore ${name} alone`);
+}
+
+/** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */
+function missingLogError({ path, database, warnings }: DataDirectory): WardenError {
+  return refused(
+    warnings.at(-1)!,
+    `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
+  );
+}
+
+function findProcessUsing(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+  return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
+}
+
+/** @returns an error message if there is no etcd binary of the release that wrote the data */
+async function findCompatibleEtcd(configured: string | undefined, release: string, signal: AbortSignal): Promise<EtcdBinary | string> {
+  const found = await findEtcd(configured, signal);
+  if (typeof found === 'string') return found;
+  const written = /^3\.\d+/.exec(release)?.[0] ?? release;
+  // During an upgrade, the data records the older release until all members run the newer one.
+  const step = Number(found.minor.slice(2)) - Number(written.slice(2));
+  return step === 0 || step === 1 ? found : `etcd ${written} wrote the data, but ${found.path} is etcd ${found.version}`;
+}

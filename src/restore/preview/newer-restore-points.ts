@@ -1,0 +1,79 @@
+/** Determines how old the restored data is, and which newer data could be restored instead. This module is pure. */
+import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
+import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
+import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { firstRevision, revisionClock } from '../../changes/recovery-window.ts';
+import { isEligible } from '../choose-backup.ts';
+
+export interface NewerRestorePoint {
+  readonly kind: 'backup' | 'changes';
+  readonly time: string;
+  readonly revision: string;
+  /** The arguments that follow `etcd-warden restore`. */
+  readonly args: readonly string[];
+}
+
+/**
+ * @param revision the restored revision
+ * @returns the last time at which the cluster is known to have had this data, in ms since the epoch
+ */
+export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalog, segments: readonly StoredSegment[]): number {
+  const { lineage } = backup.manifest;
+  if (isImported(backup) || revision === BigInt(backup.manifest.revision)) return backup.asOfMs;
+  return revisionClock(
+    backups.filter(({ manifest }) => manifest.lineage === lineage),
+    segments.filter((segment) => segment.lineage === lineage),
+  ).reachedMs(revision);
+}
+
+/** `etcd-warden list` shows the rest. */
+const MAX_SHOWN = 3;
+
+/** Returns the latest point in time in the change log and the newest backups, if they are newer than the chosen data. */
+export function newerRestorePoints(
+  { timeMs, revision, lineage }: { readonly timeMs: number; readonly revision: bigint; readonly lineage: string },
+  { backups }: Pick<Catalog, 'backups'>,
+  segments: readonly StoredSegment[],
+): NewerRestorePoint[] {
+  const usable = backups.filter((backup) => isEligible(backup) && !isImported(backup));
+  const newest = usable.at(-1)?.manifest.lineage ?? lineage;
+  const pointInTime = lastRecorded(newest, usable, segments);
+  const all = [
+    ...(pointInTime === undefined ? [] : [{ ...pointInTime, kind: 'changes' as const, lineage: newest }]),
+    ...usable.toReversed().map((backup) => ({
+      kind: 'backup' as const,
+      backup,
+      lineage: backup.manifest.lineage,
+      revision: BigInt(backup.manifest.revision),
+      timeMs: backup.asOfMs,
+    })),
+  ];
+  return all
+    .filter((each) => (each.lineage === lineage ? each.revision > revision : each.timeMs > timeMs))
+    .slice(0, MAX_SHOWN)
+    .map((each) => ({
+      kind: each.kind,
+      time: new Date(each.timeMs).toISOString(),
+      revision: String(each.revision),
+      args: each.kind === 'backup' ? [each.backup.id] : [each.backup.id, '--revision', String(each.revision)],
+    }));
+}
+
+/** Returns the newest restorable revision, if restoring it needs the change log. */
+function lastRecorded(
+  lineage: string,
+  backups: readonly Backup[],
+  all: readonly StoredSegment[],
+): { readonly backup: Backup; readonly revision: bigint; readonly timeMs: number } | undefined {
+  const segments = all.filter((segment) => segment.lineage === lineage);
+  const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
+  const bases = own.map((backup) => ({
+    backup,
+    revision: BigInt(backup.manifest.revision),
+    first: firstRevision(backup.manifest),
+  }));
+  const revision = restorableRanges(bases, segments).at(-1)?.last;
+  const path = revision === undefined ? undefined : findRestorePath(revision, bases, segments);
+  if (revision === undefined || path === undefined || path.segments.length === 0) return undefined;
+  return { backup: path.base.backup, revision, timeMs: revisionClock(own, segments).lastMs(revision) };
+}

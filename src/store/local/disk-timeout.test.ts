@@ -1,0 +1,94 @@
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { markDisksHung, withDiskTimeout, registerDisk, serializeDiskCalls } from './disk-timeout.ts';
+
+const NEVER = (): Promise<never> => new Promise(() => {});
+
+describe('a call to a disk', () => {
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
+
+  test('returns its result or its error', async () => {
+    expect(await withDiskTimeout('/a/file', async () => Promise.resolve(1))).toBe(1);
+    await expect(withDiskTimeout('/a/file', async () => Promise.reject(new Error('EIO')))).rejects.toThrow('EIO');
+  });
+
+  test('that hangs times out after two minutes, and blocks further calls to that disk only until it returns', async () => {
+    registerDisk('/hung/store');
+    const call = Promise.withResolvers<string>();
+    const first = withDiskTimeout('/hung/store/a/file', () => call.promise);
+    first.catch(() => {});
+    await vi.advanceTimersByTimeAsync(120_000);
+    await expect(first).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /hung/store has not responded for 2m' });
+    const second = vi.fn<() => Promise<never>>(NEVER);
+    await expect(withDiskTimeout('/hung/store/other', second)).rejects.toMatchObject({ code: 'disk-failed' });
+    expect(second).not.toHaveBeenCalled();
+    expect(await withDiskTimeout('/hung/other', async () => Promise.resolve('fine'))).toBe('fine');
+    call.resolve('late');
+    await vi.advanceTimersByTimeAsync(0);
+    expect(await withDiskTimeout('/hung/store/other', async () => Promise.resolve('again'))).toBe('again');
+  });
+
+  test('closes a file that was opened after the caller stopped waiting', async () => {
+    const file = { close: vi.fn<() => Promise<void>>(async () => Promise.resolve()) };
+    const opening = Promise.withResolvers<typeof file>();
+    const opened = withDiskTimeout('/late/file', () => opening.promise, { timeoutMs: 1000 });
+    opened.catch(() => {});
+    await vi.advanceTimersByTimeAsync(1000);
+    opening.resolve(file);
+    await vi.advanceTimersByTimeAsync(0);
+    expect(file.close).toHaveBeenCalledOnce();
+  });
+
+  test('may clean up after an abort, but only for a short grace period', async () => {
+    const stop = new AbortController();
+    const hung = withDiskTimeout('/stopped/file', NEVER, { signal: stop.signal, timeoutMs: Infinity });
+    hung.catch(() => {});
+    const tidy = withDiskTimeout(
+      '/stopped/file',
+      () => new Promise((_, reject) => setTimeout(() => reject(new Error('tidied up')), 1000)),
+      {
+        signal: stop.signal,
+      },
+    );
+    tidy.catch(() => {});
+    stop.abort(new Error('stop'));
+    await vi.advanceTimersByTimeAsync(2000);
+    await expect(tidy).rejects.toThrow('tidied up');
+    await expect(hung).rejects.toThrow('stop');
+  });
+
+  test('fails when the daemon has detected that the disk hangs, and the disk is retried a minute later', async () => {
+    registerDisk('/told');
+    const waiting = withDiskTimeout('/told/file', NEVER, { timeoutMs: Infinity });
+    waiting.catch(() => {});
+    const elsewhere = withDiskTimeout('/elsewhere/file', () => new Promise((resolve) => setTimeout(resolve, 1000, 'fine')));
+    markDisksHung(['/told']);
+    await expect(waiting).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /told has not responded' });
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(await elsewhere).toBe('fine');
+
+    registerDisk('/idle');
+    markDisksHung(['/idle']);
+    await expect(withDiskTimeout('/idle/file', async () => Promise.resolve('x'))).rejects.toMatchObject({ code: 'disk-failed' });
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(await withDiskTimeout('/idle/file', async () => Promise.resolve('x'))).toBe('x');
+  });
+
+  test('is queued in a process that serves many clusters, so that a disk with several stores occupies one thread', async () => {
+    for (const directory of ['/share/a', '/share/b']) serializeDiskCalls(directory, '00:32');
+    const hung = Promise.withResolvers<string>();
+    const called: string[] = [];
+    const callDisk = (name: string, call = async (): Promise<string> => name): Promise<string> =>
+      withDiskTimeout(`/share/${name}`, () => (called.push(name), call()), { queued: true });
+    const calls = Promise.allSettled([callDisk('a', () => hung.promise), callDisk('b')]);
+    await vi.advanceTimersByTimeAsync(119_000);
+    expect(called).toEqual(['a']);
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect((await calls).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
+    await expect(callDisk('b')).rejects.toMatchObject({ code: 'disk-failed' });
+    expect(called).toEqual(['a']);
+    hung.resolve('late');
+    await vi.advanceTimersByTimeAsync(0);
+    expect(await callDisk('b')).toBe('b');
+  });
+});

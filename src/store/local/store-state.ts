@@ -1,0 +1,121 @@
+/**
+ * Records in the state directory which backups a local store held. Otherwise the empty mount point of an unmounted disk
+ * would look like a new store.
+ */
+import { createHash } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parseKey } from '../../format/object-keys.ts';
+import { readSmallFile, replaceSmallFile } from './small-file.ts';
+
+const SCHEMA = 1;
+/** The newest keys of each directory are enough to recognize the directory and to name missing backups. */
+const MAX_KEYS = 500;
+const MAX_CHARACTERS = 1_000_000;
+/** Change log segments are written every few seconds, so only a few are recorded. */
+const MAX_STANDALONE_KEYS = 20;
+
+/** A directory that was at the store's path at some time. */
+export interface KnownDirectory {
+  /** The mount point of its file system. */
+  readonly mount: string;
+  /** The keys of its manifests, oldest backup first. For a store without backups, some keys of change log segments or file archives. */
+  readonly manifests: readonly string[];
+}
+
+export interface StoreState extends KnownDirectory {
+  /** Directories whose backups are hidden because another file system was mounted over them. */
+  readonly covered: readonly KnownDirectory[];
+  /** The clusters whose directory was the mount point of a separate disk. */
+  readonly disks: readonly string[];
+}
+
+export interface StoreStateFile {
+  readonly stateDir: string;
+  /** Returns undefined if nothing is recorded. Never rejects. */
+  read(): Promise<StoreState | undefined>;
+  /** Never rejects. */
+  write(state: StoreState): Promise<void>;
+  forget(): Promise<void>;
+  /** Whether this message differs from the last one that was reported for the store. Never rejects. */
+  isNew(message: string): Promise<boolean>;
+}
+
+/** @param path the path of the store */
+export function openStoreState(stateDir: string, path: string): StoreStateFile {
+  const name = join(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
+  const file = `${name}.json`;
+  return {
+    stateDir,
+    async read() {
+      try {
+        const text = await readSmallFile(file);
+        return text.length > MAX_CHARACTERS ? undefined : decode(JSON.parse(text), path);
+      } catch {
+        return undefined; // missing, damaged, or owned by another user
+      }
+    },
+    async write(state) {
+      try {
+        await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...state })}\n`, { synced: true });
+      } catch {
+        // A full or read-only disk must not stop backups.
+      }
+    },
+    forget: () => rm(file, { force: true }),
+    async isNew(message) {
+      const lastMessageFile = `${name}.said`;
+      if ((await readSmallFile(lastMessageFile).catch(() => undefined)) === message) return false;
+      // If the message cannot be recorded, it is reported again next time.
+      await replaceSmallFile(lastMessageFile, message, { synced: false }).catch(() => undefined);
+      return true;
+    },
+  };
+}
+
+/**
+ * Returns the newest manifests of all clusters, oldest backup first. If there are none, returns a few other objects
+ * that identify the store.
+ */
+export function newestOf(keys: Iterable<string>): string[] {
+  const nameOf = (key: string): string => key.slice(key.indexOf('/') + 1);
+  const byName = (some: readonly string[]): string[] => some.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
+  const all = [...new Set(keys)];
+  const manifests = all.filter(isManifest);
+  return manifests.length > 0 ? byName(manifests).slice(-MAX_KEYS) : byName(all.filter(isStandaloneObject)).slice(-MAX_STANDALONE_KEYS);
+}
+
+export function isManifest(key: string): boolean {
+  return parseKey(key)?.type === 'manifest';
+}
+
+/** Whether a store without backups can hold this object: see `changes.stores` and `backup.filesStores`. */
+export function isStandaloneObject(key: string): boolean {
+  const type = parseKey(key)?.type;
+  return type === 'changes' || type === 'files';
+}
+
+/** Whether enough such objects have already been recorded. */
+export function hasEnough(manifests: readonly string[]): boolean {
+  return manifests.length >= MAX_STANDALONE_KEYS || manifests.some(isManifest);
+}
+
+function decode(value: unknown, path: string): StoreState | undefined {
+  if (!isRecord(value) || value['schema'] !== SCHEMA || value['path'] !== path || !Array.isArray(value['covered'])) return undefined;
+  const directory = asDirectory(value);
+  if (directory === undefined) return undefined;
+  // State files from earlier releases have no `disks` field.
+  const disks = Array.isArray(value['disks']) ? value['disks'].filter((name) => typeof name === 'string') : [];
+  return { ...directory, covered: value['covered'].flatMap((each) => asDirectory(each) ?? []), disks };
+}
+
+function asDirectory(value: unknown): KnownDirectory | undefined {
+  if (!isRecord(value)) return undefined;
+  const { mount, manifests } = value;
+  if (typeof mount !== 'string' || !Array.isArray(manifests) || !manifests.every((key) => typeof key === 'string')) return undefined;
+  return { mount, manifests };
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,105 @@
+/** Simulates an operator who knows nothing about etcd except the text on the screen. */
+import { renameSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { environmentIn, initialClusterOf, joinFlags } from '../etcd/member-replacement.ts';
+import type { Duty } from './disaster.ts';
+import { restoreByPlan } from './restore.ts';
+import type { World } from './world.ts';
+
+/** A step of `status --json` and `doctor --json`. */
+export interface PrintedStep {
+  readonly title: string;
+  readonly why: string | null;
+  readonly where: string | null;
+  readonly commands: readonly string[];
+  readonly notes: readonly string[];
+  readonly decision: boolean;
+}
+
+type ManualAction = (world: World, step: PrintedStep, match: RegExpExecArray) => Promise<void>;
+
+/** Matches conditional advice that the operator knows does not apply. */
+const NOT_APPLICABLE = /^(?:only if|or )/;
+
+/** Matches an etcd flag or the equivalent environment variable. */
+const SETTING = /^(?:--[a-z-]+=|ETCD_)/;
+
+const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: ManualAction])[] = [
+  [/^wait\b/, undefined, () => delay(20_000)],
+  [
+    /^these are the new settings/,
+    undefined,
+    async ({ flags }, { commands }) => {
+      // etcd uses the last occurrence of a flag.
+      flags.push(...commands.filter((line) => line.startsWith('--')));
+    },
+  ],
+  [
+    /^restart etcd with these settings/,
+    undefined,
+    async ({ cluster, flags }, { where }) => {
+      const member = cluster.members.find(({ name }) => where?.startsWith(`${name} `))!;
+      await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: initialClusterOf(cluster) }, flags) });
+    },
+  ],
+  [
+    /^stop etcd on (\S+) and rename its data directory/,
+    'move-data',
+    async ({ cluster }, _step, [, name]) => {
+      const member = cluster.members.find((one) => one.name === name)!;
+      if (member.running()) await member.kill('SIGKILL');
+      renameSync(member.dataDir, `${member.dataDir}.old-${Date.now()}`);
+    },
+  ],
+  [
+    /^delete keys/,
+    'delete-keys',
+    async ({ cluster }, step) => {
+      const named = /\/quota\//.exec([step.title, step.why, ...step.notes].join(' '));
+      if (named === null) throw new Error(`the step does not name the keys that fill the quota: ${JSON.stringify(step)}`);
+      await cluster.etcdctl(['del', '--prefix', '/quota/']);
+    },
+  ],
+  [/^only if a majority of the members is permanently lost/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
+  [/certificate|\.crt\b/, 'renew-certificate', async (world) => world.certify()],
+  // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
+  [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
+];
+
+export type Decision = { readonly kind: 'done'; readonly duty: Duty | undefined } | { readonly kind: 'not-now' | 'unknown' };
+
+/** Whether the operator has to do or decide something, rather than just paste commands. */
+export function needsOperator({ decision, commands }: PrintedStep): boolean {
+  // This is also true if there are no commands.
+  return decision || commands.every((line) => SETTING.test(line));
+}
+
+/** Performs the step manually, if an operator can. */
+export async function decide(world: World, step: PrintedStep): Promise<Decision> {
+  const isLost = world.lost.size > 1 && step.title.includes('majority of the members is permanently lost');
+  if (NOT_APPLICABLE.test(step.title) && !isLost) return { kind: 'not-now' };
+  for (const [pattern, duty, action] of MANUAL_ACTIONS) {
+    const match = pattern.exec(step.title);
+    if (match === null) continue;
+    await action(world, step, match);
+    return { kind: 'done', duty };
+  }
+  return { kind: 'unknown' };
+}
+
+/** `member replace` waits for an operator to move the data, and then to start etcd with the settings that it prints. */
+export function replacementOperator(world: World): { readonly see: (text: string) => void; readonly done: () => Promise<unknown> } {
+  const { cluster, flags } = world;
+  let [moving, starting]: (Promise<unknown> | undefined)[] = [];
+  return {
+    see(text) {
+      const move = /^move the old data of .*\n\n +(mv .+)\n/m.exec(text)?.[1];
+      if (move !== undefined) moving ??= world.shell(move);
+      const environment = environmentIn(text);
+      const member = cluster.members.find(({ name }) => name === environment['ETCD_NAME']);
+      if (member === undefined || environment['ETCD_INITIAL_CLUSTER_STATE'] === undefined) return;
+      starting ??= member.restart({ flags: joinFlags(cluster, environment, flags), wait: false });
+    },
+    done: () => Promise.all([moving, starting]),
+  };
+}

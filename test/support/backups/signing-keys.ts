@@ -1,0 +1,60 @@
+/** Keys and signatures for tests only, generated with ssh-keygen (OpenSSH 9.2) and openssl 3.0. */
+import { parsePrivateKey } from '../../../src/config/formats/signing-keys.ts';
+import { createSigner } from '../../../src/format/sshsig.ts';
+
+export const OPENSSH_KEY = `-----BEGIN OPENSSH PRIVATE KEY-----
+b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAABAAAAMwAAAAtzc2gtZW
+QyNTUxOQAAACAOvpiDLLi85/8zfXqNoEWCiaVXvmYjf2qyZfyO43nB4wAAAJClJYxbpSWM
+WwAAAAtzc2gtZWQyNTUxOQAAACAOvpiDLLi85/8zfXqNoEWCiaVXvmYjf2qyZfyO43nB4w
+AAAEA0p8NYQADWMMiOguCZaXlfnVE3HCBLb8967cpv82nrvQ6+mIMsuLzn/zN9eo2gRYKJ
+pVe+ZiN/arJl/I7jecHjAAAAB2JhY2t1cHMBAgMEBQY=
+-----END OPENSSH PRIVATE KEY-----
+`;
+export const OPENSSH_PUBLIC = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA6+mIMsuLzn/zN9eo2gRYKJpVe+ZiN/arJl/I7jecHj';
+export const ENCRYPTED_OPENSSH_KEY = `-----BEGIN OPENSSH PRIVATE KEY-----
+b3BlbnNzaC1rZXktdjEAAAAACmFlczI1Ni1jdHIAAAAGYmNyeXB0AAAAGAAAABBQoSh6UQ
+yctNMUewMK6zcJAAAAEAAAAAEAAAAzAAAAC3NzaC1lZDI1NTE5AAAAIKJ16F6ndl1UextK
+/W01WiuSBpsdzds1HSNAaa7KHiMYAAAAkDS7kDf2tI+VFe2AijAv1v2oxe2TahKxBl+w94
+hK9Ruei/vk1VAUapr3HnEXJlgO/KFsc4ieYzpZiGriN3UQBsvm7iqSSrCf1W9LZ+vb2xvs
+ga83u7fvEpkw7vBqWi7vlRFulawovJcK0WdfJimawOOadEEYO7MgO05OuPrGBRTTIVkRCU
+WpULa7yzocWvfiAw==
+-----END OPENSSH PRIVATE KEY-----
+`;
+export const ECDSA_KEY = `-----BEGIN OPENSSH PRIVATE KEY-----
+b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAABAAAAaAAAABNlY2RzYS
+1zaGEyLW5pc3RwMjU2AAAACG5pc3RwMjU2AAAAQQSHYUdio5EDjc3hWbTtp0uMu8/M/7ZB
+CEkkY67ssGYxZEryJFbcWDDoKssBbTXqGd2xEipn1hjjvrUrLjcFdhfAAAAAoPT6pbb0+q
+W2AAAAE2VjZHNhLXNoYTItbmlzdHAyNTYAAAAIbmlzdHAyNTYAAABBBIdhR2KjkQONzeFZ
+tO2nS4y7z8z/tkEISSRjruywZjFkSvIkVtxYMOgqywFtNeoZ3bESKmfWGOO+tSsuNwV2F8
+AAAAAgdxPIHl3P2qXb6jWWQmVSV1Gfw1Kn4U9/CZQiQXe4GgwAAAABeAECAwQFBgc=
+-----END OPENSSH PRIVATE KEY-----
+`;
+export const PEM_KEY = `-----BEGIN PRIVATE KEY-----
+MC4CAQAwBQYDK2VwBCIEIJArcT1db0wPRvYIIeq94Kw6wogagc7XL+du5FkemVHs
+-----END PRIVATE KEY-----
+`;
+export const PEM_PUBLIC = `-----BEGIN PUBLIC KEY-----
+MCowBQYDK2VwAyEARVjD9Bbx+yMM9yCzZPrVXKpIaD5/XB3RAVjfXCgbook=
+-----END PUBLIC KEY-----
+`;
+export const ENCRYPTED_PEM_KEY = `-----BEGIN ENCRYPTED PRIVATE KEY-----
+MIGbMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAi0G7XFV7DAEwICCAAw
+DAYIKoZIhvcNAgkFADAdBglghkgBZQMEASoEECAyW1Kd82xlXgwYARwMR5AEQJ8B
+JqPc5y19SavI1oKHA7IZ3Iz8pPRF2A+SRVDQVDeg5nsBrHcoEqVN88MkXBkLzeWc
+0Ikl7xJdb0cqtYwhNOk=
+-----END ENCRYPTED PRIVATE KEY-----
+`;
+export const X25519_KEY = `-----BEGIN PRIVATE KEY-----
+MC4CAQAwBQYDK2VuBCIEIEintIBO3nBNDjpjMl/k2M5w/wviw1zMg0ySoYiyHoBQ
+-----END PRIVATE KEY-----
+`;
+/** `printf 'hello\\n' | ssh-keygen -Y sign -f KEY -n etcd-warden` with OPENSSH_KEY. */
+export const SIGNATURE =
+  'U1NIU0lHAAAAAQAAADMAAAALc3NoLWVkMjU1MTkAAAAgDr6Ygyy4vOf/M316jaBFgomlV75mI39qsmX8juN5weMAAAALZXRjZC13YXJkZW4AAAAAAAAABnNoYTUxMgAAAFMAAAALc3NoLWVkMjU1MTkAAABAIVIKpNgl89EhBaSyP12BDON+i3I0UAKUm8gxCL4Xg7cI5ByT2e38I8wrkfmvvk/zV3EMLjeu5CieexHHvslqBg==';
+/** The same with `-n file`. */
+export const FILE_SIGNATURE =
+  'U1NIU0lHAAAAAQAAADMAAAALc3NoLWVkMjU1MTkAAAAgDr6Ygyy4vOf/M316jaBFgomlV75mI39qsmX8juN5weMAAAAEZmlsZQAAAAAAAAAGc2hhNTEyAAAAUwAAAAtzc2gtZWQyNTUxOQAAAECtujKlKz9zUoJ6rtbmv30G0sFry3yTuwF6XfiuZDI4SavVETSLLpvUbb6kze493ij1ob1htcWW9MhO7wXdwXMO';
+
+export const trustedSigner = createSigner(parsePrivateKey(OPENSSH_KEY));
+/** A signer whose key is not trusted. */
+export const untrustedSigner = createSigner(parsePrivateKey(PEM_KEY));

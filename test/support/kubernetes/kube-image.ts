@@ -1,0 +1,180 @@
+/** Builds the container image without a container engine: the Dockerfile steps run in directories, and the result runs in one of them. */
+import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, delimiter, dirname, join, resolve } from 'node:path';
+import { program } from '../../../tools/programs.ts';
+import { addNode } from './image-content.ts';
+import { run, startProcess, type Running } from '../processes.ts';
+import { removeDirectory, temporaryDirectory } from '../watchdog.ts';
+
+const CONTEXT = join(import.meta.dirname, '../../..');
+
+export interface Image extends Disposable {
+  /** The image's root directory. */
+  readonly root: string;
+  /** The health check command. */
+  readonly healthcheck: readonly string[];
+  /**
+   * Starts a container with this command on the host network.
+   * @param user defaults to the image's user
+   */
+  start(command: readonly string[], user?: string, mounts?: readonly Mount[]): Running;
+  /** Starts the entry point with these arguments. */
+  run(args: readonly string[], user?: string, mounts?: readonly Mount[]): Running;
+}
+
+/** A host file or directory mounted at a path in the container. */
+export interface Mount {
+  readonly source: string;
+  readonly target: string;
+}
+
+interface ContainerOptions {
+  /** Such as `65532:65532`. */
+  readonly user: string;
+  readonly workdir?: string;
+  readonly env?: Readonly<Record<string, string>>;
+  readonly mounts?: readonly Mount[];
+}
+
+/** Takes pairs of source and target, followed by the `unshare` options and the command. */
+const MOUNT = 'while [ "$1" != -- ]; do mount --bind "$1" "$2"; shift 2; done; shift; exec unshare "$@"';
+
+/** Starts a command on the host network that sees only the files under `root`. */
+export function startContainer(
+  root: string,
+  command: readonly string[],
+  { user, workdir = '/', env = {}, mounts = [] }: ContainerOptions,
+): Running {
+  const [uid, gid] = user.split(':');
+  const isRoot = process.getuid?.() === 0;
+  // Without root, the container runs as the test's user.
+  const identity = isRoot ? [`--setuid=${uid}`, `--setgid=${gid}`] : [];
+  const own = isRoot ? [] : ['--user', '--map-root-user'];
+  const inside = [...identity, `--root=${root}`, `--wd=${workdir}`, ...command];
+  const pairs = mounts.flatMap(({ source, target }) => {
+    const at = join(root, target);
+    mkdirSync(statSync(source).isDirectory() ? at : dirname(at), { recursive: true });
+    if (!existsSync(at)) writeFileSync(at, '');
+    return [source, at];
+  });
+  const args = mounts.length === 0 ? [...own, ...inside] : [...own, '--mount', '/bin/sh', '-ec', MOUNT, 'sh', ...pairs, '--', ...inside];
+  return startProcess('unshare', args, { env: { ...env, HOME: '/tmp' } });
+}
+
+/** npm installs the packages in half a minute, or ten times that on a busy host. */
+const RUN_TIMEOUT_MS = 300_000;
+
+interface Stage {
+  readonly root: string;
+  workdir: string;
+  user: string;
+  readonly env: Record<string, string>;
+  readonly lists: Record<string, readonly string[]>;
+}
+
+export async function buildImage(): Promise<Image> {
+  const top = temporaryDirectory('image', tmpdir());
+  const stages = new Map<string, Stage>();
+  let stage: Stage | undefined;
+  for (const [instruction, rest] of instructionsOf(readFileSync(join(CONTEXT, 'Dockerfile'), 'utf8'))) {
+    if (instruction === 'FROM') {
+      const [, base = '', name = 'final'] = /^(\S+)(?: AS (\S+))?$/i.exec(rest) ?? [];
+      stage = { root: join(top, name), workdir: '/', user: '0:0', env: {}, lists: {} };
+      mkdirSync(stage.root);
+      if (base.startsWith('gcr.io/distroless/nodejs')) addNode(stage.root);
+      else if (base.startsWith('debian:')) addBusybox(stage.root);
+      else if (!base.startsWith('node:')) throw new Error(`the test has no replacement for the image ${base}`);
+      stages.set(name, stage);
+    } else if (stage === undefined) throw new Error(`${instruction} before FROM`);
+    else await runInstruction(stage, instruction, rest, stages);
+  }
+  const image = stage!;
+  const { ENTRYPOINT: entrypoint = [], HEALTHCHECK: healthcheck = [] } = image.lists;
+  const start: Image['start'] = (command, user = image.user, mounts = []) =>
+    startContainer(image.root, command, { user, workdir: image.workdir, env: image.env, mounts });
+  return {
+    root: image.root,
+    healthcheck,
+    start,
+    run: (args, ...rest) => start([...entrypoint, ...args], ...rest),
+    [Symbol.dispose]: () => removeDirectory(top),
+  };
+}
+
+async function runInstruction(stage: Stage, instruction: string, rest: string, stages: ReadonlyMap<string, Stage>): Promise<void> {
+  const inside = (path: string): string => join(stage.root, resolve(stage.workdir, path));
+  switch (instruction) {
+    case 'WORKDIR':
+      stage.workdir = resolve(stage.workdir, rest);
+      mkdirSync(inside('.'), { recursive: true });
+      return;
+    case 'COPY': {
+      const [, from, args = ''] = /^(?:--from=(\S+) )?(.*)$/.exec(rest) ?? [];
+      const paths = args.split(' ');
+      const target = paths.pop()!;
+      for (const path of paths) {
+        const source = from === undefined ? contextPath(path) : join(stages.get(from)!.root, path);
+        const intoDirectory = target.endsWith('/') && !statSync(source).isDirectory();
+        cpSync(source, intoDirectory ? join(inside(target), basename(path)) : inside(target), { recursive: true, verbatimSymlinks: true });
+      }
+      return;
+    }
+    case 'RUN': {
+      // addBusybox has already done this. The test must not install packages on this host.
+      if (rest.endsWith(' apt-get install --yes --no-install-recommends busybox-static')) return;
+      // The host's commands stand in for those of the base image. Packages may come from the npm cache.
+      const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
+      const env = { ...process.env, NODE_ENV: undefined, ...stage.env, PATH, npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
+      await run('/bin/sh', ['-ec', rest], { cwd: inside('.'), env, timeoutMs: RUN_TIMEOUT_MS });
+      return;
+    }
+    case 'ENV': {
+      const [, name = '', value = ''] = /^(\w+)=(\S*)$/.exec(rest) ?? [];
+      stage.env[name] = value;
+      return;
+    }
+    case 'USER':
+      stage.user = rest;
+      return;
+    case 'ENTRYPOINT':
+    case 'CMD':
+      stage.lists[instruction] = JSON.parse(rest) as string[];
+      return;
+    case 'HEALTHCHECK':
+      stage.lists[instruction] = JSON.parse(rest.slice(rest.indexOf('['))) as string[];
+      return;
+    case 'EXPOSE':
+    case 'LABEL':
+      return;
+    default:
+      throw new Error(`the test does not support the instruction ${instruction}`);
+  }
+}
+
+function instructionsOf(dockerfile: string): [instruction: string, rest: string][] {
+  const lines = dockerfile
+    .replaceAll(/^\s*#.*\n/gm, '')
+    .replaceAll(/\\\n\s*/g, '')
+    .split('\n');
+  return lines
+    .filter((line) => line.trim() !== '')
+    .map((line) => [line.split(' ', 1)[0]!.toUpperCase(), line.slice(line.indexOf(' ') + 1).trim()]);
+}
+
+/** Only files that .dockerignore allows are in the build context. */
+function contextPath(path: string): string {
+  const allowed = readFileSync(join(CONTEXT, '.dockerignore'), 'utf8')
+    .split('\n')
+    .flatMap((line) => (line.startsWith('!') ? line.slice(1) : []));
+  if (!allowed.some((one) => path === one || path.startsWith(`${one}/`))) throw new Error(`.dockerignore keeps ${path} out of the build`);
+  return join(CONTEXT, path);
+}
+
+/** Adds the package that the Dockerfile installs. */
+function addBusybox(root: string): void {
+  const license = join(root, 'usr/share/doc/busybox-static/copyright');
+  for (const directory of ['usr/bin', dirname(license)]) mkdirSync(resolve(root, directory), { recursive: true });
+  cpSync(program('busybox'), join(root, 'usr/bin/busybox'));
+  writeFileSync(license, '');
+}

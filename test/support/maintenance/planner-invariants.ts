@@ -1,0 +1,290 @@
+/** Invariants that every plan must satisfy, written independently of the planner. Each checks one action against the cluster state. */
+import type { Action, ClusterState, MemberState, Policy, RoundRequest } from '../../../src/maintenance/planner/types.ts';
+
+export interface Case {
+  readonly state: ClusterState;
+  readonly policy: Policy;
+  readonly request: RoundRequest;
+  readonly action: Action;
+}
+
+type Invariant = (testCase: Case) => boolean;
+
+/** Returns the names of the invariants that this action violates. */
+export function violatedInvariants(testCase: Case): string[] {
+  const { kind } = testCase.action;
+  const invariants: Record<string, Invariant> = {
+    ...ALWAYS,
+    ...(kind === 'defrag' || kind === 'move-leader' ? PAUSING : {}),
+    ...BY_KIND[kind],
+  };
+  return Object.entries(invariants).flatMap(([name, holds]) => (holds(testCase) ? [] : [name]));
+}
+
+function votersOf({ members }: ClusterState): MemberState[] {
+  return members.filter(({ voter }) => voter);
+}
+
+/** Whether NOSPACE is active for a member of the cluster. */
+function hasNoSpaceAlarm({ alarms, members }: ClusterState): boolean {
+  return alarms.some(({ type, memberId }) => type === 'NOSPACE' && (memberId === '0' || members.some(({ id }) => id === memberId)));
+}
+
+function isNoSpaceRecovery({ state, request }: Case): boolean {
+  return (
+    hasNoSpaceAlarm(state) &&
+    (request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all' && !request.worthwhile))
+  );
+}
+
+function isDegraded(testCase: Case): boolean {
+  const { request } = testCase;
+  return (
+    isNoSpaceRecovery(testCase) && ((request.kind === 'defrag' && request.degraded && request.yes) || mayRecoverWithoutVoter(testCase))
+  );
+}
+
+/** The daemon may recover from NOSPACE while exactly one voter's process is stopped, if a backup has all writes. */
+function mayRecoverWithoutVoter({ state, request }: Case): boolean {
+  const [missing, another] = votersOf(state).filter(({ reachable }) => !reachable);
+  if (request.kind !== 'routine' || missing?.stopped !== true || missing.neverStarted || another !== undefined) return false;
+  const { backup, past } = state;
+  return backup !== undefined && (backup.revision === state.revision || (backup.noSpace && backup.atMs > (past.disarmedMs ?? 0)));
+}
+
+function isConfirmed({ request }: Case): boolean {
+  return request.kind === 'defrag' && request.yes;
+}
+
+function isHealthy({ members }: ClusterState, member: MemberState): boolean {
+  const newest = members.filter(({ reachable }) => reachable).map(({ raftIndex }) => raftIndex);
+  return member.reachable && member.readMs !== undefined && newest.every((index) => index - member.raftAppliedIndex <= 1000n);
+}
+
+/** An unknown quota is at least as large as the largest file that the cluster ever had. */
+function quotaOf({ quota }: MemberState, { members, past }: ClusterState): number {
+  if (quota.bytes === undefined) return Infinity;
+  if (quota.source !== 'default') return quota.bytes;
+  return Math.max(
+    quota.bytes,
+    ...members.map(({ dbSize }) => dbSize),
+    ...Object.values(past.defrags).map(({ beforeBytes }) => beforeBytes),
+  );
+}
+
+function isStreaming({ gauges }: MemberState): boolean {
+  return (gauges?.snapshotStreams ?? 0) > 0;
+}
+
+function targetOf({ state, action }: Case): MemberState {
+  const id = action.kind === 'defrag' ? action.member : action.kind === 'move-leader' ? action.from : '';
+  return state.members.find((member) => member.id === id)!;
+}
+
+/** `major * 1e6 + minor * 1e3 + patch`. */
+function number(version: string): number {
+  const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);
+  return major * 1e6 + minor * 1e3 + patch;
+}
+
+function lacksFixOf20271(version: string): boolean {
+  const release = number(version);
+  return release < 3_004_038 || (release >= 3_005_000 && release < 3_005_023) || (release >= 3_006_000 && release < 3_006_005);
+}
+
+const ALWAYS: Record<string, Invariant> = {
+  'no action while CORRUPT is active': ({ state }) => !state.alarms.some(({ type }) => type === 'CORRUPT'),
+  'no action while members disagree': ({ state }) => state.disagreement === undefined,
+  'no action while another process holds the lock': ({ state }) => state.lock.state !== 'elsewhere',
+  'no action while a member is being defragmented': ({ state }) => !state.members.some(({ gauges }) => gauges?.defragInflight === true),
+  'no pause and no disarming while a member may be blocked': ({ state, action }) =>
+    action.kind === 'compact' ||
+    action.kind === 'await-compaction' ||
+    action.kind === 'await-snapshot' ||
+    (action.kind === 'disarm' && action.orphans) ||
+    !votersOf(state).some(({ reachable, silent, gauges }) => !reachable && silent && gauges?.defragInflight !== false),
+  'no action unless all voters report the same leader': ({ state }) => {
+    const up = votersOf(state).filter(({ reachable }) => reachable);
+    const named = new Set(up.map(({ leader, raftTerm }) => `${leader} ${raftTerm}`));
+    return named.size === 1 && votersOf(state).some(({ id }) => id === up[0]!.leader);
+  },
+};
+
+const PAUSING: Record<string, Invariant> = {
+  'never a learner': (testCase) => targetOf(testCase).voter,
+  'never while another client reads a snapshot; in NOSPACE recovery, only on a different member': (testCase) =>
+    (isNoSpaceRecovery(testCase) ? [targetOf(testCase)] : testCase.state.members).every((member) => !isStreaming(member)),
+  'never while another client requests a hash': ({ state }) => !state.members.some(({ gauges }) => (gauges?.hashCalls ?? 0) > 0),
+  'without lock and election only if the metrics show no stream': (testCase) => {
+    const { state } = testCase;
+    if (!hasNoSpaceAlarm(state) || state.lock.state !== 'without' || state.lock.elected || isConfirmed(testCase)) return true;
+    return state.members.every(({ reachable, gauges }) => !reachable || gauges?.snapshotStreams === 0);
+  },
+  'never while a raft snapshot is being sent': ({ state }) => !state.members.some(({ gauges }) => gauges?.raftSnapshotInflight === true),
+  'never while a learner catches up, unless it has no data or is unreachable during NOSPACE recovery': (testCase) =>
+    testCase.state.members.every(
+      (member) =>
+        member.voter ||
+        member.neverStarted ||
+        (!member.reachable && isNoSpaceRecovery(testCase)) ||
+        isHealthy(testCase.state, { ...member, readMs: 0 }),
+    ),
+  'never while a member compacts': ({ state }) => !state.members.some(({ compacting }) => compacting),
+  'every voter is healthy, except those that are down if that is confirmed': (testCase) =>
+    votersOf(testCase.state).every((member) => isHealthy(testCase.state, member) || (!member.reachable && isDegraded(testCase))),
+  'a majority remains, except with one or two voters and in degraded mode': (testCase) => {
+    const voters = votersOf(testCase.state);
+    if (voters.length <= 2)
+      return (
+        testCase.policy.allowSingleMember ||
+        isConfirmed(testCase) ||
+        (isNoSpaceRecovery(testCase) && !testCase.policy.binding.allowSingleMember)
+      );
+    const left = voters.filter((member) => member.id !== targetOf(testCase).id && isHealthy(testCase.state, member)).length;
+    return left > voters.length / 2 || isDegraded(testCase);
+  },
+  'never on a release that damages data': (testCase) => {
+    const release = number(targetOf(testCase).version);
+    return testCase.policy.allowHazardousVersions || (release >= 3_004_004 && !(release >= 3_005_000 && release < 3_005_006));
+  },
+  'with #20271 only if that is known to be safe; in NOSPACE recovery, if every voter is up to date': (testCase) => {
+    const { state, policy } = testCase;
+    if (isNoSpaceRecovery(testCase) || state.members.length === 1) return true;
+    return votersOf(state)
+      .filter(({ version, reachable }) => reachable && lacksFixOf20271(version))
+      .every(({ gauges }) => {
+        const isKnown = gauges?.raftSnapshotInflight === false && gauges.startedMs !== undefined;
+        if (gauges?.startedMs !== undefined && state.nowMs - gauges.startedMs < policy.restartQuietMs) return false;
+        return isKnown || policy.allowHazardousVersions;
+      });
+  },
+  'never longer than maxFreeze outside a window': (testCase) => {
+    const { state, policy } = testCase;
+    const { dbSizeInUse, rate } = targetOf(testCase);
+    const isShort = Math.ceil((dbSizeInUse / rate.bytesPerSecond) * 1000) <= policy.maxFreezeMs;
+    const { dbSize, quota } = targetOf(testCase);
+    // The member's next write would raise NOSPACE.
+    const isFull = quota.bytes !== undefined && dbSize >= quota.bytes;
+    return isShort || (state.window.configured && state.window.open) || isConfirmed(testCase) || isNoSpaceRecovery(testCase) || isFull;
+  },
+  'by the daemon while a member is down: only briefly, and if the others have the same revision': (testCase) => {
+    const { state, policy, request } = testCase;
+    if (request.kind !== 'routine' || votersOf(state).every(({ reachable }) => reachable)) return true;
+    const { dbSizeInUse, rate } = targetOf(testCase);
+    const isShort = Math.ceil((dbSizeInUse / rate.bytesPerSecond) * 1000) <= policy.maxFreezeMs;
+    const revisions = new Set(state.members.filter(({ reachable }) => reachable).map(({ revision }) => revision));
+    return (isShort || (state.window.configured && state.window.open)) && revisions.size === 1;
+  },
+  'never twice in a round': (testCase) =>
+    (testCase.state.past.defrags[targetOf(testCase).id]?.atMs ?? 0) < Math.min(testCase.request.since, testCase.state.nowMs),
+  'never by the daemon during the backoff after a failure': ({ state, request }) => {
+    const failure = state.past.failure;
+    const minBackoffMs = hasNoSpaceAlarm(state) ? 60_000 : 5 * 60_000;
+    return request.kind !== 'routine' || failure === undefined || Math.abs(state.nowMs - failure.atMs) >= minBackoffMs;
+  },
+};
+
+const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
+  defrag: {
+    'never a leader, unless it is the only voter': (testCase) => {
+      const leads = testCase.state.members.some(({ reachable, leader }) => reachable && leader === targetOf(testCase).id);
+      return leads === (testCase.action.kind === 'defrag' && testCase.action.leads) && (!leads || votersOf(testCase.state).length === 1);
+    },
+  },
+  'move-leader': {
+    'from the leader to another healthy voter': ({ state, action }) => {
+      if (action.kind !== 'move-leader') return false;
+      const to = votersOf(state).find(({ id }) => id === action.to);
+      return to !== undefined && isHealthy(state, to) && action.to !== action.from && to.leader === action.from;
+    },
+  },
+  compact: {
+    'never backwards, and to the newest revision only in NOSPACE recovery': (testCase) => {
+      const { state, action } = testCase;
+      if (action.kind !== 'compact') return false;
+      const revision = BigInt(action.revision);
+      if (revision <= (state.compactRevision ?? 0n)) return false;
+      return action.newest === true ? isNoSpaceRecovery(testCase) && revision === state.revision : revision < state.revision;
+    },
+    'to the newest revision only if necessary, if all members have it, and if emergencyKeep is not configured': (testCase) => {
+      const { state, policy, action } = testCase;
+      if (action.kind !== 'compact' || action.newest !== true) return true;
+      const isTooFull = votersOf(state).some(
+        ({ reachable, dbSizeInUse, quota }) =>
+          reachable && (quota.source === 'default' || (quota.bytes !== undefined && dbSizeInUse >= policy.quotaShare * quota.bytes)),
+      );
+      const revisions = new Set(state.members.filter(({ reachable }) => reachable).map(({ revision }) => revision));
+      return isTooFull && revisions.size === 1 && !policy.binding.emergencyKeep && !state.members.some(({ compacting }) => compacting);
+    },
+    'in NOSPACE recovery, only after waiting up to two minutes for a snapshot reader': (testCase) => {
+      const { state, request } = testCase;
+      return (
+        !isNoSpaceRecovery(testCase) ||
+        state.nowMs >= request.since + 2 * 60_000 ||
+        state.nowMs < request.since ||
+        !votersOf(state).some(isStreaming)
+      );
+    },
+    'the requested history is kept': (testCase) => {
+      const { state, policy, request, action } = testCase;
+      if (action.kind !== 'compact') return false;
+      if (action.newest === true) return true;
+      const keeps =
+        request.kind === 'compact'
+          ? [request.keep ?? policy.keep]
+          : isNoSpaceRecovery(testCase)
+            ? [{ revisions: policy.emergencyKeep.revisions }, { ms: policy.emergencyKeep.ms }]
+            : [policy.keep];
+      const revision = BigInt(action.revision);
+      return keeps.some((keep) =>
+        'revisions' in keep
+          ? state.revision - revision >= BigInt(keep.revisions)
+          : state.marks.some((mark) => mark.timeMs <= state.nowMs - keep.ms && mark.revision >= revision) &&
+            !state.marks.some((mark) => mark.timeMs > state.nowMs - keep.ms && mark.revision < revision),
+      );
+    },
+    'on Kubernetes only in NOSPACE recovery or on request': (testCase) =>
+      testCase.state.kubernetes === false ||
+      isNoSpaceRecovery(testCase) ||
+      testCase.policy.compaction === 'on' ||
+      (testCase.request.kind === 'compact' && testCase.request.yes),
+  },
+  'await-snapshot': {
+    'a client is reading a snapshot, and the round is less than two minutes old': (testCase) => {
+      const { state, request, action } = testCase;
+      if (action.kind !== 'await-snapshot' || !isNoSpaceRecovery(testCase) || action.members.length === 0) return false;
+      const isBrief = action.atMostMs > 0 && state.nowMs + action.atMostMs <= request.since + 2 * 60_000;
+      return isBrief && action.members.every((id) => state.members.some((member) => member.id === id && isStreaming(member)));
+    },
+  },
+  'await-compaction': {
+    'a member is compacting': ({ state, action }) =>
+      action.kind === 'await-compaction' &&
+      action.members.length > 0 &&
+      action.members.every((id) => state.members.some((member) => member.id === id && member.compacting)),
+  },
+  disarm: {
+    'only the NOSPACE alarm of a member, and never that of ID 0': ({ state, action }) =>
+      action.kind === 'disarm' &&
+      action.members.length > 0 &&
+      action.members.every((id) => id !== '0' && state.alarms.some(({ type, memberId }) => type === 'NOSPACE' && memberId === id)),
+    'orphans belong to no member, and other alarms do': ({ state, action }) =>
+      action.kind === 'disarm' && action.members.every((id) => state.members.some((member) => member.id === id) !== action.orphans),
+    'every member is below its threshold, or down if that is confirmed': (testCase) => {
+      const { state, policy, action } = testCase;
+      if (action.kind !== 'disarm' || action.orphans) return true;
+      return state.members.every((member) =>
+        member.reachable
+          ? member.dbSize < policy.quotaShare * quotaOf(member, state)
+          : member.neverStarted || !member.voter || isDegraded(testCase),
+      );
+    },
+    'at most once an hour, unless it is confirmed, or half of every quota is free': ({ state, request, action }) =>
+      action.kind === 'disarm' &&
+      (action.orphans ||
+        (request.kind !== 'routine' && request.yes) ||
+        state.past.disarmedMs === undefined ||
+        state.members.every((member) => !member.reachable || member.dbSize <= quotaOf(member, state) / 2) ||
+        Math.abs(state.nowMs - state.past.disarmedMs) >= 3_600_000),
+  },
+};
