@@ -92,10 +92,13 @@ describe('a job in a child process', () => {
     expect((await run('killed')).error).toMatchObject({
       code: 'job-crashed',
       message: 'the sweep job of killed terminated with SIGKILL without a result',
-      hint: /out-of-memory killer/,
+      hint: expect.stringMatching(/out-of-memory killer/),
     });
-    expect((await run('exits')).error).toMatchObject({ code: 'job-crashed', message: /exit code 7/ });
-    expect((await run('throws-later')).error).toMatchObject({ code: 'job-crashed', message: /thrown too late to catch/ });
+    expect((await run('exits')).error).toMatchObject({ code: 'job-crashed', message: expect.stringMatching(/exit code 7/) });
+    expect((await run('throws-later')).error).toMatchObject({
+      code: 'job-crashed',
+      message: expect.stringMatching(/thrown too late to catch/),
+    });
   });
 
   test('fails with a hint when it runs out of memory, and the daemon survives', async () => {
@@ -103,8 +106,8 @@ describe('a job in a child process', () => {
     try {
       expect((await run('out-of-memory')).error).toMatchObject({
         code: 'job-crashed',
-        message: /SIGABRT|exit code 134|SIGTRAP/,
-        hint: /out of memory/,
+        message: expect.stringMatching(/SIGABRT|exit code 134|SIGTRAP/),
+        hint: expect.stringMatching(/out of memory/),
       });
     } finally {
       process.execArgv.pop();
@@ -114,7 +117,7 @@ describe('a job in a child process', () => {
   test('is killed if it reports no progress', async () => {
     expect((await run('silent', { stallMs: 1000 })).error).toMatchObject({
       code: 'job-stalled',
-      message: /reported no progress for \d+ s/,
+      message: expect.stringMatching(/reported no progress for \d+ s/),
     });
   });
 
@@ -168,7 +171,10 @@ describe('a job in a child process', () => {
     expect(lines).toEqual([{ level: 'info', message: 'cleaning up', fields: { cluster: 'stops' } }]);
     await expect(shared.run(hostedJob('fails'))).rejects.toMatchObject({ code: 'snapshot-cut' });
     expect(shared.isOpen).toBe(true);
-    await expect(shared.run(hostedJob('throws-later'))).rejects.toMatchObject({ code: 'job-crashed', message: /thrown too late to catch/ });
+    await expect(shared.run(hostedJob('throws-later'))).rejects.toMatchObject({
+      code: 'job-crashed',
+      message: expect.stringMatching(/thrown too late to catch/),
+    });
     await expect(other).rejects.toMatchObject({ code: 'job-crashed' });
     expect(shared.isOpen).toBe(false);
   });

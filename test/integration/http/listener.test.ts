@@ -239,7 +239,9 @@ describe('probes', () => {
       code: 'address-unusable',
       message: `http.listen: cannot listen on 127.0.0.1:${port}: the address is already in use`,
     });
-    await expect(start({ address: { host: '192.0.2.1', port: 0 } })).rejects.toMatchObject({ message: /this host has no such address/ });
+    await expect(start({ address: { host: '192.0.2.1', port: 0 } })).rejects.toMatchObject({
+      message: expect.stringMatching(/this host has no such address/),
+    });
   });
 
   test('a handler that throws causes a 500 that does not reveal the error message', async () => {
