@@ -1,7 +1,7 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { layerViolations, cycles, impurities, importsOf, readSources, undeclared } from './import-graph.ts';
+import { cycles, impurities, importsOf, innerLayerViolations, layerViolations, readSources, undeclared } from './import-graph.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const sources = readSources(join(ROOT, 'src'));
@@ -10,6 +10,10 @@ const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'ut
 describe('the import graph of src', () => {
   test('imports between directories point only to lower layers', () => {
     expect(layerViolations(sources)).toEqual([]);
+  });
+
+  test('value imports between the subdirectories of daemon, changes, etcd and config point only to lower layers', () => {
+    expect(innerLayerViolations(sources)).toEqual([]);
   });
 
   test('pure directories use no clock, disk or network', () => {
@@ -22,6 +26,24 @@ describe('the import graph of src', () => {
 
   test('the source imports only packages that a production install has', () => {
     expect(undeclared(sources, Object.keys(dependencies))).toEqual([]);
+  });
+});
+
+describe('the layout of src', () => {
+  test('at most six files are directly in src', () => {
+    const files = readdirSync(join(ROOT, 'src'), { withFileTypes: true }).filter((entry) => entry.isFile());
+    expect(files.length).toBeLessThanOrEqual(6);
+  });
+
+  test('no directory has more than 25 source files', () => {
+    const crowded = [...Map.groupBy(sources, ({ path }) => dirname(path))].filter(([, files]) => files.length > 25);
+    expect(crowded.map(([directory]) => directory)).toEqual([]);
+  });
+
+  test('the map in docs/development.md names every top-level directory', () => {
+    const page = readFileSync(join(ROOT, 'docs/development.md'), 'utf8');
+    const directories = new Set(sources.flatMap(({ path }) => (path.includes('/') ? path.split('/', 1) : [])));
+    expect([...directories].filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
   });
 });
 
@@ -43,11 +65,11 @@ describe('the import graph check', () => {
       "import type { Z } from '../store/d.ts';",
       "export { q } from '../archive/e.ts';",
       "import 'side-effect';",
-      "const lazy = await import('./verbs/f.ts');",
+      "const lazy = await import('./commands/f.ts');",
       "// import { no } from './no.ts';",
       "/* import { no } from './no.ts'; */",
     );
-    expect(importsOf(text)).toEqual(['cli/b.ts', 'backup/c.ts', 'store/d.ts', 'archive/e.ts', 'side-effect', 'cli/verbs/f.ts']);
+    expect(importsOf(text)).toEqual(['cli/b.ts', 'backup/c.ts', 'store/d.ts', 'archive/e.ts', 'side-effect', 'cli/commands/f.ts']);
   });
 
   test('accepts an import that skips layers downwards, and an import within a directory', () => {
@@ -66,9 +88,20 @@ describe('the import graph check', () => {
     ['from config downwards', 'config/a.ts', '../store/x.ts'],
     ['from the root downwards', 'errors.ts', './store/x.ts'],
     ['to a directory that belongs to no layer', 'cli/a.ts', '../utils/x.ts'],
+    ['from util to another directory', 'util/a.ts', '../config/x.ts'],
+    ['from net to util', 'net/a.ts', '../util/x.ts'],
+    ['from a pure directory to runtime', 'format/a.ts', '../runtime/x.ts'],
     ['out of src', 'cli/a.ts', '../../tools/x.ts'],
   ])('rejects an import %s', (_, path, target) => {
     expect(layerViolations([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
+  });
+
+  test.each([
+    ['upwards', 'etcd/transport/a.ts', '../client/x.ts'],
+    ['sideways', 'etcd/hashkv/a.ts', '../coordination/x.ts'],
+  ])('rejects a value import %s inside a directory, and accepts a type import', (_, path, target) => {
+    expect(innerLayerViolations([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
+    expect(innerLayerViolations([file(path, `import type { X } from '${target}';`)])).toEqual([]);
   });
 
   test('rejects clock and disk access in a pure directory, and allows them elsewhere', () => {

@@ -26,6 +26,15 @@ const LAYERS: readonly (readonly string[])[] = [
 ];
 // Every directory that is not pure may import these. They import neither each other nor any other directory.
 const COMMON = ['config', 'telemetry'];
+// Every directory that is not pure may import these too. They import only the files directly in src.
+const FOUNDATION = ['util', 'net', 'runtime'];
+// Layers inside a directory, for value imports. Types and the files directly in the directory are shared by all of them.
+const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  daemon: [['status'], ['cluster'], ['jobs']],
+  changes: [['recorder'], ['join'], ['segments']],
+  etcd: [['coordination', 'hashkv'], ['kv'], ['cluster'], ['client'], ['transport']],
+  config: [['load'], ['options'], ['formats']],
+};
 // Pure directories take and return bytes or plain objects, and use no clock, disk or network. A nested one imports
 // nothing from its parent directory either.
 const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'maintenance/planner'];
@@ -46,6 +55,7 @@ const PLAIN_FILES = new Set([
 const PROJECT_FILE = /\.(?:ts|json)$/;
 // Matches a statement at the start of a line, as oxfmt formats it, or an `import()` call anywhere.
 const IMPORT = /^(?:import|export)\b(?:[\w\s{},*$]*\bfrom)?\s*'([^'\s]+)'|\bimport\(\s*'([^'\s]+)'/gm;
+const TYPE_IMPORT = /^(?:import|export) type\b[\w\s{},*$]*\bfrom\s*'[^']+'/gm;
 const IMPURE = /\b(?:Date\.now|new Date\(\)|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|fetch)\b|\bprocess\./;
 
 /** Reads every source file under a directory. Tests are not part of the graph. */
@@ -133,6 +143,20 @@ export function cycles(files: readonly SourceFile[]): string[] {
   return found;
 }
 
+/** Describes each value import that violates the layers inside a directory. */
+export function innerLayerViolations(files: readonly SourceFile[]): string[] {
+  return files.flatMap(({ path, text }) => {
+    const [directory = '', from = ''] = path.split('/');
+    const innerLayerOf = (group: string): number => INNER_LAYERS[directory]?.findIndex((layer) => layer.includes(group)) ?? -1;
+    return importsOf({ path, text: text.replaceAll(TYPE_IMPORT, '') }).flatMap((target) => {
+      const [targetDirectory, to = ''] = target.split('/');
+      const [upper, lower] = [innerLayerOf(from), innerLayerOf(to)];
+      const isAllowed = targetDirectory !== directory || from === to || upper === -1 || lower === -1 || upper < lower;
+      return isAllowed ? [] : [`${path} imports ${target}: ${to} is not in a layer below ${from}`];
+    });
+  });
+}
+
 function violationReason(path: string, target: string): string | undefined {
   const [from, to] = [directoryOf(path), directoryOf(target)];
   const pure = pureDirectoryOf(path);
@@ -141,6 +165,8 @@ function violationReason(path: string, target: string): string | undefined {
   if (to === '') return pure === undefined ? undefined : `${pure} is pure`;
   if (pure !== undefined && pure !== from) return target.startsWith(`${pure}/`) ? undefined : `${pure} is pure`;
   if (from === to) return undefined;
+  if (FOUNDATION.includes(from)) return `${from} must not import any other directory`;
+  if (FOUNDATION.includes(to) && from !== '') return pure === undefined ? undefined : `${pure} is pure`;
   if (path === 'context.ts') return COMMON.includes(to) ? undefined : 'every directory imports it';
   if (from === '') return 'a file directly in src must not import from a directory';
   if (COMMON.includes(from)) return `${from} must not import any other directory`;
