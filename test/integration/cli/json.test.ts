@@ -322,7 +322,7 @@ describe('what --json prints', () => {
     const lease = /lease (\w+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))![1]!;
     await cluster.etcdctl(['put', '/k/4', 'new', `--lease=${lease}`]);
     await cluster.etcdctl(['del', '/k/1']);
-    await call('changes --summary without recorded changes', ['changes', '/k/', '--summary', ...from()], 0);
+    await call('changes --summary without a change log', ['changes', '/k/', '--summary', ...from()], 0);
     const { key, body } = await recordChanges(cluster.access(), { from: BigInt(revision), lineage });
     const path = join(disk, key.replace(/^default/, 'main'));
     mkdirSync(dirname(path), { recursive: true });
