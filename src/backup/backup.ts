@@ -68,7 +68,8 @@ export interface BackupRequest extends HistoryRequest {
   readonly slot?: string | undefined;
   /**
    * Once one store has the backup, the other stores have until this deadline (RFC 3339). The daemon copies the backup
-   * to them later. Without a deadline, the backup timeout applies.
+   * to them later. Without a deadline, the backup timeout applies. The field keeps its name because a running daemon
+   * sends it to jobs of a newer binary.
    */
   readonly leaveBy?: string | undefined;
   /**
@@ -450,7 +451,7 @@ class BackupRun {
     void Promise.all(uploads).then(() => uploadsDone.abort());
     const returned = uploadToRecovered(this.#destinations.unavailable, uploadTo, {
       neededBytes: encoded.storedBytes,
-      over: AbortSignal.any([uploadsDone.signal, signal]),
+      stopSignal: AbortSignal.any([uploadsDone.signal, signal]),
     });
     const signer = this.#signer;
     const published = await publishEach([...uploads, ...returned], {

@@ -124,6 +124,7 @@ export function notFoundHint(catalog: Catalog): string {
   const unsigned = unsignedBackups(catalog).length;
   const missing = unreachable.map(({ store, error }) => `${store} (${error.message})`).join(', ');
   if (missing !== '') return `these stores cannot be read: ${missing}`;
-  if (unsigned > 0) return `${unsigned} other backups are not signed by a key in signing.trusted: \`etcd-warden list\` shows them`;
+  if (unsigned === 1) return '1 other backup is not signed by a key in signing.trusted: `etcd-warden list` shows it';
+  if (unsigned > 1) return `${unsigned} other backups are not signed by a key in signing.trusted: \`etcd-warden list\` shows them`;
   return '`etcd-warden list` shows all backups';
 }

@@ -50,7 +50,7 @@ async function listClusterNames(stores: readonly Store[], signal: AbortSignal): 
   return found.clusters;
 }
 
-/** The value of `patienceMs` for when an operator or a backup is waiting for the catalog. */
+/** The value of `timeoutMs` for when an operator or a backup is waiting for the catalog. */
 export const SLOW_STORE_TIMEOUT_MS = 15_000;
 
 export interface TrustedCatalogOptions extends Omit<ReadOptions, 'signal' | 'trust'> {
@@ -69,7 +69,7 @@ export async function readTrustedCatalog(
 }
 
 /**
- * Like {@link readTrustedCatalog}, but requires at least one store.
+ * Like {@link readTrustedCatalog}, but requires at least one reachable store.
  * @throws the error of the first store if no store could be listed
  */
 export async function loadCatalog(

@@ -21,7 +21,7 @@ async function evaluate(...backups: Parameters<typeof seedBackup>[1][]) {
 test('a backup with the data of the majority is good, even if an earlier version marked it as suspect', async () => {
   expect(await evaluate({ member: member('m2'), proof, disagreement, suspect: SUSPECT_REASON })).toEqual({
     suspect: undefined,
-    difference: { remark: 'm1 had other data; this backup has the data of most members (m2, m3)', wrong: [{ name: 'm1' }] },
+    difference: { remark: 'm1 had different data; this backup has the data of the majority (m2, m3)', wrong: [{ name: 'm1' }] },
     verified: true,
   });
 });

@@ -7,14 +7,14 @@ import { hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/relea
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {
-  /** A note for the operator who restores the backup. */
+  /** A note for the operator who restores the backup. The name `remark` is part of the JSON output. */
   readonly remark: string;
   /** The members whose data differs from the majority's. */
   readonly wrong: NonNullable<NonNullable<Manifest['disagreement']>['wrong']>;
 }
 
 export function differenceNote(others: readonly string[], holders: readonly string[]): string {
-  return `${others.join(', ')} had other data; this backup has the data of most members (${holders.join(', ')})`;
+  return `${others.join(', ')} had different data; this backup has the data of the majority (${holders.join(', ')})`;
 }
 
 export function memberLabel({ id, name }: NonNullable<Manifest['member']>): string {

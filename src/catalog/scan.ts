@@ -91,7 +91,7 @@ export async function scanStore(
 
   const manifests = new Map<string, FoundManifest>();
   for (const { info, parsed, result } of await read(listedManifests, MANIFEST_READ_BYTES, (body) => decodeManifest(body))) {
-    const { oddity: anomaly, ...found } = classifyManifest(result, info.key, cluster);
+    const { anomaly, ...found } = classifyManifest(result, info.key, cluster);
     if (anomaly !== undefined) report(info, anomaly.kind, anomaly.detail);
     const earlier = manifests.get(parsed.id)?.info;
     if (earlier === undefined) manifests.set(parsed.id, { info, ...found });
@@ -171,18 +171,18 @@ function classifyManifest(
   result: DecodedManifest | Error,
   key: string,
   cluster: string,
-): Omit<FoundManifest, 'info'> & { readonly oddity?: Pick<Anomaly, 'kind' | 'detail'> } {
+): Omit<FoundManifest, 'info'> & { readonly anomaly?: Pick<Anomaly, 'kind' | 'detail'> } {
   const unreadable = { status: 'unreadable', manifest: undefined } as const;
-  if (result instanceof Error) return { ...unreadable, oddity: { kind: 'unreadable-manifest', detail: result.message } };
+  if (result instanceof Error) return { ...unreadable, anomaly: { kind: 'unreadable-manifest', detail: result.message } };
   if (result.kind === 'newer-schema') {
     const detail = `a newer etcd-warden wrote this manifest with schema ${result.schema}; upgrade etcd-warden to read it`;
-    return { status: 'newer-schema', manifest: undefined, oddity: { kind: 'newer-schema', detail } };
+    return { status: 'newer-schema', manifest: undefined, anomaly: { kind: 'newer-schema', detail } };
   }
   const { manifest } = result;
   const expected = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   if (expected === key) return { status: 'present', manifest };
   const kind = manifest.cluster === cluster ? 'unreadable-manifest' : 'manifest-of-another-cluster';
-  return { ...unreadable, oddity: { kind, detail: `contains the manifest for ${expected}: the object was copied or renamed` } };
+  return { ...unreadable, anomaly: { kind, detail: `contains the manifest for ${expected}: the object was copied or renamed` } };
 }
 
 /** Processes at most `limit` items at a time. No further item is started after an error. */

@@ -38,7 +38,7 @@ export interface Backup {
   readonly undated?: boolean;
   /** The time of the data. It equals `timeMs` unless other backups show that a clock was wrong. */
   readonly asOfMs: number;
-  /** Set if the timestamp contradicts the content of other backups. */
+  /** The uncertainty of a timestamp that contradicts the content of other backups. The name `doubt` is part of the JSON output. */
   readonly doubt?: TimeUncertainty | undefined;
   /** The manifest from the first store that has a readable one. src/catalog/history/seams.ts may correct the lineage. */
   readonly manifest: Manifest;
@@ -47,7 +47,7 @@ export interface Backup {
   readonly state: 'complete' | 'partial' | 'damaged';
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly manifestsDiffer?: true;
-  /** Intended stores that were not queried, because of `--from` or a configuration change. */
+  /** Intended stores that were not queried, because of `--from` or a configuration change. The name is part of the JSON output. */
   readonly unasked: readonly string[];
   /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
@@ -65,7 +65,7 @@ export interface Backup {
  * it need not be hashed again.
  */
 export function hadVerifiedContent({ copies }: Pick<Backup, 'copies'>): boolean {
-  return copies.some(({ intactMs: lastSuccessMs }) => lastSuccessMs.content !== undefined);
+  return copies.some(({ intactMs }) => intactMs.content !== undefined);
 }
 
 /** An object that does not belong to a readable backup. */
@@ -130,6 +130,7 @@ export interface Catalog {
   readonly generations: readonly Generation[];
   readonly seams: readonly Seam[];
   readonly acceptances: readonly Acceptance[];
+  /** The anomalies. The name `oddities` is part of the JSON output. */
   readonly oddities: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];
   /** Do not prune while any store is unreachable, because it may have holds and acceptances. */

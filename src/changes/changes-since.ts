@@ -22,7 +22,7 @@ export interface Since {
   readonly sinceMs: number | undefined;
 }
 
-/** @param keep as in `datedChanges`; it is also called for some changes before the given time */
+/** @param keep as in `readDatedChanges`; it is also called for some changes before the given time */
 export async function* readChangesSince<Kept>(
   segments: readonly StoredSegment[],
   { lineages, sinceMs }: Since,

@@ -141,7 +141,7 @@ describe('retention with a change log', () => {
       if (hour > 0) segments.push(segment(hour, 41 + hour * 10, 100 + hour * 10));
       const nowMs = START + hour * HOUR + 60_000;
       const catalog = catalogWith(backups);
-      const needed = neededBackups(catalog, 'a', { segments, keepMs: longMs }, nowMs, { isLasting: true });
+      const needed = neededBackups(catalog, 'a', { segments, keepMs: longMs }, nowMs, { forLaterWindows: true });
       const verdicts = applyRetention({ ...retentionView(catalog, 'a', needed), policy, nowMs });
       backups = backups.filter((_, index) => verdicts.some(({ id, action }) => id === catalog.backups[index]!.id && action === 'keep'));
       const left = catalogWith(backups);

@@ -23,16 +23,16 @@ const LATE_UPLOAD_MS = 24 * 60 * 60_000;
 
 /**
  * Returns the backups in this store that a point in the recovery window depends on, each with the reason.
- * @param isLasting also return the backups that later windows need: without them, old changes could never be removed
+ * @param forLaterWindows also return the backups that later windows need: without them, old changes could never be removed
  */
 export function neededBackups(
   catalog: Catalog,
   store: string,
   { segments, keepMs }: KeptChanges,
   nowMs: number,
-  { isLasting = false }: { readonly isLasting?: boolean } = {},
+  { forLaterWindows = false }: { readonly forLaterWindows?: boolean } = {},
 ): readonly { readonly id: string; readonly reason: string }[] {
-  const stepMs = isLasting && keepMs !== undefined ? keepMs / 2 : Infinity;
+  const stepMs = forLaterWindows && keepMs !== undefined ? keepMs / 2 : Infinity;
   const lineages = new Set(segments.map(({ lineage }) => lineage));
   return [...lineages].flatMap((lineage) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);

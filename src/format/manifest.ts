@@ -258,5 +258,6 @@ function sanitizeStrings(value: unknown): unknown {
 function truncateWarnings(warnings: Manifest['warnings'], count: number): Manifest['warnings'] {
   const left = warnings.length - count;
   if (left <= 0) return warnings;
-  return [...warnings.slice(0, count), { code: 'more-warnings', message: `the log of this backup has ${left} more warnings` }];
+  const message = `the log of this backup has ${left} more ${left === 1 ? 'warning' : 'warnings'}`;
+  return [...warnings.slice(0, count), { code: 'more-warnings', message }];
 }

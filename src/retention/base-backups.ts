@@ -23,7 +23,7 @@ export interface RevisionRange {
 /**
  * If several backups qualify, the newest is chosen, because it needs the fewest changes. An unverified backup is chosen
  * only where no verified backup qualifies.
- * @param bases must belong to the same history as `rows`
+ * @param bases must belong to the same history as `ranges`
  * @param since the revision at the start of the recovery window; earlier points in time need no base
  * @param stepMs also keeps one backup per such interval, to serve as the base after the window has moved. By default,
  *   none is kept.

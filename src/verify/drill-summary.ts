@@ -7,6 +7,7 @@ export interface DrillSummary {
   /** Time of the oldest backup of the cluster on this store. */
   readonly firstMs: number | undefined;
   readonly last: DrillRecord | undefined;
+  /** The last successful drill. The field keeps its name because a running daemon receives it from jobs of a newer binary. */
   readonly sound: DrillRecord | undefined;
   readonly failed: DrillRecord | undefined;
 }

@@ -125,11 +125,11 @@ async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result
     seed: randomInt(2 ** 32),
   });
   try {
-    const notes = createReadRecord();
+    const readRecord = createReadRecord();
     const onPlain = (block: Buffer): void | Promise<void> => scan.write(block);
-    await readContent(copy, { readRecord: notes, onPlain });
+    await readContent(copy, { readRecord, onPlain });
     context.progress({ step: 'check', message: `proving ${backup.id} on ${store.name}`, subject: store.name });
-    return await finish(copy, scan, { notes, use });
+    return await finish(copy, scan, { readRecord, use });
   } finally {
     await scan.close();
   }
@@ -142,10 +142,10 @@ async function scanStoredCopy<Result>(copy: CopyToRead, use: ScanCallback<Result
 async function finish<Result>(
   { backup, store, key, context }: CopyToRead,
   scan: IntegrityScan,
-  { notes, use }: { readonly notes: ReadRecord; readonly use: ScanCallback<Result> },
+  { readRecord, use }: { readonly readRecord: ReadRecord; readonly use: ScanCallback<Result> },
 ): Promise<Result> {
   try {
-    const file = reopenObject(store, key, backup.manifest.stored.bytes, { notes, signal: context.signal });
+    const file = reopenObject(store, key, backup.manifest.stored.bytes, { notes: readRecord, signal: context.signal });
     return await use(await scan.finish(file, context.signal), file);
   } catch (error) {
     if (!(error instanceof WardenError) || (error.code !== 'verification-failed' && error.code !== 'object-missing')) throw error;

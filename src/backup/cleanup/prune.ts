@@ -31,6 +31,7 @@ export interface PruneResult {
   readonly lines: readonly PruneLine[];
   /** Stores that could not be listed. Their holds are unknown, so no backup was removed. */
   readonly skipped: readonly { readonly store: string; readonly message: string }[];
+  /** Notes about the stores. The name `remarks` is part of the JSON output. */
   readonly remarks: readonly StoreNote[];
   /** Change log segments that no point in the recovery window needs, one entry per store. Absent if there are none. */
   readonly changes?: readonly ChangesLine[];
@@ -88,7 +89,7 @@ export async function pruneCluster(
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function verdictsOn(catalog: Catalog, store: string, policy: RetentionConfig, now: Date, changes?: KeptChanges): RetentionVerdict[] {
   const nowMs = now.getTime();
-  const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { isLasting: true });
+  const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
   return applyRetention({ ...retentionView(catalog, store, needed), policy, nowMs });
 }
 

@@ -71,7 +71,8 @@ export class BackupFiles {
     for (const { path, reason, kind } of unread.slice(0, MAX_WARNINGS))
       this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored'}: ${reason}`);
     const rest = unread.slice(MAX_WARNINGS);
-    if (rest.length > 0) this.#warn('file-unread', `${rest.length} more files are not stored or may be inconsistent; the log lists them`);
+    const moreFiles = rest.length === 1 ? '1 more file is' : `${rest.length} more files are`;
+    if (rest.length > 0) this.#warn('file-unread', `${moreFiles} not stored or may be inconsistent; see the log`);
     const { logger } = this.#context;
     for (const { path, reason } of rest.slice(0, MAX_LOGGED_FILES))
       logger.warn({ path, reason }, 'the file is not stored or may be inconsistent');

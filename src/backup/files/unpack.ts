@@ -22,6 +22,7 @@ export interface UnpackOptions {
 
 export interface Unpacked {
   readonly files: number;
+  /** The number of directories. The name `folders` is part of the JSON output. */
   readonly folders: number;
   readonly links: number;
   readonly bytes: number;

@@ -1,14 +1,17 @@
-/** The clusters that a scan of the stores has found, and what the scan may have missed. */
+/**
+ * The result of cluster discovery: the clusters that a scan of the stores has found, and what the scan may have missed.
+ * The fields keep their names because a running daemon receives them from jobs of a newer binary.
+ */
 import type { Config } from '../../config/types.ts';
 import type { BackupInventory } from './inventory.ts';
 
 export interface OtherCluster {
   readonly name: string;
-  /** Stays the same as long as a new inventory would give the same result. */
+  /** A digest that stays the same as long as a new inventory would give the same result. */
   readonly mark: string;
-  /** Undefined if nothing has changed since the last scan. */
+  /** The inventory. Undefined if nothing has changed since the last scan. */
   readonly survey?: BackupInventory;
-  /** An operator has marked the cluster as permanently retired, and it has not written since. */
+  /** An operator has declared the cluster permanently decommissioned, and it has not written a backup since. */
   readonly dismissed?: boolean;
 }
 
@@ -24,7 +27,7 @@ export interface OtherClustersResult {
   readonly failed: Readonly<Record<string, string>>;
   /** Stores without any backup. Their addresses may be mistyped. */
   readonly empty: readonly string[];
-  /** There was too much to read in one scan. The next scan continues. */
+  /** The scan was truncated because there was too much to read. The next scan continues. */
   readonly isCut: boolean;
 }
 

@@ -18,7 +18,7 @@ import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
 
-/** Times are in ms since the epoch. */
+/** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
 export interface BackupInventory {
   /** The age at which the newest backup becomes too old. Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;
@@ -29,7 +29,7 @@ export interface BackupInventory {
   readonly newestComplete: InventoryBackup | undefined;
   /** The ID of the newest backup that stored an encryption configuration with all keys that its data needed. */
   readonly readable?: string | undefined;
-  /** The IDs of backups whose time contradicts the content of other backups. */
+  /** The IDs of backups whose time is uncertain, because it contradicts the content of other backups. */
   readonly doubted?: readonly string[];
   /** The oldest verified backup: how far back a restore can go. */
   readonly oldestMs: number | undefined;
@@ -49,7 +49,7 @@ export interface BackupInventory {
   readonly unsigned?: readonly string[];
   readonly proof: {
     readonly newestProvedMs: number | undefined;
-    /** Backups that a member may still confirm, and why they have no proof yet. */
+    /** Unproved backups that a member may still confirm, and why they have no proof yet. */
     readonly wanting: readonly { readonly id: string; readonly code: string }[];
     /** Set while members have different data. */
     readonly disagreement: Manifest['disagreement'] | undefined;

@@ -1,5 +1,5 @@
 /**
- * Takes an inventory of the clusters that are in the configured stores but not in the configuration: former clusters,
+ * Discovers and inventories the clusters that are in the configured stores but not in the configuration: former clusters,
  * and clusters backed up by other hosts. One pass over each store finds all of them, and only those whose objects have
  * changed are re-read.
  */

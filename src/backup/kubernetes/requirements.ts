@@ -67,7 +67,7 @@ export async function findRequirements(
     if (faults.length > 0)
       warn(
         'encryption-key-missing',
-        `a restored API server could not read all data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
+        `a restored API server would be unable to read some data: ${faults.slice(0, MAX_LISTED_PROBLEMS).join('; ')}${more}`,
       );
     for (const { path, what, outcome } of needs?.files ?? [])
       if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);

@@ -57,7 +57,7 @@ export interface StoreResult {
 
 export type UploadResult = StoreResult & { readonly object?: StoredObject };
 
-/** A complete snapshot in the spool. It is not visible in any store until {@link SpooledSnapshot.examine} has accepted it. */
+/** A complete snapshot in the spool. It is not visible in any store until {@link SpooledSnapshot.scan} has accepted it. */
 export interface SpooledSnapshot {
   readonly encoded: EncodedSnapshot;
   readonly db: Bolt;

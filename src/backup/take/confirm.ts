@@ -25,7 +25,7 @@ export async function confirmStored(
 }
 
 function mismatchError(key: string, found: string, written: string): WardenError {
-  return new WardenError('verification-failed', `${key} has ${found}, but ${written} were written`, {
+  return new WardenError('verification-failed', `${key} has ${found}, but the uploaded data had ${written}`, {
     hint: 'the store modifies objects; this object is not listed as a backup, and a later run removes it',
   });
 }

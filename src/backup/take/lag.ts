@@ -23,11 +23,12 @@ export function lagWarning({ revision, status, view, parent, recorded }: OnlyMem
     { revision: parent === undefined ? 0n : BigInt(parent.manifest.revision), what: `backup ${parent?.id} has` },
     { revision: recorded?.revision ?? 0n, what: 'the change log has' },
   ].reduce((a, b) => (b.revision > a.revision ? b : a));
+  const behind = known.revision - revision;
   const reasons = [
-    ...(known.revision > revision
-      ? [`at least ${known.revision - revision} revisions, because ${known.what} revision ${known.revision}`]
+    ...(behind > 0n
+      ? [`at least ${behind} ${behind === 1n ? 'revision' : 'revisions'}, because ${known.what} revision ${known.revision}`]
       : []),
-    ...(unapplied > 0n ? [`${unapplied} raft log entries that the member had not applied`] : []),
+    ...(unapplied > 0n ? [`${unapplied} raft log ${unapplied === 1n ? 'entry' : 'entries'} that the member had not applied`] : []),
     ...(status.leader === 0n ? ['all writes since the member lost its leader'] : []),
   ];
   const lacks = reasons.length === 0 ? 'the most recent writes' : reasons.join('; ');

@@ -22,7 +22,7 @@ async function verdictOn(storageVersion: string, enabled = true): Promise<Backup
   const found = { ...head, storageVersion };
   try {
     proof.begin(found, { since: () => 1, bytes: 4096 }, { name: 'm1', memberId: 1n });
-    const examined: IntegrityScanResult = {
+    const scanResult: IntegrityScanResult = {
       head: found,
       keyCount: 1,
       recordCount: 1,
@@ -32,7 +32,7 @@ async function verdictOn(storageVersion: string, enabled = true): Promise<Backup
     };
     return await proof.finish({
       head: found,
-      scanResult: examined,
+      scanResult,
       file: { size: 0, read: () => Promise.reject(new Error('not expected')) },
     });
   } finally {

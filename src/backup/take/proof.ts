@@ -79,7 +79,7 @@ export class BackupProof {
     const unproved = unprovableSchema(head);
     const isProvable = cluster.proof.enabled && unproved === undefined;
     const subject = 'failure' in scanResult || !isProvable ? undefined : this.#subject(scanResult, file);
-    // Start the local hash now, while the members are still hashing. {@link judge} reuses the same promise.
+    // Start the local hash now, while the members are still hashing. {@link evaluateProof} reuses the same promise.
     subject?.local.hash(head.compactRevision === 0n ? -1n : head.compactRevision, context.signal).catch(() => undefined);
     const requests = await this.#requests;
     if ('failure' in scanResult) {

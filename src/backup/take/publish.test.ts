@@ -113,7 +113,7 @@ describe('a store that could not accept the backup at first', () => {
     const over = new AbortController();
     const [result] = uploadToRecovered([{ store: a, error: gone }], ({ name }) => stored(name), {
       neededBytes: 7,
-      over: over.signal,
+      stopSignal: over.signal,
       pauseMs: 10,
     });
     await vi.waitFor(() => expect(a.calls).toEqual(['check 7', 'check 7']), { interval: 1 });
@@ -125,7 +125,7 @@ describe('a store that could not accept the backup at first', () => {
     const a = memoryStore('a');
     const over = new AbortController();
     const upload = vi.fn<() => Promise<UploadResult>>();
-    const [result] = uploadToRecovered([{ store: a, error: gone }], upload, { neededBytes: 7, over: over.signal, pauseMs: 60_000 });
+    const [result] = uploadToRecovered([{ store: a, error: gone }], upload, { neededBytes: 7, stopSignal: over.signal, pauseMs: 60_000 });
     over.abort();
     expect(await result).toMatchObject({ store: 'a', outcome: 'failed', error: { message: 'gone' } });
     expect([a.calls, upload.mock.calls]).toEqual([[], []]);

@@ -13,7 +13,7 @@ const POLL_INTERVAL_MS = 5_000;
 
 /**
  * Never rejects.
- * @param over aborted when another store has the backup, or when no upload is left to wait for
+ * @param stopSignal aborted when another store has the backup, or when no upload is left to wait for
  * @returns one result for each store, with the original error if the store did not recover in time
  */
 export function uploadToRecovered(
@@ -21,9 +21,9 @@ export function uploadToRecovered(
   upload: (store: Store) => Promise<UploadResult>,
   {
     neededBytes,
-    over: stopSignal,
+    stopSignal,
     pauseMs = POLL_INTERVAL_MS,
-  }: { readonly neededBytes: number; readonly over: AbortSignal; readonly pauseMs?: number },
+  }: { readonly neededBytes: number; readonly stopSignal: AbortSignal; readonly pauseMs?: number },
 ): Promise<UploadResult>[] {
   return unavailable.map(async ({ store, error }): Promise<UploadResult> => {
     while (await pause(pauseMs, stopSignal)) {

@@ -157,7 +157,7 @@ async function discardDamaged(manifest: Manifest, from: Store, to: Store, { sign
     throw new WardenError('verification-failed', `${key} on ${from.name} has SHA-256 ${storedSha256}, but ${stored.sha256} was written`, {
       hint: `both copies are damaged, and both were kept: \`${command('etcd-warden', 'verify', id)}\``,
     });
-  const [kept] = await removeDamaged(to, key, { cluster, id, signal, intact: from });
+  const [kept] = await removeDamaged(to, key, { cluster, id, signal, intactStore: from });
   if (kept !== undefined)
     throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${kept.reason}`, {
       hint: 'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires',

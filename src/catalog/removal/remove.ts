@@ -102,13 +102,13 @@ async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: 
  * Removes damaged data and the results of its checks. The manifest and holds stay, because a replacement copy follows.
  * The checks are deleted first: a store with time-based object locks unlocks the data, which is older, before the
  * checks. If the data cannot be deleted, the checks are put back, because without them the data would count as intact.
- * @param sound the store that has the intact copy
+ * @param intactStore the store that has the intact copy
  * @returns the objects that the store keeps; if there are any, the data is unchanged
  */
 export async function removeDamaged(
   store: Store,
   dataKey: string,
-  { intact: intactStore, ...backup }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'> & { readonly intact: Store },
+  { intactStore, ...backup }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'> & { readonly intactStore: Store },
 ): Promise<readonly KeptObject[]> {
   const { cluster, id, signal } = backup;
   const objection = await checkReplacement(intactStore, backup);

@@ -32,12 +32,12 @@ export async function findLiveDifference(
       signal,
       progressIntervalMs: PROGRESS_INTERVAL_MS,
       onResponse(response) {
-        const { broken, restartWatch: again, records } = chain.take(response);
+        const { broken, restartWatch, records } = chain.take(response);
         if (broken?.differs === true) found = broken.next;
-        if (again === true) isDone = false;
+        if (restartWatch === true) isDone = false;
         // A response without events arrives only after all older changes.
         const isEnd = !response.created && response.events.length === 0;
-        return broken !== undefined || again === true || records > 0 || isEnd ? 'stop' : undefined;
+        return broken !== undefined || restartWatch === true || records > 0 || isEnd ? 'stop' : undefined;
       },
     });
   }

@@ -50,7 +50,7 @@ const IDLE_BACKUP_POLL_MS = 10 * 60_000;
 /** Delay before the first hash checkpoint, and the interval between later ones. */
 const FIRST_CHECKPOINT_MS = 60_000;
 const CHECKPOINT_INTERVAL_MS = 30 * 60_000;
-/** Share of the daemon's grace period for uploading the last changes (see STOP_SHARE in daemon/jobs/child-process.ts). */
+/** Share of the daemon's grace period for uploading the last changes (see STOP_SHARE in daemon/jobs/executor.ts). */
 const FLUSH_SHARE = 0.25;
 /**
  * Backup listings are large, and one process records many clusters, which often start together. The limit is per set of

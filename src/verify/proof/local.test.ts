@@ -25,9 +25,9 @@ function fileWith(...revisions: readonly number[]): RandomAccess {
 
 test('a hash is computed once for each compact revision, and the second computation uses the records', async () => {
   let computed = 0;
-  const examined = { hashKv: async () => ++computed } as unknown as IntegrityScanResult;
+  const scanResult = { hashKv: async () => ++computed } as unknown as IntegrityScanResult;
   const file = fileWith(2, 3, 4);
-  const local = localHashOf(examined, file, noScratch);
+  const local = localHashOf(scanResult, file, noScratch);
   expect([await local.hash(2n, signal), await local.hash(2n, signal), await local.hash(3n, signal)]).toEqual([1, 1, 2]);
   const walked = await local.again(2n, signal);
   expect(walked).toBe(await hashKv(await openRecords(await openBolt(file, signal)), { revision: 4n, compactRevision: 2n, signal }));

@@ -275,7 +275,7 @@ describe('a member with different data than the file', () => {
     expect(verdict).not.toHaveProperty('suspect');
     expect(verdict).toMatchObject({
       matchesMajority: true,
-      warnings: [{ code: 'members-disagree', message: 'm1 had other data; this backup has the data of most members (m3, m2)' }],
+      warnings: [{ code: 'members-disagree', message: 'm1 had different data; this backup has the data of the majority (m3, m2)' }],
     });
     // The member that streamed the snapshot counts toward the majority without being queried.
     expect(hashRequestCounts()).toEqual([3, 3, 0]);

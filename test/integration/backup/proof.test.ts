@@ -207,7 +207,7 @@ describe('a member whose database is corrupted', () => {
     expect(result).not.toHaveProperty('suspect');
     expect(result.warnings).toContainEqual({
       code: 'members-disagree',
-      message: expect.stringMatching(new RegExp(`^${corrupt.name} had other data; this backup has the data of most members`)) as string,
+      message: expect.stringMatching(new RegExp(`^${corrupt.name} had different data; this backup has the data of the majority`)) as string,
     });
     expect(new Set(result.proof?.members)).toEqual(new Set(healthyNames));
     expect(readManifest(subject.disk, result)).toMatchObject({ disagreement: result.disagreement });

@@ -55,6 +55,6 @@ describe('a member whose data differs from the others', () => {
     const { stdout, stderr } = await warden('restore', '--latest', '--plan', ...from());
     const text = `${stdout}\n${stderr}`.replaceAll(/\s+/g, ' ');
     expect(text).toContain(`backup ${newest}`);
-    expect(text).toContain(`${wrong.name} had other data; this backup has the data of most members`);
+    expect(text).toContain(`${wrong.name} had different data; this backup has the data of the majority`);
   });
 });
