@@ -60,7 +60,7 @@ export class Connection extends Duplex {
     return this.#pendingRequests > 0;
   }
 
-  /** Call this when a request starts, and {@link answered} when it finishes, even if the client has disconnected. */
+  /** Call this when a request starts, and {@link requestFinished} when it finishes, even if the client has disconnected. */
   requestStarted(): void {
     this.#pendingRequests += 1;
     this.#restartTimer(this.#limits.responseTimeoutMs);

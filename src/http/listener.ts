@@ -60,7 +60,7 @@ const MAX_BODY_BYTES = 64 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
 const RESPONSE_TIMEOUT_MS = 30_000;
 
-type Rejection = readonly [answer: HttpResponse, statusText: string];
+type Rejection = readonly [response: HttpResponse, statusText: string];
 const BAD_REQUEST: Rejection = [problem(400, 'bad-request', 'the request is not valid HTTP'), 'Bad Request'];
 const REQUEST_TIMEOUT: Rejection = [problem(408, 'request-timeout', 'timed out waiting for the request headers'), 'Request Timeout'];
 const BODY_TOO_LONG = problem(413, 'body-too-long', 'the request body is longer than 64 KiB; send no body');

@@ -140,7 +140,7 @@ export function acceptedHosts(listenHost: string, configured: readonly string[])
   return new Set([...own, ...local, ...configured].map((host) => (isIP(host) === 6 ? host : host.split(':')[0]!).toLowerCase()));
 }
 
-/** Calls within `forMs` share one result of `make`. After a failure the next call retries. */
+/** Calls within `ttlMs` share one result of `make`. After a failure the next call retries. */
 function cached<T>(make: () => Promise<T>, ttlMs: number): () => Promise<T> {
   let current: { readonly result: Promise<T>; readonly sinceMs: number } | undefined;
   return () => {

@@ -41,7 +41,7 @@ export function createLogger(options: LoggerOptions): Logger {
     write(line: string): void {
       const prefix = journal ? `<${PRIORITIES[destination.lastLevel] ?? 6}>` : '';
       try {
-        stream.write(prefix + (text ? textLine(line, { colour: color, time: !journal }) : line));
+        stream.write(prefix + (text ? textLine(line, { color, time: !journal }) : line));
       } catch {
         // There is nowhere left to report this error.
       }
@@ -101,7 +101,7 @@ function isJournal(stream: LogStream, environment: NodeJS.ProcessEnv): boolean {
 const COLORS = { trace: 'gray', debug: 'gray', info: 'cyan', warn: 'yellow', error: 'red' } as const;
 
 /** Formats a line as `12:00:01 warn  the message  cluster=prod bytes=12`. */
-function textLine(json: string, options: { colour: boolean; time: boolean }): string {
+function textLine(json: string, options: { color: boolean; time: boolean }): string {
   let line: Record<string, unknown>;
   try {
     line = JSON.parse(json) as Record<string, unknown>;
@@ -114,7 +114,7 @@ function textLine(json: string, options: { colour: boolean; time: boolean }): st
   const shown = name.padEnd(5);
   const clock = options.time && typeof time === 'string' ? `${time.slice(11, 19)} ` : '';
   const rest = Object.entries(fields).map(([key, value]) => ` ${key}=${valueText(value)}`);
-  const label = options.colour && name in COLORS ? styleText(COLORS[name as keyof typeof COLORS], shown, { validateStream: false }) : shown;
+  const label = options.color && name in COLORS ? styleText(COLORS[name as keyof typeof COLORS], shown, { validateStream: false }) : shown;
   return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${rest.join('')}\n`;
 }
 

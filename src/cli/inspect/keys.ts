@@ -124,8 +124,8 @@ async function summarizeKeys(
       prefix: prefixJson(prefix),
       depth,
       separator,
-      prefixes: shown.map(({ prefix: own, ...sizes }) => ({
-        ...(own === undefined ? { key: null, keyEncoding: null } : keyJson(own)),
+      prefixes: shown.map(({ prefix: rowPrefix, ...sizes }) => ({
+        ...(rowPrefix === undefined ? { key: null, keyEncoding: null } : keyJson(rowPrefix)),
         ...sizes,
       })),
       more: omitted > 0,
@@ -133,8 +133,8 @@ async function summarizeKeys(
     },
     text: [
       table(sizeColumns(liveBytes + historyBytes), shown),
-      omitted > 0 && `(${omitted} smaller prefixes are not shown)`,
-      `${live} keys with ${formatBytes(liveBytes)}, and ${formatBytes(historyBytes)} of history in ${historyRecords} records, at revision ${revision}`,
+      omitted > 0 && `(${omitted} smaller ${omitted === 1 ? 'prefix is' : 'prefixes are'} not shown)`,
+      `${count(live, 'key')} with ${formatBytes(liveBytes)}, and ${formatBytes(historyBytes)} of history in ${count(historyRecords, 'record')}, at revision ${revision}`,
       // An operator who is investigating NOSPACE must not delete the wrong keys because of stale data.
       takenMs !== undefined &&
         `note: the backup was taken ${formatDurationShort(Math.max(0, context.now().getTime() - takenMs))} ago; keys written since then are not included`,

@@ -32,5 +32,5 @@ export function originJson(origin: Origin | undefined): Record<string, unknown> 
 const NO_OBJECT = { kind: undefined, namespace: undefined, writer: undefined };
 
 export function omittedText(omitted: number): Text {
-  return omitted > 0 && `(${omitted} smaller rows are not shown)`;
+  return omitted > 0 && `(${omitted} smaller ${omitted === 1 ? 'row is' : 'rows are'} not shown)`;
 }

@@ -89,7 +89,7 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<Co
       directory: task.directory,
       live: client,
       signal,
-      onProgress: (done) => progress({ step: 'put', message: `put ${done} of ${changes.length} keys` }),
+      onProgress: (done) => progress({ step: 'put', message: `put ${done} of ${count(changes.length, 'key')}` }),
     });
     const { puts, stopped } = executed;
     const done = countOf(puts, 'put', 'already-there');

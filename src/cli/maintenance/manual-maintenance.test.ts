@@ -114,7 +114,7 @@ describe('before the first step', () => {
     const down = { ...plan, refusals: [{ ...election, rule: 'member-down' as const }] };
     for (const given of [{ plan }, { plan: down, options: { yes: true } }, { plan: { ...plan, noSpace: false }, options: { yes: true } }]) {
       const { result, maintained } = await runCase(given);
-      expect({ maintained, answer: result }).toMatchObject({ maintained: [], answer: { exitCode: 14 } });
+      expect({ maintained, result }).toMatchObject({ maintained: [], result: { exitCode: 14 } });
     }
   });
 

@@ -42,7 +42,7 @@ export async function runManualMaintenance(
   const { maintenance } = clusterOf(loaded.config, cluster);
   const notices = [settleTimeText({ maintenance }, plan), warningsOf(request, observation, plan)];
   const recoveryHint = noSpaceRecoveryText(request, observation, policyOf(maintenance, true));
-  if (options['dryRun'] === true) return dryRun(request, observation, plan, { yes, remarks: notices, nospaceRecovery: recoveryHint });
+  if (options['dryRun'] === true) return dryRun(request, observation, plan, { yes, notices, recoveryHint });
   // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
   if (plan.action === undefined && !(yes && isWorthWaiting(plan))) {
     const outcome = plan.complete ? 'nothing' : 'refused';
@@ -68,11 +68,7 @@ function dryRun(
   request: MaintainRequest,
   observation: Observation,
   plan: Plan,
-  {
-    yes,
-    remarks: notices,
-    nospaceRecovery: recoveryHint,
-  }: { readonly yes: boolean; readonly remarks: Text; readonly nospaceRecovery: Text },
+  { yes, notices, recoveryHint }: { readonly yes: boolean; readonly notices: Text; readonly recoveryHint: Text },
 ): CommandResult {
   const { cluster } = request;
   const { state, notes } = observation;

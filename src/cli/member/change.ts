@@ -161,7 +161,7 @@ function resultAnswer(request: MemberRequest, result: MemberResult, plan: Member
       hashes !== undefined && `${differ ? 'PROBLEM: ' : ''}${hashes.message}`,
       action === 'add' &&
         outcome === 'added' &&
-        `then rerun the command without --no-wait${member.learner ? ': it promotes the member once it has caught up' : ''}`,
+        `start etcd on the new member, then rerun the command without --no-wait${member.learner ? ': it promotes the member once it has caught up' : ''}`,
       action === 'remove' && member.name !== '' && 'remove its addresses from `endpoints` and from the client configurations',
       '',
       membersText(view),

@@ -113,7 +113,7 @@ const MAX_LISTED_IDS = 20;
 function unsignedNote(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[] {
   const ids = unsignedBackups(catalog);
   if (ids.length === 0) return [];
-  const more = ids.length > MAX_LISTED_IDS ? ` and ${ids.length - MAX_LISTED_IDS} older ones` : '';
+  const more = ids.length > MAX_LISTED_IDS ? ` and ${count(ids.length - MAX_LISTED_IDS, 'older backup')}` : '';
   return [
     `${count(ids.length, 'backup')} without a trusted signature: ${ids.slice(-MAX_LISTED_IDS).join(', ')}${more}. Restores and retention ignore them. If you trust them, run \`etcd-warden sign\``,
   ];

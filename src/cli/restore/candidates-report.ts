@@ -98,7 +98,7 @@ export function planOnOtherHost(ranked: RankedSources, source: DataSource, warde
 }
 
 /**
- * Only a backup can bring the data of one pod to the other volumes.
+ * Plans a backup first, because only a backup can copy the data of one pod to the other volumes.
  * @param replanCommand the command that makes a new plan from that backup
  */
 export function planBackupFirst(ranked: RankedSources, { name }: DataSource, backup: string, replanCommand: string): CommandResult {
@@ -169,7 +169,7 @@ export async function previewDisk(
     json: { outcome: 'previewed', ...candidatesJson(ranked), survivor: survivorArg },
     text: [
       `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
-      `Its Raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting} log entries`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
+      `Its Raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting === 1 ? 'log entry' : `${found.waiting} log entries`}`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
       labelled('note', found.doubts),
       '',
       'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',

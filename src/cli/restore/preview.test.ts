@@ -10,11 +10,11 @@ const command = (args: readonly string[]): string => `restore ${args.join(' ')}`
 const CLUSTER = { kind: 'cluster', name: 'main', revision: 20n, quorum: true, sameHistory: true } as const;
 
 function previewed(
-  keys: readonly (readonly [key: string, fate: RestoreEffect])[],
+  keys: readonly (readonly [key: string, effect: RestoreEffect])[],
   changes: Partial<NonNullable<Preview['compared']>> = {},
 ): Preview {
   const tally = new Tally(RESOURCES, 2);
-  for (const [key, fate] of keys) tally.add(Buffer.from(key), fate, false);
+  for (const [key, effect] of keys) tally.add(Buffer.from(key), effect, false);
   return {
     time: '2026-11-22T10:00:00.000Z',
     ageMs: 3_600_000,

@@ -22,7 +22,7 @@ type Detail = 'names' | 'summary';
 /** Builds a `restore` command from these arguments that reads the same stores. */
 type Command = (args: readonly string[]) => string;
 
-/** The steps are the point of a plan, so its comparison has a shorter timeout. */
+/** The comparison in a plan has a shorter timeout, because the user is waiting for the steps. */
 const PREVIEW_TIMEOUT_MS = { names: 60_000, summary: 20_000 };
 const DEFAULT_NAME_LIMIT = 10;
 

@@ -49,7 +49,7 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
     return restoreFrom(invocation, settings, await loadInputs(settings, { stores: [], catalog: undefined }), pods);
   }
   let isListed = false;
-  const answer = withCatalog(
+  const fromBackups = withCatalog(
     invocation,
     async (read) => {
       isListed = true;
@@ -61,7 +61,7 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
     },
     { quick: true, signed: true },
   );
-  return answer.catch(async (error: unknown) => {
+  return fromBackups.catch(async (error: unknown) => {
     // Even without a store, a member may still have the data.
     if (isListed || invocation.options['plan'] !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
     const settings = settingsForFile(invocation.loaded);
@@ -96,8 +96,8 @@ async function restoreFrom(
   try {
     if (invocation.options['preview'] === true) {
       for (const note of prepared.chosen?.notes ?? []) printNote(output, note);
-      const { json: found, ...answer } = await runPreview('names', invocation, settings, prepared, inputs);
-      return { ...answer, json: { outcome: 'previewed', ...found } };
+      const { json, ...result } = await runPreview('names', invocation, settings, prepared, inputs);
+      return { ...result, json: { outcome: 'previewed', ...json } };
     }
     const plan = planOf(invocation, order, prepared, inputs, inPods?.plannerFor(prepared, inputs));
     const { notes, refusals } = prepared;

@@ -104,7 +104,7 @@ export function protectionText(
     firstSinceMs !== undefined
       ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
       : latest === undefined
-        ? `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : `none of ${count(backups, 'backup')} is verified`}`
+        ? `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : backups === 1 ? 'the only backup is not verified' : `none of the ${backups} backups is verified`}`
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
             proved === undefined
@@ -121,7 +121,7 @@ export function protectionText(
 function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): string {
   if (failure !== undefined) return `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`;
   const inconclusive =
-    last?.outcome === 'inconclusive' ? `the last drill could not run, ${ago(last)}: ${last.reason ?? 'no reason is recorded'}` : undefined;
+    last?.outcome === 'inconclusive' ? `the last drill (${ago(last)}) could not run: ${last.reason ?? 'no reason is recorded'}` : undefined;
   if (success === undefined) return `newest drill of ${store}: none; ${inconclusive ?? 'test a restore with `etcd-warden drill`'}`;
   const took = success.recoveryMs === undefined ? '' : `, recovered in ${formatDurationShort(success.recoveryMs)}`;
   const offline = success.level === 'offline' ? ', offline' : '';

@@ -46,11 +46,11 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const isScheduled = hasSchedule(loaded, cluster);
   const [view, maintenance, listed, work] = await Promise.all([
     probing.catch(asError),
-    probing.then((seen) => reportMaintenance(cluster, context, { view: seen, catalog: listedBackups })).catch(asError),
+    probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog: listedBackups })).catch(asError),
     listing?.catch(asError),
     cluster.coordinate
       ? probing.then(
-          (seen) => readHolders(cluster, seen, context),
+          (probed) => readHolders(cluster, probed, context),
           () => undefined,
         )
       : undefined,

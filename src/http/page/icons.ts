@@ -29,7 +29,7 @@ export function icon(verdict: Verdict): Html {
   return html`<svg class="icon ${verdict}" aria-hidden="true"><use href="#${verdict}" /></svg>`;
 }
 
-const FAVICONS: Readonly<Record<Verdict, readonly [colour: string, path: string]>> = {
+const FAVICONS: Readonly<Record<Verdict, readonly [color: string, path: string]>> = {
   ok: ['#11734f', 'M9 17l5 5 10-11'],
   warn: ['#a86400', 'M16 8v10M16 22v2'],
   bad: ['#b4232a', 'M10 10l12 12M22 10l-12 12'],

@@ -67,7 +67,7 @@ export function renderPage(model: PageModel): string {
           <p id="lost" role="alert" hidden></p>
           <section class="glance ${verdict}" aria-labelledby="headline">
             ${icon(verdict)}
-            <div class="answer">
+            <div class="headline">
               <div role="status"><h1 id="headline">${headline}</h1></div>
               ${detail !== undefined && html`<p>${detail}</p>`}
             </div>

@@ -54,7 +54,7 @@ footer { display: block; padding-top: 2rem; }
 .glance { display: grid; grid-template-columns: auto 1fr; align-items: center; gap: 1.25rem 1.25rem; padding: clamp(1.25rem, 3vw, 2rem); border-radius: 1rem; background: var(--card); }
 .glance > .icon { width: clamp(2.75rem, 7vw, 4rem); height: clamp(2.75rem, 7vw, 4rem); }
 .glance h1 { font-size: clamp(1.5rem, 4.4vw, 2.5rem); line-height: 1.15; font-weight: 700; letter-spacing: -.02em; text-wrap: balance; }
-.glance .answer p { margin-top: .375rem; font-size: 1.0625rem; }
+.glance .headline p { margin-top: .375rem; font-size: 1.0625rem; }
 .glance dl { grid-column: 1 / -1; display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 8.5rem), 1fr)); gap: 1rem 1.5rem; }
 .glance dd { font-size: 1.25rem; font-weight: 650; line-height: 1.3; }
 .glance.ok { --hole: var(--ok-back); background: var(--hole); } .glance.warn { --hole: var(--warn-back); background: var(--hole); }

@@ -1,6 +1,7 @@
 import type { FindingText } from './types.ts';
 
-const REPLACE_REMEDY = 'Replace the member: docs/replace.md. The replacement gets its data from the other members.';
+const REPLACEMENT_NOTE = 'The replacement gets its data from the other members.';
+const REPLACE_REMEDY = `Replace the member: docs/replace.md. ${REPLACEMENT_NOTE}`;
 
 /** The findings that `doctor --log` detects in an etcd log. */
 export const LOG_FINDINGS = {
@@ -32,7 +33,7 @@ export const LOG_FINDINGS = {
     verdict: 'bad',
     title: 'a member has lost its data directory',
     why: 'The cluster knows this member, but its data directory is empty. etcd refuses to start it as a new member, because it has voted before.',
-    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, ${REPLACE_REMEDY.replace('R', 'r')}`,
+    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, replace the member: docs/replace.md. ${REPLACEMENT_NOTE}`,
   },
   'other-cluster': {
     verdict: 'bad',

@@ -26,7 +26,8 @@ export const definition: CommandDefinition = {
         hint: 'backups to this store already work for this user; if another user takes them, add its --state-dir',
       });
     const { manifests } = before;
-    const contents = manifests.some(isManifest) ? `${manifests.length} earlier backups are` : 'its earlier contents are';
+    const backups = manifests.length === 1 ? '1 earlier backup is' : `${manifests.length} earlier backups are`;
+    const contents = manifests.some(isManifest) ? backups : 'its earlier contents are';
     return {
       json: { path, forgotten: manifests },
       text: `${path} is now allowed to be empty; ${contents} no longer expected`,

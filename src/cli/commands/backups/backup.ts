@@ -9,7 +9,7 @@ import { clusterOf } from '../../../store/stores.ts';
 import { ETCD_FLAGS, RETENTION_FLAGS } from '../../flags.ts';
 import { textOption } from '../../options.ts';
 import { hintLine } from '../../output/hint.ts';
-import { indented, type Text } from '../../output/text.ts';
+import { count, indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
@@ -172,7 +172,8 @@ function backupText(result: BackupResult, newStores: readonly string[]): Text {
           `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
-        result.files !== undefined && `${result.files.count} files and directories from this host stored with the backup`,
+        result.files !== undefined &&
+          `${result.files.count} ${result.files.count === 1 ? 'file or directory' : 'files and directories'} from this host stored with the backup`,
         keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
         // The proof line already explains why there is no proof.
         result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
@@ -188,7 +189,7 @@ function backupText(result: BackupResult, newStores: readonly string[]): Text {
 }
 
 function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
-  const keys = keyCount === undefined ? '' : `${keyCount} keys, `;
+  const keys = keyCount === undefined ? '' : `${count(keyCount, 'key')}, `;
   if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was queried'}`;
   const took = stall?.longestMs === undefined ? '' : `, in ${formatDurationShort(Math.max(1, stall.longestMs))}`;
   return `${keys}proved equal to ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;

@@ -9,6 +9,7 @@ import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP } from 
 import { revisionOption, textOption } from '../../options.ts';
 import { nullable } from '../../output/json.ts';
 import { printNote } from '../../output/terminal.ts';
+import { count } from '../../output/text.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
 import type { CommandResult, Invocation, CommandDefinition } from '../../command.ts';
 
@@ -104,7 +105,7 @@ export const definition: CommandDefinition = {
 interface Saved {
   readonly bytes: number;
   readonly suspect: string | undefined;
-  /** A signed manifest, which is saved next to the snapshot and contains its SHA-256. */
+  /** The signed manifest, which is saved next to the snapshot and contains the snapshot's SHA-256. */
   readonly signed?: Buffer | undefined;
 }
 
@@ -191,8 +192,9 @@ async function saveFiles(invocation: Invocation, reference: string, directory: s
       return {
         json: { source: backup.id, store: archive.store, folder: directory, ...done },
         text: [
-          `saved ${files} files of ${backup.id} from ${archive.store} to ${directory}: ${formatBytes(bytes)}, verified`,
-          notOwned > 0 && `the owner of ${notOwned} files and directories could not be set: run this command as root`,
+          `saved ${count(files, 'file')} of ${backup.id} from ${archive.store} to ${directory}: ${formatBytes(bytes)}, verified`,
+          notOwned > 0 &&
+            `the owner of ${notOwned} ${notOwned === 1 ? 'file or directory' : 'files and directories'} could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
             `saved without their setuid and setgid bits: ${abbreviatedList(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
           'compare the files with those on the host before you copy them into place: some are specific to one host',
