@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { Decrypter, Encrypter, generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
 import fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -162,6 +163,19 @@ describe('age', () => {
       hint: expect.stringContaining('age-keygen') as string,
     });
     await expect(createHeader([identity])).rejects.toMatchObject({ hint: expect.stringContaining('age-keygen -y') as string });
+  });
+
+  test('never shows a rejected recipient, because it may be a secret key', async () => {
+    const secret = identity.slice('AGE-SECRET-KEY-1'.length);
+    for (const pasted of [identity, identity.toLowerCase(), `# created: 2026-11-22\n${identity}\n`, `${recipient} ${identity}`]) {
+      const error = await createHeader([recipient, pasted]).catch((thrown: unknown) => thrown);
+      expect(error).toMatchObject({
+        code: 'config-invalid',
+        message: 'entry 2 of the recipient list is not an age recipient',
+        hint: expect.stringContaining('age-keygen -y') as string,
+      });
+      expect(inspect(error).toUpperCase()).not.toContain(secret);
+    }
   });
 
   test('an identity file may contain comments, empty lines and several identities, which errors never show', async () => {

@@ -52,15 +52,15 @@ export async function parseIdentities(text: string, origin: string): Promise<str
 export async function createHeader(recipients: readonly string[]): Promise<{ readonly header: Buffer; readonly key: AgeKey }> {
   const { Encrypter } = await import('age-encryption');
   const encrypter = new Encrypter();
-  for (const recipient of recipients) {
+  for (const [index, recipient] of recipients.entries()) {
     try {
       encrypter.addRecipient(recipient);
-    } catch (error) {
-      throw new WardenError('config-invalid', `not an age recipient: ${JSON.stringify(recipient)}`, {
-        hint: recipient.startsWith('AGE-SECRET-KEY')
+    } catch {
+      // The value may be a secret key, so the error includes neither the value nor the package's error, which can quote it.
+      throw new WardenError('config-invalid', `entry ${index + 1} of the recipient list is not an age recipient`, {
+        hint: /AGE-SECRET-KEY/i.test(recipient)
           ? 'this is a secret key: `age-keygen -y` prints its recipient'
           : 'a recipient is the public key that age-keygen prints, starting with age1',
-        cause: error,
       });
     }
   }
