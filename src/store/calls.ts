@@ -136,3 +136,8 @@ export async function withDeadline<T>(signal: AbortSignal, ms: number, work: (si
 export function timeoutError(ms: number): Error {
   return Object.assign(new Error(`timed out after ${Math.round(ms / 100) / 10} s`), { name: 'TimeoutError' });
 }
+
+/** The code makes the fault transient, so the request is retried. */
+export function truncatedResponseError(missingBytes: number): Error {
+  return Object.assign(new Error(`the response ended ${missingBytes} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
+}

@@ -59,7 +59,7 @@ const NETWORK_FAULTS =
 export function generalFault({ code, status, message }: ErrorResponse): Fault {
   if (TLS_FAULTS.test(code)) return 'tls';
   if (NETWORK_FAULTS.test(code)) return 'transient';
-  if (status === undefined) return /socket hang up|aborted|premature|received less data/i.test(message) ? 'transient' : 'permanent';
+  if (status === undefined) return /socket hang up|aborted|premature/i.test(message) ? 'transient' : 'permanent';
   // A success status here means an invalid body, such as a truncated response or a proxy page.
   if (TRANSIENT_STATUS.has(status) || status >= 500 || status < 300) return 'transient';
   return BY_STATUS[status] ?? 'permanent';

@@ -41,6 +41,11 @@ describe('an Azure error', () => {
     [400, 'AccountRequiresHttps', KEY, /https/],
   ] as const)('%i %s has a remedy', (status, code, login, hint) => expect(reported(sdkError(status, code), login).hint).toMatch(hint));
 
+  test('for a truncated download is transient, although the SDK gives it no code', () => {
+    const error = new Error('Data corruption failure: received less data than required and reached maxRetires limitation.');
+    expect(diagnose(error, NOW).fault).toBe('transient');
+  });
+
   test('for an unknown host suggests checking the account name', () => {
     const error = Object.assign(new Error('getaddrinfo ENOTFOUND acem.blob.core.windows.net'), { code: 'ENOTFOUND' });
     expect(reported(error, KEY).hint).toContain('name of the storage account');

@@ -73,5 +73,7 @@ function faultOf(errorResponse: ErrorResponse): Fault {
   const { code, message } = errorResponse;
   // Azurite responds to a wrong key with this message and the code AuthorizationFailure.
   if (/^Server failed to authenticate/i.test(message)) return 'login';
+  // The SDK reports a truncated download without a code or a status (RetriableReadableStream).
+  if (message.startsWith('Data corruption failure: received less data')) return 'transient';
   return BY_CODE[code] ?? (TRANSPORT_ERROR_CODES.has(code) ? 'transient' : generalFault(errorResponse));
 }

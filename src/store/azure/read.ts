@@ -8,7 +8,7 @@ import { WardenError } from '../../errors.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
 import { release } from '../release-buffer.ts';
 import type { CallOptions, Range } from '../types.ts';
-import { CallFault, timeoutError } from '../calls.ts';
+import { CallFault, timeoutError, truncatedResponseError } from '../calls.ts';
 import type { Container } from './container.ts';
 
 const CHUNK_BYTES = 4 << 20;
@@ -117,7 +117,7 @@ async function download(
       release(chunk); // thousands of chunks would hold a lot of memory until the next garbage collection
     });
     await finished(body, { writable: false });
-    if (filled < bytes.length) throw new Error(`received less data than announced: ${filled} of ${bytes.length} bytes`);
+    if (filled < bytes.length) throw truncatedResponseError(bytes.length - filled);
     return { bytes, total, etag: response.etag };
   } catch (error) {
     destroy(body);

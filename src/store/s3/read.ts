@@ -5,7 +5,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { missing, tooLong, tooShort } from '../object-errors.ts';
 import type { CallOptions, Range } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { CallFault, timeoutError } from '../calls.ts';
+import { CallFault, timeoutError, truncatedResponseError } from '../calls.ts';
 import { diagnose } from './faults.ts';
 import { gather, type Gathered } from './gather.ts';
 
@@ -108,8 +108,7 @@ async function* body(bucket: Bucket, state: ReadState, response: GetObjectComman
     state.at += block.length;
     yield block;
   }
-  if (state.at < end)
-    throw Object.assign(new Error(`the response ended ${end - state.at} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
+  if (state.at < end) throw truncatedResponseError(end - state.at);
 }
 
 /**

@@ -1,0 +1,50 @@
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { AnonymousCredential, ContainerClient } from '@azure/storage-blob';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { createAzureCalls } from './calls.ts';
+import type { Clients } from './client.ts';
+import type { Container } from './container.ts';
+import { readBlob } from './read.ts';
+import { AZURE_TUNING } from './tuning.ts';
+
+const { signal } = new AbortController();
+const BLOB = Buffer.from('0123456789');
+
+/** Serves a blob. The first `shortResponses` responses announce the full range, but contain only four bytes. */
+async function serveBlob(shortResponses: number): Promise<Container> {
+  let requests = 0;
+  const server = createServer((_request, response) => {
+    requests += 1;
+    const body = requests <= shortResponses ? BLOB.subarray(0, 4) : BLOB;
+    response.writeHead(206, { 'content-length': body.length, 'content-range': 'bytes 0-9/10', etag: '"1"', connection: 'close' });
+    response.end(body);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/acme/backups`;
+  const client = new ContainerClient(url, new AnonymousCredential(), { retryOptions: { maxTries: 1 } });
+  const clients: Clients = { current: async () => client, renew: async () => false, login: () => undefined, close() {} };
+  const calls = createAzureCalls(clients, {
+    requestTimeoutMs: 10_000,
+    retries: 2,
+    location: 'azure://backups',
+    logger: silentLogger,
+    tuning: { ...AZURE_TUNING, initialBackoffMs: 1 },
+  });
+  return { ...calls, prefix: '', accessTier: undefined, nameOf: (key) => key, close() {} };
+}
+
+describe('a response that is shorter than its range', () => {
+  test('is retried', async () => {
+    expect(await Array.fromAsync(readBlob(await serveBlob(2), 'blob', { signal }))).toEqual([BLOB]);
+  });
+
+  test('makes the store unavailable when no retries are left', async () => {
+    await expect(Array.fromAsync(readBlob(await serveBlob(3), 'blob', { signal }))).rejects.toMatchObject({
+      code: 'store-unavailable',
+      cause: { code: 'ERR_STREAM_PREMATURE_CLOSE' },
+    });
+  });
+});
