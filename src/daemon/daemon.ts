@@ -148,10 +148,10 @@ class Daemon {
         this.#scheduler.onStoreRecovered(store);
       },
     });
-    const runner = this.#ports.createExecutor(current, logger, { disks: this.#disks, abandonedJobs: this.#abandonedJobs });
+    const executor = this.#ports.createExecutor(current, logger, { disks: this.#disks, abandonedJobs: this.#abandonedJobs });
     this.#loadedMs = clock.now();
     const run: JobExecutor = (job, hooks) =>
-      runner(job, hooks).catch((error: unknown) => {
+      executor(job, hooks).catch((error: unknown) => {
         if (error instanceof BinaryReplaced) exit(error);
         throw error;
       });
@@ -213,7 +213,9 @@ class Daemon {
     const findings = new Map(statuses.map((status) => [status.cluster, this.#findingsOf(status)]));
     this.#findingMetrics.update(new Map([...findings, ['', ownFindings(ready)]]));
     const advised = statuses.map((status) => [status.cluster, this.#advise(findings.get(status.cluster) ?? [], status)] as const);
-    this.#notifications.update(conditionsOf(statuses, ready, Object.fromEntries(advised)), (cluster) => activeClusters.has(cluster));
+    const { isFirstScanPending } = this.#discovery;
+    const conditions = conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending });
+    this.#notifications.update(conditions, (cluster) => activeClusters.has(cluster));
   }
 
   /** A bug in the evaluation must not stop the backups. */
@@ -311,7 +313,7 @@ class Daemon {
     await clock.sleep(graceMs * FINISH_SHARE, ended.signal);
     if (!ended.signal.aborted) {
       this.#logger.warn({ running: this.#queue.running }, 'stopping the running jobs, because half of the grace period has elapsed');
-      this.#queue.stop('the daemon is stopping');
+      this.#queue.stop('the daemon is shutting down');
     }
     await closed;
     // Resign only now, because a standby could not start while a job here still holds the cluster lock.
@@ -367,11 +369,11 @@ class Daemon {
         return signal.aborted;
       },
       startBackup: (name) => {
-        const runner = this.#scheduler.get(name);
+        const controller = this.#scheduler.get(name);
         // The listeners open before the clusters are initialized.
-        if (runner === undefined) return { outcome: Object.hasOwn(this.#config.clusters, name) ? 'starting' : 'unknown-cluster' };
+        if (controller === undefined) return { outcome: Object.hasOwn(this.#config.clusters, name) ? 'starting' : 'unknown-cluster' };
         if (signal.aborted) return { outcome: 'stopping' };
-        const { joined, job } = runner.backupNow();
+        const { joined, job } = controller.backupNow();
         this.#logger.info({ cluster: name, job: job.id, joined }, 'a backup was requested through the API');
         return { outcome: joined ? 'joined' : 'started', job: job.id };
       },
@@ -406,8 +408,8 @@ class Daemon {
       sinceTickMs: this.#scheduler.sinceTickMs(),
       stopping: this.#options.signal.aborted,
       stuck: this.#abandonedJobs.known,
-      awaited: this.#pendingClusters(),
-      others: this.#discovery.findings(this.#config),
+      pending: this.#pendingClusters(),
+      discoveryFindings: this.#discovery.findings(this.#config),
       advise: this.#advise,
     });
   }

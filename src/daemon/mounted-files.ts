@@ -28,7 +28,7 @@ const HANDSHAKE_INTERVAL_MS = 60 * 60_000;
 export class MountedFiles {
   readonly #ports: MountedFilesPorts;
   /** Per cluster: the certificate that the member presented while all files existed. */
-  readonly #before = new Map<string, { readonly shown: string; readonly atMs: number }>();
+  readonly #before = new Map<string, { readonly fingerprint: string; readonly atMs: number }>();
 
   constructor(ports: Partial<MountedFilesPorts> = {}) {
     this.#ports = {
@@ -66,10 +66,10 @@ export class MountedFiles {
     if (!isDeleted && before !== undefined && atMs - before.atMs < HANDSHAKE_INTERVAL_MS) return false;
     // The old certificate is no longer usable, and it may be the only one that was replaced.
     if (isDeleted && tls.certFile !== undefined && (await this.#ports.hasExpired(tls.certFile))) return true;
-    const shown = await this.#ports.fetchFingerprint(cluster, signal);
-    if (shown === undefined) return false;
-    if (isDeleted && before !== undefined) return shown !== before.shown;
-    this.#before.set(name, { shown, atMs });
+    const fingerprint = await this.#ports.fetchFingerprint(cluster, signal);
+    if (fingerprint === undefined) return false;
+    if (isDeleted && before !== undefined) return fingerprint !== before.fingerprint;
+    this.#before.set(name, { fingerprint, atMs });
     return false;
   }
 }

@@ -48,14 +48,14 @@ export class Scheduler {
     for (const cluster of Object.values(clusters)) {
       const { name } = cluster;
       const locations = storeLocationsOf(cluster, stores);
-      const otherStores = this.#storeLocations.get(name) !== locations;
+      const storesChanged = this.#storeLocations.get(name) !== locations;
       this.#storeLocations.set(name, locations);
       const settings = cluster.changes.keepMs === undefined ? '' : settingsOf(name, config);
-      const otherSettings = this.#settings.get(name) !== settings;
+      const settingsChanged = this.#settings.get(name) !== settings;
       this.#settings.set(name, settings);
       const existing = this.#controllers.get(name);
       if (existing !== undefined) {
-        await existing.configure(cluster, { otherStores, otherSettings });
+        await existing.configure(cluster, { storesChanged, settingsChanged });
         continue;
       }
       const ports = { ...this.#ports, logger: logger.child({ cluster: name }), wake: () => this.wake() };

@@ -95,7 +95,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
 
   test('if no member responds, the endpoints determine where to start etcd', () => {
     expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
-      '! start etcd on every member @ the host of http://10.0.0.1:2379',
+      '! start etcd @ the host of http://10.0.0.1:2379',
       '! only if a majority of the members is permanently lost: restore the cluster',
     ]);
   });
@@ -112,7 +112,7 @@ test('if authentication fails because quorum is lost, the members are started', 
     summary: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
   expect(nextSteps(advise([finding], { ...FACTS, view: undefined, endpoints }))[0]).toMatchObject({
-    title: 'start etcd on every member',
+    title: 'start etcd',
     why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
   expect(isClusterDown(new WardenError('login-failed', 'etcd rejects the password'))).toBe(false);
@@ -258,7 +258,7 @@ describe('NOSPACE', () => {
 
   test('only an operator can delete live keys', () => {
     const live = { keys: 5, bytes: 1700 * 1024 ** 2, whole: true };
-    expect(stepLines(stateOf(3, { live }), [full])).toEqual(['! delete keys that are not needed, or raise the quota']);
+    expect(stepLines(stateOf(3, { live }), [full])).toEqual(['! delete unneeded keys, or raise the quota']);
   });
 });
 
@@ -277,7 +277,7 @@ test('other findings provide their own steps, which wait until nothing is urgent
   const backup = [`take a backup\n  etcd-warden backup ${FLAGS}`];
   expect(stepLines({}, [renewal, { code: 'too-old', measured: 'old' }])).toEqual(backup);
   // Re-verifying the damaged backup would only fail again.
-  const steps = [{ title: 'Locate the first damaged part', commands: ['etcd-warden verify x'] }];
+  const steps = [{ title: 'locate the first damaged part', commands: ['etcd-warden verify x'] }];
   expect(stepLines({}, [{ code: 'verification-failed', measured: 'x is damaged', steps }])).toEqual(backup);
 });
 

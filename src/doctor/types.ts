@@ -58,12 +58,13 @@ export interface DoctorRun {
   readonly checks: readonly CheckReport[];
   /** The next steps, in order. */
   readonly steps?: readonly Step[];
-  /** The state to pass to the next run. */
+  /** The state for the next run. The field keeps its name, because a running daemon starts jobs of a newer binary. */
   readonly memory: DoctorState;
 }
 
 /** Baselines and cached results of the checks. It is plain JSON, which the daemon keeps between doctor runs. */
 export interface DoctorState {
+  /** The last metrics samples. The field keeps its name for the same reason as `memory`. */
   figures?: SamplesByMember;
   /** What a check learned from a backup, with the ID of that backup. Each check reads only its own entry, and validates its shape. */
   readonly learned: Partial<Record<CheckName, { readonly backup: string; readonly value: unknown }>>;
@@ -79,7 +80,7 @@ export interface CheckContext {
   readonly probedAtMs: number;
   /** Two metrics samples taken some time apart, by hex member ID. Members without readable metrics are omitted. */
   readonly samples: ReadonlyMap<string, readonly [before: MetricsSample, after: MetricsSample]>;
-  /** `schedule` means that the daemon started the run. Checks then write no objects and read no snapshot from a member. */
+  /** `hand` is a manual run. In a run that the daemon schedules, checks write no objects and read no snapshot from a member. */
   readonly by: 'hand' | 'schedule';
   /** The target version of `doctor --upgrade`, such as `3.6` or `3.6.4`. */
   readonly upgradeTo: string | undefined;

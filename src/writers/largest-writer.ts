@@ -60,16 +60,17 @@ export async function findLargestWriter(
   { cluster, name, view, fromLiveKeys }: LargestWriterRequest,
   context: JobContext,
 ): Promise<LargestWriter | undefined> {
-  const inTime = async (work: (signal: AbortSignal) => Promise<LargestWriter | undefined>): Promise<LargestWriter | undefined> =>
+  const tryWithTimeout = async (work: (signal: AbortSignal) => Promise<LargestWriter | undefined>): Promise<LargestWriter | undefined> =>
     withTimeout(LOOKUP_TIMEOUT_MS, context.signal, work).catch((error: unknown) => {
       context.signal.throwIfAborted();
       context.logger.debug({ cluster: cluster.name, reason: asError(error).message, error }, 'could not determine the largest writer');
       return undefined;
     });
-  const recorded = name === undefined ? undefined : await inTime((signal) => readChangeLogWriter(cluster, name, { ...context, signal }));
+  const recorded =
+    name === undefined ? undefined : await tryWithTimeout((signal) => readChangeLogWriter(cluster, name, { ...context, signal }));
   const [source] = chooseMembers(view, 'follower');
   if (recorded !== undefined || fromLiveKeys !== undefined || source === undefined) return recorded ?? fromLiveKeys;
-  return inTime((signal) => readLiveWriter(cluster, source.status.endpoint, signal));
+  return tryWithTimeout((signal) => readLiveWriter(cluster, source.status.endpoint, signal));
 }
 
 /** The arguments of the command that shows details. */

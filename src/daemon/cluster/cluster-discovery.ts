@@ -21,9 +21,6 @@ const FIRST_WAIT_MS = 60_000;
 /** This many names fit into the state file. A bucket with more contains unrelated directories, or has another writer. */
 const MAX_CLUSTERS = 5_000;
 
-/** Why some clusters may be unknown until the first scan finishes. */
-export const FIRST_SCAN_MESSAGE = 'the stores are being listed';
-
 type Ports = Omit<ClusterContext, 'leadership' | 'stopping'>;
 
 export class ClusterDiscovery {
@@ -39,8 +36,9 @@ export class ClusterDiscovery {
   #dueMs = -Infinity;
   #pendingScan: Promise<void> | undefined;
   #stopped = false;
+  #isFirstScanPending = true;
   /** Why some clusters may be unknown. Undefined if all stores were listed. */
-  #gap: string | undefined = FIRST_SCAN_MESSAGE;
+  #gap: string | undefined = 'the stores are being listed';
   /** The number of consecutive incomplete scans. A single one is not reported, because it is retried right away. */
   #gaps = Infinity;
 
@@ -79,6 +77,11 @@ export class ClusterDiscovery {
   /** Returns the clusters that are treated like configured clusters. */
   watched(): ClusterStatus[] {
     return this.#config?.watched === undefined ? [] : this.statuses();
+  }
+
+  /** Whether no scan has succeeded or failed yet. */
+  get isFirstScanPending(): boolean {
+    return this.#isFirstScanPending;
   }
 
   get dismissed(): readonly string[] {
@@ -173,7 +176,7 @@ export class ClusterDiscovery {
       for (const name of [...this.#discovered.keys()].filter((name) => !names.has(name))) this.#drop(name);
     this.#marks = { ...this.#marks, ...Object.fromEntries(clusters.map(({ name, mark }) => [name, mark])) };
     if (isCut) {
-      problems.push(`${this.#discovered.size} clusters have been discovered so far, and the scan continues`);
+      problems.push(`the scan continues (clusters discovered so far: ${this.#discovered.size})`);
       if (madeProgress(clusters)) this.#dueMs = -Infinity;
     }
     if (names.size > MAX_CLUSTERS) problems.push(`there are more than ${MAX_CLUSTERS} clusters`);
@@ -188,6 +191,7 @@ export class ClusterDiscovery {
       if (gap !== undefined) logger.warn({ reason: gap }, 'not all clusters in the stores can be watched');
       else logger.info({ clusters: this.#discovered.size, dismissed: this.dismissed.length }, 'all clusters in the stores are watched');
     }
+    this.#isFirstScanPending = false;
     this.#gap = gap;
     this.#gaps = gap === undefined ? 0 : this.#gaps + 1;
   }

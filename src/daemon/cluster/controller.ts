@@ -122,10 +122,10 @@ export class ClusterController {
 
   /**
    * Applies a reloaded configuration. Running jobs keep their old configuration.
-   * @param otherStores whether the locations of the cluster's stores have changed
-   * @param otherSettings whether a setting or a secret of the cluster or of its stores has changed
+   * @param storesChanged whether the locations of the cluster's stores have changed
+   * @param settingsChanged whether a setting or a secret of the cluster or of its stores has changed
    */
-  async configure(config: ClusterConfig, { otherStores = false, otherSettings = true } = {}): Promise<void> {
+  async configure(config: ClusterConfig, { storesChanged = false, settingsChanged = true } = {}): Promise<void> {
     const accessChanged = accessKey(config) !== accessKey(this.#config);
     if (accessChanged) await this.#resign();
     this.#config = config;
@@ -139,8 +139,8 @@ export class ClusterController {
       this.#doctorRuns,
     ];
     for (const part of parts) part.configure(config);
-    this.#recording.configure(config, otherSettings);
-    if (otherStores) {
+    this.#recording.configure(config, settingsChanged);
+    if (storesChanged) {
       this.#schedule.reset();
       this.#postBackupTasks.reset();
     }

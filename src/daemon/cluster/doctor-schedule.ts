@@ -97,10 +97,10 @@ export class DoctorSchedule {
   async #runDoctor(newestBackup: string | undefined): Promise<void> {
     const { queue, logger, metrics } = this.#context;
     const cluster = this.#config.name;
-    const subject = this.#epoch;
+    const epoch = this.#epoch;
     const request = { cluster, newestBackup, memory: this.#state };
     const doctorRun = await queue.submit({ verb: 'doctor', request }).done;
-    if (subject !== this.#epoch) return;
+    if (epoch !== this.#epoch) return;
     if (doctorRun instanceof WardenError) {
       if (doctorRun.code === 'interrupted') return;
       const isRepeated = this.#failure === doctorRun.message;

@@ -86,9 +86,9 @@ export class MaintenanceSchedule {
   #last: MaintenanceStatus['last'];
   #error: Failure | undefined;
 
-  constructor(config: ClusterConfig, context: ClusterContext, ended: () => void, takeBackup: () => Promise<unknown>) {
+  constructor(config: ClusterConfig, context: ClusterContext, onRoundEnd: () => void, takeBackup: () => Promise<unknown>) {
     this.#context = context;
-    this.#onRoundEnd = ended;
+    this.#onRoundEnd = onRoundEnd;
     this.#takeBackup = takeBackup;
     this.#config = config;
     this.#slots = slotsOf(config.maintenance.schedule);

@@ -12,6 +12,7 @@ import type { ClusterContext } from './context.ts';
 import { isTime, stateFile, type StateFile } from './state-files.ts';
 
 export interface ProtectionState {
+  /** Whether the backups are healthy. The state file stores the field under this name. */
   readonly inOrder: boolean;
   /** In Unix milliseconds. */
   readonly sinceMs: number;
@@ -61,9 +62,9 @@ export class ProtectionTracker {
   }
 
   #save(state: ProtectionState): void {
-    const { logger, state: memory } = this.#context;
+    const { logger, state: file } = this.#context;
     this.#saving = this.#saving
-      .then(() => memory.write(state))
+      .then(() => file.write(state))
       .catch((error: unknown) => logger.debug({ error: asError(error) }, 'cannot save the protection state of the cluster'));
   }
 }
@@ -82,7 +83,7 @@ function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs:
 export function protectionStateFile(stateDir: string, cluster: string): StateFile<ProtectionState | undefined> {
   return stateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
     empty: undefined,
-    encode: (memory) => ({ ...memory }),
+    encode: (state) => ({ ...state }),
     decode: ({ inOrder, sinceMs }) => (typeof inOrder === 'boolean' && isTime(sinceMs) ? { inOrder, sinceMs } : undefined),
   });
 }

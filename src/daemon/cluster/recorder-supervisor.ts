@@ -106,7 +106,7 @@ export class RecorderSupervisor {
   }
 
   async close(): Promise<void> {
-    this.#stop('the daemon is stopping');
+    this.#stop('the daemon is shutting down');
     await this.#run?.done;
   }
 
@@ -210,7 +210,7 @@ export function evaluateRecording(status: RecordingStatus | undefined, window: R
   const gaps = window?.gaps.filter(({ before, reason }) => reason === 'compacted' && Date.parse(before.time) >= nowMs - keepMs) ?? [];
   const last = gaps.at(-1);
   if (last !== undefined) {
-    const more = gaps.length > 1 ? `, or in ${gaps.length - 1} earlier gaps` : '';
+    const more = gaps.length > 1 ? `, or in ${gaps.length - 1} earlier ${gaps.length === 2 ? 'gap' : 'gaps'}` : '';
     findings.push({
       code: 'changes-gap',
       measured: `point-in-time recovery is not possible between ${last.after.time} and ${last.before.time}${more}`,

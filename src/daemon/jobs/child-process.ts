@@ -92,20 +92,24 @@ export async function runInChild(options: ChildOptions): Promise<unknown> {
     after(stopMs, () => child.kill('SIGTERM'));
     after(stopMs * 1.5, kill);
   };
-  const requestHurry = (): void => send(child, { type: 'hurry' });
+  const requestYield = (): void => send(child, { type: 'hurry' });
   children.add(child);
   signal.addEventListener('abort', requestStop, { once: true });
-  yieldSignal?.addEventListener('abort', requestHurry, { once: true });
+  yieldSignal?.addEventListener('abort', requestYield, { once: true });
   const unsubscribe = options.subscribeToHungDisks?.((directory) => send(child, { type: 'hangs', folders: [directory] }));
   try {
-    const response = awaitResult(child, options, { kill, answered: () => after(EXIT_TIMEOUT_MS, kill), remains: killTimeout.promise });
+    const response = awaitResult(child, options, {
+      kill,
+      onResponse: () => after(EXIT_TIMEOUT_MS, kill),
+      killTimeout: killTimeout.promise,
+    });
     send(child, { type: 'start', version, job, configuration, environment: environmentOverIpc(environment) });
     options.hostedJobs?.connected((message) => send(child, message));
-    if (yieldSignal?.aborted === true) requestHurry();
+    if (yieldSignal?.aborted === true) requestYield();
     return await response;
   } finally {
     unsubscribe?.();
-    yieldSignal?.removeEventListener('abort', requestHurry);
+    yieldSignal?.removeEventListener('abort', requestYield);
     signal.removeEventListener('abort', requestStop);
     children.delete(child);
     for (const timer of timers) clearTimeout(timer);
@@ -129,11 +133,7 @@ function nodeFlags(): string[] {
 function awaitResult(
   child: ChildProcess,
   { job, name = () => describeJob(job), signal, stallMs = STALL_TIMEOUT_MS, isStalled, onAbandoned, hostedJobs, ...listener }: ChildOptions,
-  {
-    kill,
-    answered: onResponse,
-    remains: killTimeout,
-  }: { readonly kill: () => void; readonly answered: () => void; readonly remains: Promise<void> },
+  { kill, onResponse, killTimeout }: { readonly kill: () => void; readonly onResponse: () => void; readonly killTimeout: Promise<void> },
 ): Promise<unknown> {
   const { promise, resolve: succeed, reject } = Promise.withResolvers<unknown>();
   let response: (() => void) | undefined;

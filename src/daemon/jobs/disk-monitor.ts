@@ -13,7 +13,7 @@ import type { Clock } from '../clock.ts';
 
 /**
  * Resolves when the disk has responded, with or without an error.
- * @param asked called with the process ID, just before the process first accesses the disk
+ * @param onStarted called with the process ID, just before the process first accesses the disk
  */
 export type ProbeDisk = (store: LocalStoreConfig, onStarted: (pid: number) => void, signal: AbortSignal) => Promise<void>;
 

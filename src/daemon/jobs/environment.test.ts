@@ -49,7 +49,7 @@ describe('a store that must not be touched', () => {
     const { hung, waitsFor } = stuck;
     const marked = closeBlockedStores(stores, verb, {
       hung: hung === undefined ? [] : [{ store: 'x', path: hung, pid: 7, sinceMs }],
-      givenUp: waitsFor === undefined ? [] : [{ pid: 8, verb: 'prune', cluster: 'prod', stores: [waitsFor], sinceMs }],
+      abandoned: waitsFor === undefined ? [] : [{ pid: 8, verb: 'prune', cluster: 'prod', stores: [waitsFor], sinceMs }],
     });
     return Object.values(marked).flatMap((store) => (store.type === 'local' && store.closed !== undefined ? [store.name] : []));
   };
@@ -74,7 +74,7 @@ describe('a store that must not be touched', () => {
   });
 
   test('rejects every call immediately, and is not used as a spool', async () => {
-    const marked = closeBlockedStores(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], givenUp: [] });
+    const marked = closeBlockedStores(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], abandoned: [] });
     const [store] = await openStores({ ...config, stores: marked }, ['a'], silentLogger);
     const { signal } = new AbortController();
     const refusal = { code: 'store-unavailable', message: 'the disk of /a has not responded since 2026-11-22T12:00:00.000Z' };

@@ -58,15 +58,15 @@ const MUTATING_JOBS: ReadonlySet<JobKind> = new Set<JobKind>(['prune', 'sweep', 
 export function closeBlockedStores(
   stores: Config['stores'],
   kind: JobKind,
-  { hung, givenUp }: { readonly hung: readonly HungDisk[]; readonly givenUp: readonly StuckProcess[] },
+  { hung, abandoned }: { readonly hung: readonly HungDisk[]; readonly abandoned: readonly StuckProcess[] },
 ): Config['stores'] {
   const closed = (store: StoreConfig): StoreConfig => {
     if (store.type !== 'local') return store;
     const at = resolve(store.path);
     const disk = hung.find(({ path }) => path === at);
     if (disk !== undefined) return { ...store, closed: hungText(at, disk.sinceMs) };
-    const process = MUTATING_JOBS.has(kind) ? givenUp.find(({ stores: paths }) => paths.includes(at)) : undefined;
-    return process === undefined ? store : { ...store, closed: stuckProcessText(at, process) };
+    const stuck = MUTATING_JOBS.has(kind) ? abandoned.find(({ stores: paths }) => paths.includes(at)) : undefined;
+    return stuck === undefined ? store : { ...store, closed: stuckProcessText(at, stuck) };
   };
   return Object.fromEntries(Object.entries(stores).map(([name, store]) => [name, closed(store)]));
 }

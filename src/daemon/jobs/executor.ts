@@ -49,13 +49,14 @@ const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>
 /** Reads the secrets for each job, so that a changed secret needs no reload. */
 export function createJobExecutor(config: () => Config, logger: Logger, { disks, abandonedJobs }: HangTrackers): JobExecutor {
   const stopMs = (): number => config().daemon.graceMs * STOP_SHARE;
-  const follow = (listener: (directory: string) => void): (() => void) => disks.subscribe(listener);
+  const subscribeToHungDisks = (listener: (directory: string) => void): (() => void) => disks.subscribe(listener);
   const abandon = (pid: number, { verb, request: { cluster } }: JobRequest, paths: readonly string[]): void => {
     const hung = disks.hung.map(({ path }) => path);
     const waitsFor = paths.filter((path) => hung.includes(path));
     abandonedJobs.add({ pid, verb, cluster, stores: waitsFor.length === 0 ? paths : waitsFor, sinceMs: Date.now() });
   };
-  const giveUpMs = (signal: AbortSignal) => (): number => (signal.aborted ? config().daemon.graceMs * KILL_TIMEOUT_SHARE : KILL_TIMEOUT_MS);
+  const killTimeoutOf = (signal: AbortSignal) => (): number =>
+    signal.aborted ? config().daemon.graceMs * KILL_TIMEOUT_SHARE : KILL_TIMEOUT_MS;
 
   const host = ({ hostedJobs, signal, started }: ProcessOptions, more: Partial<ChildOptions>): Promise<unknown> =>
     runInChild({
@@ -65,8 +66,8 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
       progress: () => undefined,
       // The last hosted job has already had its grace period.
       stopMs: () => stopMs() / 3,
-      subscribeToHungDisks: follow,
-      killTimeoutMs: giveUpMs(signal),
+      subscribeToHungDisks,
+      killTimeoutMs: killTimeoutOf(signal),
       hostedJobs,
       signal,
       started,
@@ -93,7 +94,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     const { verb, request } = job;
     const { cluster } = request;
     const jobConfig = configurationFor(cluster, config());
-    const stores = closeBlockedStores(jobConfig.stores, verb, { hung: disks.hung, givenUp: abandonedJobs.known });
+    const stores = closeBlockedStores(jobConfig.stores, verb, { hung: disks.hung, abandoned: abandonedJobs.known });
     const local = Object.values(stores).filter((store) => store.type === 'local' && store.closed === undefined);
     const options = {
       ...hooks,
@@ -117,7 +118,7 @@ export function createJobExecutor(config: () => Config, logger: Logger, { disks,
     const priority = POOLED_JOB_PRIORITIES[verb];
     // After a hung call, one of the process's threads may still be blocked.
     if (priority !== undefined) return workers[priority].run({ ...options, ...hangHooks }, () => disks.hung.length === 0);
-    return runInChild({ ...options, ...hangHooks, subscribeToHungDisks: follow, killTimeoutMs: giveUpMs(hooks.signal) });
+    return runInChild({ ...options, ...hangHooks, subscribeToHungDisks, killTimeoutMs: killTimeoutOf(hooks.signal) });
   };
 }
 

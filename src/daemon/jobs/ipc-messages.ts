@@ -39,6 +39,9 @@ export interface StartMessage {
 /**
  * `hurry`: other jobs are waiting for this job. `hangs`: the disks of these directories are not responding. `to`: a
  * message for one of the jobs that share the process.
+ *
+ * `hurry` (a request to yield) and `folders` (directories) keep their names, because a running daemon starts jobs of a
+ * newer binary.
  */
 export type ParentMessage =
   | StartMessage

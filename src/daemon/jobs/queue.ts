@@ -47,12 +47,12 @@ export type JobExecutor = (
 const JOB_HISTORY_SIZE = 100;
 /** How many clusters may run a round concurrently. A round may wait a long time for a member that does not come back. */
 const MAINTENANCE_SLOTS = 2;
-/** Doctor runs share a process (job-executor.ts). Each takes seconds, and there may be hundreds of clusters, each due every 15 minutes. */
+/** Doctor runs share a process (executor.ts). Each takes seconds, and there may be hundreds of clusters, each due every 15 minutes. */
 const DOCTOR_SLOTS = 4;
 /** An urgent round is retried every minute. Without this limit, the backup might never start. */
 const MAX_OVERTAKES = 2;
 /** A job that takes longer is probably waiting for a store. The next job in its lane may then start alongside it. */
-const SLOW_JOB_THRESHOLD_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, examination: 60_000, copy: 5 * 60_000 };
+const SLOW_JOB_THRESHOLD_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, doctor: 60_000, copy: 5 * 60_000 };
 /** Limits the slow jobs per lane, because each one is a process. */
 const MAX_SLOW_JOBS = 3;
 
@@ -78,7 +78,7 @@ interface Entry extends JobView {
   /** The job is blocked on a disk, so other jobs get its slot. */
   isStuck: boolean;
   readonly stop: AbortController;
-  readonly yieldSignal: AbortController;
+  readonly yieldRequest: AbortController;
   readonly ended: AbortController;
   readonly settle: (outcome: Outcome) => void;
 }
@@ -97,14 +97,14 @@ export class JobQueue {
   readonly #slots: Record<Lane, number> = {
     backup: 1,
     maintenance: MAINTENANCE_SLOTS,
-    afterwards: 1,
+    heavy: 1,
     copy: 1,
     light: 1,
     // These jobs mostly sleep between two probes, and must not delay other jobs.
-    examination: DOCTOR_SLOTS,
+    doctor: DOCTOR_SLOTS,
     // One per cluster.
     record: Infinity,
-    apart: 0,
+    unqueued: 0,
   };
   readonly #idle = Promise.withResolvers<void>();
   #closed = false;
@@ -115,7 +115,7 @@ export class JobQueue {
     this.#metrics = metrics;
     // Prometheus cannot see the first increase of a counter that did not exist before.
     for (const [verb, { lane }] of Object.entries(JOBS))
-      if (lane !== 'apart') for (const outcome of OUTCOMES) metrics.add('etcd_warden_jobs_total', { verb, outcome }, 0);
+      if (lane !== 'unqueued') for (const outcome of OUTCOMES) metrics.add('etcd_warden_jobs_total', { verb, outcome }, 0);
   }
 
   /**
@@ -147,7 +147,7 @@ export class JobQueue {
       aliveMs: 0,
       isStuck: false,
       stop: new AbortController(),
-      yieldSignal: new AbortController(),
+      yieldRequest: new AbortController(),
       ended: new AbortController(),
       settle,
     };
@@ -178,7 +178,7 @@ export class JobQueue {
 
   /** Sets the concurrency limit for backups, and for the heavy jobs that follow them. */
   setHeavyLimit(limit: number): void {
-    this.#slots.backup = this.#slots.afterwards = Math.max(1, limit);
+    this.#slots.backup = this.#slots.heavy = Math.max(1, limit);
     this.#update();
   }
 
@@ -186,7 +186,7 @@ export class JobQueue {
   async close(): Promise<void> {
     this.#closed = true;
     for (const { kind, stop } of this.#inState('running'))
-      if (STOPPED_IMMEDIATELY.has(kind)) stop.abort(new WardenError('interrupted', 'the daemon is stopping'));
+      if (STOPPED_IMMEDIATELY.has(kind)) stop.abort(new WardenError('interrupted', 'the daemon is shutting down'));
     for (const entry of this.#inState('queued')) this.#drop(entry);
     if (this.running > 0) await this.#idle.promise;
   }
@@ -260,16 +260,16 @@ export class JobQueue {
     const queued = this.#inState('queued');
     const backups = queued.filter(({ kind }) => kind === 'backup');
     const noFreeSlot = backups.length > 0 && this.#slotsInUse('backup') >= this.#slots.backup;
-    for (const { kind, cluster, yieldSignal, stop } of this.#inState('running')) {
+    for (const { kind, cluster, yieldRequest, stop } of this.#inState('running')) {
       if (kind === 'backup' && (noFreeSlot || queued.some((other) => other.kind === 'maintain' && other.cluster === cluster)))
-        yieldSignal.abort();
+        yieldRequest.abort();
       if (kind === 'prove' && backups.some((other) => other.cluster === cluster))
         stop.abort(new WardenError('interrupted', 'a backup of the same cluster has priority; the proof will be retried after it'));
     }
   }
 
   async #start(entry: Entry): Promise<void> {
-    const { job, stop, yieldSignal, ended } = entry;
+    const { job, stop, yieldRequest, ended } = entry;
     if (job === undefined) return;
     entry.state = 'running';
     entry.startedAtMs = this.#clock.now();
@@ -292,10 +292,10 @@ export class JobQueue {
       if (entry.isStuck) return;
       entry.isStuck = true;
       // The job does not need to wait for this store if another store has the backup.
-      yieldSignal.abort();
+      yieldRequest.abort();
       this.#update();
     };
-    const outcome = await this.#execute(job, { signal: stop.signal, yieldSignal: yieldSignal.signal, progress, alive, stuck }).then(
+    const outcome = await this.#execute(job, { signal: stop.signal, yieldSignal: yieldRequest.signal, progress, alive, stuck }).then(
       (result): Outcome => ({ ok: true, result }),
       (thrown: unknown): Outcome => ({ ok: false, error: asWardenError(thrown) }),
     );
@@ -303,7 +303,7 @@ export class JobQueue {
   }
 
   #drop(entry: Entry): void {
-    this.#finish(entry, { ok: false, error: new WardenError('interrupted', 'the daemon is stopping') });
+    this.#finish(entry, { ok: false, error: new WardenError('interrupted', 'the daemon is shutting down') });
   }
 
   #finish(entry: Entry, outcome: Outcome): void {
@@ -323,9 +323,9 @@ export class JobQueue {
 }
 
 /** Whether jobs of this kind are too minor to show on the status page. */
-export function isMinorJob(verb: JobKind): boolean {
-  const { lane } = JOBS[verb];
-  return lane === 'light' || lane === 'examination';
+export function isMinorJob(kind: JobKind): boolean {
+  const { lane } = JOBS[kind];
+  return lane === 'light' || lane === 'doctor';
 }
 
 function asWardenError(thrown: unknown): WardenError {

@@ -13,7 +13,7 @@ import type { VerifyLevel } from '../../verify/reread.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
-export type Lane = 'backup' | 'maintenance' | 'afterwards' | 'copy' | 'light' | 'examination' | 'record' | 'apart';
+export type Lane = 'backup' | 'maintenance' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
 
 interface Job {
   readonly lane: Lane;
@@ -61,7 +61,7 @@ export const JOBS = {
     run: async (request: MaintainRequest, context) => (await import('../../maintenance/maintain.ts')).maintain(request, context),
   },
   prove: {
-    lane: 'afterwards',
+    lane: 'heavy',
     order: 0,
     exclusive: true,
     run: (request: ClusterRequest, context) =>
@@ -71,19 +71,19 @@ export const JOBS = {
       }),
   },
   verify: {
-    lane: 'afterwards',
+    lane: 'heavy',
     order: 0,
     exclusive: false,
     run: verify,
   },
   drill: {
-    lane: 'afterwards',
+    lane: 'heavy',
     order: 0,
     exclusive: false,
     run: async (request: DrillRequest, context) => (await import('../../restore/drill/drill.ts')).drill(request, context),
   },
   index: {
-    lane: 'afterwards',
+    lane: 'heavy',
     order: 1,
     exclusive: false,
     run: (request: ClusterRequest, context) =>
@@ -158,7 +158,7 @@ export const JOBS = {
     run: async (request: ClusterRequest, context) => (await import('../../changes/recorder/deliver.ts')).deliverChanges(request, context),
   },
   join: {
-    lane: 'afterwards',
+    lane: 'heavy',
     order: 2,
     exclusive: false,
     run: async ({ cluster }: ClusterRequest, context) => {
@@ -170,7 +170,7 @@ export const JOBS = {
     },
   },
   doctor: {
-    lane: 'examination',
+    lane: 'doctor',
     order: 0,
     exclusive: false,
     run: async ({ cluster, ...options }: DoctorRequest, context) => {
@@ -181,7 +181,7 @@ export const JOBS = {
     },
   },
   others: {
-    lane: 'examination',
+    lane: 'doctor',
     order: 1,
     exclusive: false,
     run: async (request: DiscoveryRequest, context) =>
@@ -189,7 +189,7 @@ export const JOBS = {
   },
   /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
   host: {
-    lane: 'apart',
+    lane: 'unqueued',
     order: 0,
     exclusive: false,
     run: async (_request: ClusterRequest, { signal }) => {
@@ -198,7 +198,7 @@ export const JOBS = {
   },
   /** Bypasses the queue. It is started by disk-monitor.ts. */
   probe: {
-    lane: 'apart',
+    lane: 'unqueued',
     order: 0,
     exclusive: false,
     run: async ({ path }: ProbeRequest, context) => (await import('../../store/local/probe.ts')).probeDisk(path, context),
@@ -207,7 +207,11 @@ export const JOBS = {
 
 export type JobKind = keyof typeof JOBS;
 
-/** A job kind and its request, as the daemon sends them to the job's process. */
+/**
+ * A job kind and its request, as the daemon sends them to the job's process. The job kinds and fields keep their names,
+ * because a running daemon starts jobs of a newer binary: `verb` is the job kind, `survey` takes an inventory, `others`
+ * discovers clusters, `patienceMs` is a grace period, and `memory` is the doctor's state.
+ */
 export type JobRequest = { [V in JobKind]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[JobKind];
 
 /** What the job sends back, as JSON. */

@@ -45,8 +45,8 @@ export function serveJob(runJob: RunJob): void {
   }
 
   process.on('message', (message: ParentMessage) => {
-    if (message.type === 'stop') abort('the daemon is stopping');
-    else if (message.type === 'hurry') own.yieldSignal();
+    if (message.type === 'stop') abort('the daemon is shutting down');
+    else if (message.type === 'hurry') own.requestYield();
     else if (message.type === 'hangs') markDisksHung(message.folders);
     else if (message.type === 'to') dispatchToHostedJob(message.id, message.message);
     else own.start(message);
@@ -70,7 +70,7 @@ class RunningJob {
   readonly #runJob: RunJob;
   readonly #send: Send;
   readonly #stop = new AbortController();
-  readonly #hurry = new AbortController();
+  readonly #yieldRequest = new AbortController();
   readonly #result = Promise.withResolvers<ChildMessage>();
   hasStarted = false;
 
@@ -90,8 +90,8 @@ class RunningJob {
     );
   }
 
-  yieldSignal(): void {
-    this.#hurry.abort();
+  requestYield(): void {
+    this.#yieldRequest.abort();
   }
 
   start(message: StartMessage): void {
@@ -103,7 +103,7 @@ class RunningJob {
   async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
     const { lane, exclusive } = JOBS[job.verb];
     // Nothing waits for these jobs, so etcd on this host and other backups get the CPU first.
-    if (lane === 'afterwards' && !exclusive) setLowPriority();
+    if (lane === 'heavy' && !exclusive) setLowPriority();
     process.title = `etcd-warden ${job.verb}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
     // These are the credentials for object stores. /proc shows only the environment with which the process was started.
     Object.assign(process.env, environment);
@@ -114,7 +114,7 @@ class RunningJob {
         config,
         logger: ipcLogger({}, this.#send),
         signal: this.#stop.signal,
-        yieldSignal: this.#hurry.signal,
+        yieldSignal: this.#yieldRequest.signal,
         progress: throttledProgress(this.#send),
         now: () => new Date(),
       };

@@ -56,12 +56,12 @@ export class Advisor {
   async #load(): Promise<void> {
     this.#isLoading = true;
     try {
-      const [advice, access, machine] = await Promise.all([
+      const [advice, commandBuilders, hostSetup] = await Promise.all([
         import('../../doctor/advice.ts'),
         import('../../doctor/rolling/command-builders.ts'),
         import('../../doctor/rolling/host-setup.ts'),
       ]);
-      this.#advice = { ...advice, ...access, ...machine };
+      this.#advice = { ...advice, ...commandBuilders, ...hostSetup };
     } catch (error) {
       // After a package upgrade, the files of the old version are gone.
       this.#logger.debug({ error: asError(error) }, 'cannot load the next steps for findings until the daemon is restarted');

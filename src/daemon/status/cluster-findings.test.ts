@@ -47,9 +47,9 @@ test('a member that responds for a different cluster is reported after one probe
 test('the status page shows a member that is down immediately, but notifications wait until a doctor run confirms it', () => {
   const view = clusterViewOf([memberView(1n), memberView(2n), memberView(3n, { is: 'down' })]);
   const status = clusterStatus(NOW, { observation: { view, members: [], alarms: [], crossings: [] } });
-  expect(findingsOf(status, NOW, 'once')).toMatchObject([{ code: 'no-spare-member', subject: 'm3' }]);
+  expect(findingsOf(status, NOW, 'immediate')).toMatchObject([{ code: 'no-spare-member', subject: 'm3' }]);
   expect(findingsOf(status, NOW)).toEqual([]);
   const back = { view: clusterViewOf([memberView(1n), memberView(2n), memberView(3n)]), members: [], alarms: [], crossings: [] };
   const earlier = doctorRun({ code: 'no-spare-member', subject: 'm3', measured: 'x' });
-  expect(findingsOf(clusterStatus(NOW, { doctorRun: earlier, observation: back }), NOW, 'once')).toEqual([]);
+  expect(findingsOf(clusterStatus(NOW, { doctorRun: earlier, observation: back }), NOW, 'immediate')).toEqual([]);
 });

@@ -45,22 +45,22 @@ const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
 /**
  * Returns all problems of a cluster, worst first: those that the daemon currently observes, and those from its last
  * doctor run.
- * @param at `once` also includes members that may only be restarting
+ * @param mode `immediate` also includes members that may only be restarting
  */
 export function findingsOf(
   status: ClusterStatus & { readonly doctorRun?: DoctorRun | undefined; readonly observation?: Observation | undefined },
   nowMs: number,
-  at: 'once' | 'last' = 'last',
+  mode: 'immediate' | 'confirmed' = 'confirmed',
 ): Finding[] {
   const doctorFindings = status.doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
   const view = status.observation?.view;
   const isObserved = (code: FindingCode): boolean =>
-    view !== undefined && (at === 'once' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member');
+    view !== undefined && (mode === 'immediate' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member');
   const known = [
     ...currentFindings(status, nowMs),
     ...evaluateRecording(status.recording, status.inventory?.window, nowMs),
     ...maintenanceFindings(status.maintenance),
-    ...(view === undefined ? [] : at === 'once' ? immediateMemberFindings(view) : foreignMembers(view)),
+    ...(view === undefined ? [] : mode === 'immediate' ? immediateMemberFindings(view) : foreignMembers(view)),
   ];
   const current = known.map((finding) => {
     // The doctor run may have a more specific remedy for this cluster.
@@ -101,7 +101,7 @@ function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Fi
     findings.push({
       code: 'corrupt-alarm',
       measured:
-        'the CORRUPT alarm is active: members have different data; the daemon only takes backups until an operator has repaired the cluster',
+        'the CORRUPT alarm is active: members have different data; backups continue, but maintenance is suspended until an operator has repaired the cluster',
     });
   if (signals?.noSpace === true) {
     const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);
@@ -117,9 +117,9 @@ function maintenanceFindings({ enabled, last, error }: MaintenanceStatus): Findi
   return [
     ...(error === undefined
       ? []
-      : [{ code: 'maintenance-failed' as const, measured: `the last maintenance failed: ${failureText(error)}` }]),
+      : [{ code: 'maintenance-failed' as const, measured: `the last maintenance round failed: ${failureText(error)}` }]),
     ...(refusal === undefined
       ? []
-      : [{ code: 'maintenance-refused' as const, measured: `maintenance is refused: ${refusal.message} (${refusal.rule})` }]),
+      : [{ code: 'maintenance-refused' as const, measured: `a safety rule blocks maintenance: ${refusal.message} (${refusal.rule})` }]),
   ];
 }

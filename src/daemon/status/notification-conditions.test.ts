@@ -24,6 +24,11 @@ describe('a notification is sent', () => {
     expect(conditionsOf([status()], report('no-backup'))).toHaveLength(1);
   });
 
+  test('about incomplete discovery only after the first scan', () => {
+    expect(conditionsOf([], report('watch-incomplete'), {}, { isFirstScanPending: true })).toEqual([]);
+    expect(conditionsOf([], report('watch-incomplete'))).toMatchObject([{ code: 'watch-incomplete', transient: true }]);
+  });
+
   test('about failed backups, with a hint', () => {
     const lastError = { atMs: 0, code: 'unreachable', message: 'm1 does not respond', hint: 'start it' };
     expect(conditionsOf([status({ lastError, consecutiveFailures: 3 })], report())).toMatchObject([
@@ -33,7 +38,7 @@ describe('a notification is sent', () => {
 
   test('about refused maintenance, but not if nothing is due', () => {
     expect(conditionsOf([status({ maintenance: refused('member-down') })], report())).toMatchObject([
-      { code: 'maintenance-refused', text: 'maintenance is refused: m1 is down (member-down)', transient: true },
+      { code: 'maintenance-refused', text: 'a safety rule blocks maintenance: m1 is down (member-down)', transient: true },
     ]);
     expect(conditionsOf([status({ maintenance: refused('not-needed') })], report())).toEqual([]);
     expect(conditionsOf([status({ maintenance: { ...refused('member-down'), enabled: false } })], report())).toEqual([]);

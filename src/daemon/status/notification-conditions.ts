@@ -6,7 +6,6 @@ import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { transientFindings } from './cluster-findings.ts';
-import { FIRST_SCAN_MESSAGE } from '../cluster/cluster-discovery.ts';
 
 /** In these states, the daemon cannot send a notification. */
 const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 'scheduler-stuck']);
@@ -14,17 +13,21 @@ const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 
 /** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
 const DELAYED_CODES: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
 
-/** @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness. */
+/**
+ * @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness.
+ * @param options.isFirstScanPending cluster discovery has no result yet, which is not a problem
+ */
 export function conditionsOf(
   clusters: readonly ClusterStatus[],
   report: ReadyReport,
   findings: Readonly<Record<string, readonly Finding[]>> = {},
+  { isFirstScanPending = false } = {},
 ): Condition[] {
   // Until the stores are listed, the daemon does not know whether there are backups.
   const listed = new Set(clusters.filter(({ inventory }) => inventory !== undefined).map(({ cluster }) => cluster));
   const reasons = report.reasons
     .filter(({ cluster, code }) => !UNSENDABLE_CODES.has(code) && (code !== 'no-backup' || listed.has(cluster ?? '')))
-    .filter(({ code, message }) => code !== 'watch-incomplete' || message !== FIRST_SCAN_MESSAGE)
+    .filter(({ code }) => code !== 'watch-incomplete' || !isFirstScanPending)
     .map(({ cluster, code, message }): Condition => ({
       cluster,
       code,

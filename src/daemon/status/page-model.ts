@@ -58,7 +58,7 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false } = status;
   const listing = isListing(status);
   // Before the stores are listed, it is not known whether there is a backup.
-  const findings = advise(findingsOf(status, nowMs, 'once'), status).filter(({ code }) => !listing || code !== 'no-backup');
+  const findings = advise(findingsOf(status, nowMs, 'immediate'), status).filter(({ code }) => !listing || code !== 'no-backup');
   const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
   return {
     name: cluster,
@@ -89,7 +89,7 @@ function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster[
   const { window } = inventory ?? {};
   if (window === undefined) return undefined;
   const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
-  // Changes that are still only on this host can be restored too.
+  // The recorder may have stored more changes since the last inventory.
   return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
 }
 
@@ -103,8 +103,8 @@ function verdictsOf(findings: readonly Finding[]): Verdict[] {
 
 function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['stores'], nowMs: number) {
   const { complete = 0, partial = 0, damaged = 0 } = inventory?.backups ?? {};
-  const succeeded = inventory?.verification.sound ?? [];
-  const drilled = drills.flatMap(({ sound: succeeded }) => succeeded?.atMs ?? []);
+  const verified = inventory?.verification.sound ?? [];
+  const drilled = drills.flatMap(({ sound: lastSuccess }) => lastSuccess?.atMs ?? []);
   return {
     complete,
     partial,
@@ -112,7 +112,7 @@ function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['
     oldestMs: inventory?.oldestMs,
     provedMs: inventory?.proof.newestProvedMs,
     drilledMs: drilled.length === 0 ? undefined : Math.max(...drilled),
-    verifiedMs: succeeded.length === 0 ? undefined : Math.max(...succeeded.map(({ atMs }) => atMs)),
+    verifiedMs: verified.length === 0 ? undefined : Math.max(...verified.map(({ atMs }) => atMs)),
     days: inventory === undefined ? [] : daysOf(inventory.days, drills, nowMs),
   };
 }

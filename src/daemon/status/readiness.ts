@@ -1,6 +1,6 @@
 /**
- * Decides whether the daemon is ready: each cluster has a recent backup, the next backup can be
- * taken, and no cluster is out of space or has members with different data.
+ * Decides whether the daemon is ready: each cluster has a recent backup, the next backup can be taken,
+ * and no cluster is out of space or has members with different data.
  */
 import { formatDurationShort } from '../../util/units.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
@@ -19,11 +19,11 @@ export interface DaemonHealth {
   readonly sinceTickMs: number;
   readonly stopping: boolean;
   /** Configured clusters that have no status yet, because the probe endpoints respond before the daemon has loaded its state. */
-  readonly awaited?: readonly string[];
+  readonly pending?: readonly string[];
   /** Processes that are blocked on disks. */
   readonly stuck?: readonly StuckProcess[];
   /** Problems with the discovery of unconfigured clusters. */
-  readonly others?: readonly Finding[];
+  readonly discoveryFindings?: readonly Finding[];
   /** Adds next steps to findings. */
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
@@ -35,7 +35,7 @@ export const SCHEDULER_STUCK_MS = 90_000;
 const LISTING_MESSAGE = 'the stores are being listed, so the newest backup is not known yet';
 
 export function readiness(clusters: readonly ClusterStatus[], health: DaemonHealth): ReadyReport {
-  const { nowMs, awaited = [], advise = (same) => same } = health;
+  const { nowMs, pending = [], advise = (same) => same } = health;
   const reasons = [
     ...daemonFindings(health).map(reasonOf),
     ...clusters.flatMap((status) => {
@@ -48,7 +48,7 @@ export function readiness(clusters: readonly ClusterStatus[], health: DaemonHeal
         return { cluster: status.cluster, ...(isUnknown ? { code: finding.code, message: LISTING_MESSAGE } : reasonOf(finding)) };
       });
     }),
-    ...awaited.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING_MESSAGE })),
+    ...pending.map((cluster): Reason => ({ cluster, code: 'no-backup', message: LISTING_MESSAGE })),
   ];
   return {
     ready: reasons.length === 0,
@@ -62,16 +62,16 @@ function reasonOf({ code, measured, steps = [] }: Finding): Reason {
 }
 
 /** Returns the problems of the daemon itself. */
-export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], others = [] }: DaemonHealth): Finding[] {
-  const findings: Finding[] = [...evaluateStuckProcesses(stuck, nowMs), ...others];
-  if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is stopping' });
+export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], discoveryFindings = [] }: DaemonHealth): Finding[] {
+  const findings: Finding[] = [...evaluateStuckProcesses(stuck, nowMs), ...discoveryFindings];
+  if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is shutting down' });
   if (sinceTickMs > SCHEDULER_STUCK_MS)
     findings.push({ code: 'scheduler-stuck', measured: `the scheduler has not run for ${formatDurationShort(sinceTickMs)}` });
   if (!clockIsSet(nowMs)) {
     const shown = new Date(nowMs).toISOString();
     findings.push({
       code: 'clock-not-set',
-      measured: `the clock was never set: it shows ${shown}; scheduled backups wait until it is set`,
+      measured: `the system clock is not set: it shows ${shown}; scheduled backups wait until it is set`,
     });
   }
   return findings;
@@ -96,7 +96,7 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
     const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
     return `${cluster}: ${age}${activity(status)}`;
   });
-  if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : 'clusters'}`);
+  if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : found.length === 1 ? 'cluster' : 'clusters'}`);
   const state = first === undefined ? 'protected' : `NOT READY (${first.code})`;
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
 }

@@ -37,9 +37,9 @@ function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
   const commands = startCommands(host);
   const [only = ''] = endpoints;
   return {
-    title: 'start etcd on every member',
+    title: 'start etcd',
     why,
-    where: endpoints.length === 1 ? `the host of ${only}` : 'each member host',
+    where: endpoints.length === 1 ? `the host of ${only}` : "each member's host",
     commands,
     notes: [
       'the members keep their data',

@@ -4,7 +4,7 @@ import { learnerSteps } from './members.ts';
 import type { Adviser } from './types.ts';
 
 const DECISIONS: Readonly<Record<OperatorDecision, string>> = {
-  space: 'delete keys that are not needed, or raise the quota',
+  space: 'delete unneeded keys, or raise the quota',
   learner: 'promote or remove the learner: etcd does not defragment learners',
   members: 'bring the other members back: until then, no command can clear NOSPACE',
   data: 'find out which member has the wrong data: until then, no command can clear NOSPACE',

@@ -35,7 +35,7 @@ describe('API server encryption keys', () => {
       measured: '240 secrets need the aescbc key one, which /etc/kubernetes/enc.yaml does not have for them (backup b2)',
       evidence: ['1 configmap needs the aescbc key one, which /etc/kubernetes/enc.yaml does not have for it'],
     });
-    expect(finding!.steps?.[1]).toMatchObject({ title: 'Put the missing keys back into /etc/kubernetes/enc.yaml' });
+    expect(finding!.steps?.[1]).toMatchObject({ title: 'put the missing keys back into /etc/kubernetes/enc.yaml' });
     expect(finding!.steps?.flatMap(({ commands }) => commands)).toEqual([
       'etcd-warden export b1 --files ./machine --cluster prod',
       'etcd-warden backup --cluster prod',

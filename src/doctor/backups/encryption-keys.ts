@@ -20,18 +20,18 @@ export function evaluateEncryptionKeys(
   const { configuration, untried, files = [] } = kubernetes;
   const clusterFlags = cluster === undefined ? [] : ['--cluster', cluster];
   const [first, ...others] = describeFaults(kubernetes);
-  const retest: Step = { title: 'Test the encryption keys again', commands: [command('etcd-warden', 'backup', ...clusterFlags)] };
+  const retest: Step = { title: 'test the encryption keys again', commands: [command('etcd-warden', 'backup', ...clusterFlags)] };
   const older: Step[] =
     readable === undefined || readable === id
       ? []
       : [
           {
-            title: `Get the files of ${readable}, whose encryption configuration could decrypt everything`,
+            title: `get the files of ${readable}, whose encryption configuration could decrypt everything`,
             commands: [command('etcd-warden', 'export', readable, '--files', './machine', ...clusterFlags)],
           },
         ];
   const restore: Step = {
-    title: `Put the missing keys back into ${configuration?.path ?? 'the encryption configuration'}`,
+    title: `put the missing keys back into ${configuration?.path ?? 'the encryption configuration'}`,
     where: 'every API server host',
     commands: [],
     notes: ['the first key in the list encrypts new objects, so add the old keys below it. Then restart the API server'],

@@ -88,7 +88,7 @@ describe('proofs', () => {
       {
         code: 'backup-unproved',
         measured: 'the newest proved backup is 3d old; b1 has no proof yet (stall-too-long)',
-        steps: [{ title: 'Show the reason', commands: ['etcd-warden show b1 --cluster prod'] }],
+        steps: [{ title: 'show the reason', commands: ['etcd-warden show b1 --cluster prod'] }],
       },
     ]);
     expect(proof(undefined, '')).toMatchObject([{ measured: 'no member has ever confirmed a backup; b1 has no proof yet' }]);

@@ -22,7 +22,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'verification-failed',
       subject: store,
       measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
-      steps: [{ title: 'Locate the first damaged part', commands: [command('verify', id, facts)] }],
+      steps: [{ title: 'locate the first damaged part', commands: [command('verify', id, facts)] }],
     });
   findings.push(...evaluateDrills(facts.drills, nowMs));
   if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
@@ -31,7 +31,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'newest-suspect',
       subject: newest.id,
       measured: `the newest backup ${newest.id} is suspect: ${newest.suspect}`,
-      steps: [{ title: 'Keep this backup', commands: [command('hold', newest.id, facts)] }],
+      steps: [{ title: 'keep this backup', commands: [command('hold', newest.id, facts)] }],
     });
   if (newest !== undefined) findings.push(...evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
   const doubted = inventory?.doubted ?? [];
@@ -92,7 +92,7 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
 
 function partialText(inventory: StoresInventory | undefined): string {
   const lacking = inventory?.stores.filter(({ missing }) => missing > 0).map(({ store }) => store) ?? [];
-  return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} lacks copies)`;
+  return lacking.length === 0 ? '' : ` (newer ones are partial: ${lacking.join(', ')} ${lacking.length === 1 ? 'lacks' : 'lack'} copies)`;
 }
 
 function lastFailure({ lastError }: BackupFacts): string {
@@ -143,7 +143,7 @@ function evaluateProof(facts: BackupFacts, nowMs: number): Finding[] {
     {
       code: 'backup-unproved',
       measured: `${last}; ${newest.id} has no proof yet${why}`,
-      steps: [{ title: 'Show the reason', commands: [command('show', newest.id, facts)] }],
+      steps: [{ title: 'show the reason', commands: [command('show', newest.id, facts)] }],
     },
   ];
 }

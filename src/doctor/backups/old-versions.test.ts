@@ -24,7 +24,7 @@ describe('a bucket that keeps old versions', () => {
 
   test('gets a command that keeps its other rules', () => {
     const { title, commands } = evaluate({ ID: 'logs', Status: 'Enabled', Prefix: 'logs/', Expiration: { Days: 3 } }).steps![0]!;
-    expect(title).toBe('Add a lifecycle rule; the command keeps the existing rules');
+    expect(title).toBe('add a lifecycle rule; the command keeps the existing rules');
     const [, document] = /^aws s3api put-bucket-lifecycle-configuration --bucket my-bucket --lifecycle-configuration '(.*)'$/.exec(
       commands[0]!,
     )!;
@@ -40,7 +40,7 @@ describe('a bucket that keeps old versions', () => {
     const { title, commands } = evaluate(
       ...Array.from({ length: 11 }, (_, index) => ({ ...RULE, ID: `r${index}`, Filter: { Prefix: 'x' } })),
     ).steps![0]!;
-    expect(title).toBe('Add this rule to the 11 existing rules of the bucket');
+    expect(title).toBe('add this rule to the 11 existing rules of the bucket');
     expect(commands[0]).toMatch(/^\{"ID":"etcd-warden-old-versions"/);
   });
 

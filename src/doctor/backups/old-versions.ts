@@ -42,7 +42,7 @@ export function evaluateVersioning(store: S3StoreConfig, { versions, rules, lock
   const measured = `bucket ${bucket} has versioning, and its server does not support lifecycle rules`;
   if (lock !== 'off') return [{ ...found, measured, remedy: 'Delete old versions of removed backups manually.' }];
   const suspend = {
-    title: 'Suspend versioning',
+    title: 'suspend versioning',
     commands: [aws(store, 'put-bucket-versioning', '--versioning-configuration Status=Suspended')],
   };
   return [{ ...found, measured, remedy: 'Suspend versioning of this bucket, and delete its old versions.', steps: [suspend] }];
@@ -60,8 +60,8 @@ function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
   };
   const others = rules.filter((each) => each.ID !== RULE_ID).map(withFilter);
   if (others.length > MAX_RULES)
-    return { title: `Add this rule to the ${others.length} existing rules of the bucket`, commands: [JSON.stringify(rule)] };
-  const title = others.length === 0 ? 'Add a lifecycle rule' : 'Add a lifecycle rule; the command keeps the existing rules';
+    return { title: `add this rule to the ${others.length} existing rules of the bucket`, commands: [JSON.stringify(rule)] };
+  const title = others.length === 0 ? 'add a lifecycle rule' : 'add a lifecycle rule; the command keeps the existing rules';
   const document = quote(JSON.stringify({ Rules: [...others, rule] }));
   return { title, commands: [aws(store, 'put-bucket-lifecycle-configuration', `--lifecycle-configuration ${document}`)] };
 }

@@ -22,7 +22,7 @@ const URGENT_FRACTION = 1 / 4;
 
 type Code = Extract<Finding['code'], `certificate-${string}`>;
 /** Problems with the same owner have the same remedy. */
-type Owner = 'members' | 'authority' | 'us';
+type Owner = 'members' | 'ca' | 'client';
 
 export function evaluateCertificates(
   seen: readonly ObservedCertificate[],
@@ -78,7 +78,7 @@ function problemOf({ kind, fromMs, untilMs, unfit }: ObservedCertificate, nowMs:
 }
 
 function ownerOf({ kind }: ObservedCertificate): Owner {
-  return kind === 'ca' ? 'authority' : kind === 'client' ? 'us' : 'members';
+  return kind === 'ca' || kind === 'client' ? kind : 'members';
 }
 
 function subjectOf(certificates: readonly ObservedCertificate[]): string {

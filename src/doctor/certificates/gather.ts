@@ -35,11 +35,11 @@ export async function gatherCertificates(ports: readonly Port[], access: Access,
   const own = readFile(tls.certFile, 'client certificate', gaps).slice(0, 1);
   const responses = await inParallel(ports, MAX_CONCURRENT_HANDSHAKES, signal, async (port) => ({
     port,
-    answer: await fetchCertificate(port.endpoint, { signal, timeoutMs, serverName: port.kind === 'server' ? tls.serverName : undefined }),
+    response: await fetchCertificate(port.endpoint, { signal, timeoutMs, serverName: port.kind === 'server' ? tls.serverName : undefined }),
   }));
   signal.throwIfAborted();
   const presented: PresentedCertificate[] = [];
-  for (const { port, answer: response } of responses) {
+  for (const { port, response } of responses) {
     if (typeof response === 'string') gaps.push(`the ${port.kind === 'peer' ? 'peer' : 'client'} port ${portLabel(port)}: ${response}`);
     else if (!isAutoTls(response) || (port.kind === 'server' && tls.insecureSkipVerify !== true))
       presented.push({ port, certificate: response, caChain: caChainOf(response, [...presentedChainOf(response), ...trusted]) });

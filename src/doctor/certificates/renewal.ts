@@ -27,15 +27,15 @@ export function platformOf(seen: readonly Pick<ObservedCertificate, 'issuer' | '
 
 /** @param certificates ordered by expiry, the earliest first */
 export function renewalOf(
-  owner: 'members' | 'authority' | 'us',
+  owner: 'members' | 'ca' | 'client',
   certificates: readonly ObservedCertificate[],
   platform: Issuer,
   nowMs: number,
 ): Remedy {
   const { untilMs = 0 } = certificates[0] ?? {};
   const when = untilMs > nowMs ? ` before ${new Date(untilMs).toISOString().slice(0, 10)}` : '';
-  if (owner === 'authority') return caRemedy(platform, when);
-  if (owner === 'us') return clientCertificateRemedy(certificates, platform, when);
+  if (owner === 'ca') return caRemedy(platform, when);
+  if (owner === 'client') return clientCertificateRemedy(certificates, platform, when);
   const hosts = Map.groupBy(certificates, ({ member, place: location }) => member ?? location);
   const steps = (title: string, commandsOf: (ports: readonly ObservedCertificate[]) => readonly string[]): Step[] =>
     [...hosts].map(([member, ports]) => ({ title, where: whereOf(member, ports), commands: commandsOf(ports) }));

@@ -5,7 +5,7 @@ export interface ObservedCertificate {
   readonly kind: CertificateKind;
   /** The member that uses the certificate. Undefined for CAs and for etcd-warden's client certificate. */
   readonly member?: string | undefined;
-  /** An address or a file path. */
+  /** The location: an address or a file path. The field keeps its name, because the daemon passes it between jobs. */
   readonly place: string;
   /** The subject and issuer are common names, if the certificate has them. */
   readonly subject: string;

@@ -48,7 +48,7 @@ function faultFinding(member: History, names: Names): Finding[] {
   if (fault === undefined) return [];
   const subject = labelOf(member, names);
   const last = fault.timeMs === undefined ? '' : ` at ${new Date(fault.timeMs).toISOString()}`;
-  const again = fault.times > 1 ? `${fault.times} times, the last time${last}` : last.trim();
+  const again = fault.times > 1 ? `${fault.times} times${last === '' ? '' : `, the last time${last}`}` : last.trim();
   if (fault.code === 'corrupt-alarm')
     return [{ code: fault.code, subject, measured: `${subject} reported${last}: ${shorten(fault.text)}` }];
   return [
@@ -90,7 +90,8 @@ function otherClusters({ members, names, endMs }: ParsedLog): Finding[] {
   for (const member of members) {
     for (const [theirs, { times, lastMs, peers, callers }] of member.foreignContacts) {
       if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > ONGOING_WINDOW_MS) continue;
-      const calls = `${times} requests between cluster ${member.cluster || 'of this member'} and cluster ${theirs} were rejected`;
+      const ours = member.cluster === '' ? "this member's cluster" : `cluster ${member.cluster}`;
+      const calls = `${count(times, 'request')} between ${ours} and cluster ${theirs} ${times === 1 ? 'was' : 'were'} rejected`;
       for (const finding of wrongClusterFindings(member, [...peers], { members, names }, theirs, calls, callers)) {
         const key = `${finding.code} ${finding.subject}`;
         if (!found.has(key)) found.set(key, finding);
@@ -140,7 +141,7 @@ function foreignCallerFindings(
   if (peerContact === 'met' || (peerContact === 'unknown' && leadership === 'leader'))
     return [{ code: 'stranger-calls', subject: own, measured: `${calls} by ${own}, whose log this is` }];
   const who = callers.size === 0 ? 'members' : count(callers.size, 'member');
-  const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in their cluster`;
+  const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in that cluster`;
   const state =
     peerContact === 'unknown'
       ? 'belongs to a different cluster'

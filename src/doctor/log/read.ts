@@ -99,7 +99,7 @@ function gapsOf(members: Members, damage: string | undefined): string[] {
   if (damage !== undefined) gaps.push(`${damage}, so the rest of the log is unknown`);
   if (members.unassigned > 0)
     gaps.push(
-      `the file mixes the logs of several members, and ${members.unassigned} lines do not name their member: read each member's log separately`,
+      `the file mixes the logs of several members, and ${members.unassigned} ${members.unassigned === 1 ? 'line does not name its' : 'lines do not name their'} member: read each member's log separately`,
     );
   return gaps;
 }

@@ -51,10 +51,10 @@ async function readContents(backup: Backup, { stores }: StoredBackups, { cluster
   const identities = await loadIdentities(cluster);
   const snapshot = await openCopies(backup, { stores, identities, signal });
   try {
-    const directory = await openKeyIndex(snapshot, { identities, signal });
-    if (directory === undefined) return undefined;
+    const keyIndex = await openKeyIndex(snapshot, { identities, signal });
+    if (keyIndex === undefined) return undefined;
     try {
-      const { prefixes, total } = await summarize(directory.entries({}, signal), {
+      const { prefixes, total } = await summarize(keyIndex.entries({}, signal), {
         revision: BigInt(backup.manifest.revision),
         depth: PREFIX_DEPTH,
         separator: Buffer.from('/'),
@@ -69,7 +69,7 @@ async function readContents(backup: Backup, { stores }: StoredBackups, { cluster
         })),
       };
     } finally {
-      await directory.close();
+      await keyIndex.close();
     }
   } finally {
     await snapshot.close();

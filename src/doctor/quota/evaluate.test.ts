@@ -92,12 +92,12 @@ describe('the quota', () => {
   test('is raised if live data fills it', () => {
     const found = first(facts(1800, 1790, { compactor: 'kubernetes' }));
     expect(found).toMatchObject({ code: 'full-of-data', before: [], change: [{ flag: 'quota-backend-bytes', value: String(4 * GIB) }] });
-    expect(found.remedy).toBe('delete keys that are not needed, or raise the quota from 2.00 GiB to 4.00 GiB');
+    expect(found.remedy).toBe('delete unneeded keys, or raise the quota from 2.00 GiB to 4.00 GiB');
   });
 
   test('is raised only after a compaction if the history may fill it', () => {
     const found = first(facts(1800, 1790));
-    expect(found.remedy).toMatch(/^free space with the first commands below; if the database stays full, delete keys/);
+    expect(found.remedy).toMatch(/^free space with the first commands below; if the database stays full, delete unneeded keys/);
     expect(found.before!.map(({ args }) => args[0])).toEqual(['compact', 'defrag']);
     expect(found.change).toHaveLength(1);
   });

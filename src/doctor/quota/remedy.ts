@@ -50,7 +50,7 @@ function largerQuota(member: MemberState, { history }: ReclaimableSpace, { polic
   const beyond = raised > RECOMMENDED_QUOTA ? ', which is more than etcd recommends' : '';
   return {
     change: [{ flag: 'quota-backend-bytes', value: String(raised) }],
-    remedy: `${first}delete keys that are not needed, or raise the quota from ${formatBytes(current)} to ${formatBytes(raised)}${beyond}`,
+    remedy: `${first}delete unneeded keys, or raise the quota from ${formatBytes(current)} to ${formatBytes(raised)}${beyond}`,
   };
 }
 

@@ -219,7 +219,7 @@ describe('three members', () => {
     const { code, printed } = await warden(cluster, ['disarm', '--yes']);
     expect(code).toBe(14);
     expect(printed.join('\n')).toMatch(
-      /REFUSED\nrefused \(above-threshold\): [^]*\nhint: [^]*what to do next:\s+1\. delete keys that are not needed, or raise the quota/,
+      /REFUSED\nrefused \(above-threshold\): [^]*\nhint: [^]*what to do next:\s+1\. delete unneeded keys, or raise the quota/,
     );
     expect((await cluster.alarms()).length).toBeGreaterThan(0);
   });

@@ -83,7 +83,7 @@ test('live data that fills the quota calls for a larger quota', async () => {
   const writer =
     /^since the live keys were created, most data was written to \/app\/orders\/: about 19.\d MiB of 19.\d MiB; `etcd-warden changes --summary --config /;
   expect(finding!.evidence).toContainEqual(expect.stringMatching(writer));
-  expect(finding!.remedy).toBe('delete keys that are not needed, or raise the quota from 24.0 MiB to 64.0 MiB');
+  expect(finding!.remedy).toBe('delete unneeded keys, or raise the quota from 24.0 MiB to 64.0 MiB');
   // No member's host shows how etcd is started, so the steps list only the settings.
   expect(commandsOf(finding)).toContain(`--quota-backend-bytes=${64 * MIB}`);
 });

@@ -72,7 +72,7 @@ describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
     expect(output).toMatch(/^compact [^]*(?:^defrag [^]*){3}^disarm /m);
     expect(await cluster.etcdctl(['get', '/etcd-warden/probe'])).toBe('');
     expect(await cluster.etcdctl(['get', '/etcd-warden/maintenance/default'])).toMatch(/"disarmedMs":\d/);
-    expect(output).toMatch(/compacted up to the newest revision, \d+: removed\s+\d+\s+revisions/);
+    expect(output).toMatch(/compacted up to the latest revision, \d+: removed\s+\d+\s+revisions/);
     expectSafeDefrags(watching);
     await expectRecovered(cluster, output);
   });
@@ -100,7 +100,7 @@ test('with a quota full of live keys no member is defragmented, the output says 
     runWarden([...args, '--endpoints', cluster.endpoints.join(',')]);
   const status = async (): Promise<string> => (await runOnCluster('status', '--cluster-only')).stdout;
   const live =
-    /^NOSPACE: [^\n]*\n[\d.]+ MiB are in use: (?:more than )?[\d.]+ MiB live \(\d+ keys\)[^]*1\. delete keys that are not needed, or raise the quota/;
+    /^NOSPACE: [^\n]*\n[\d.]+ MiB are in use: (?:more than )?[\d.]+ MiB live \(\d+ keys\)[^]*1\. delete unneeded keys, or raise the quota/;
   let output = '';
   // Live keys are counted only briefly, which may be too short on a busy host.
   await until(

@@ -52,7 +52,7 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
     },
   ],
   [
-    /^delete keys/,
+    /^delete unneeded keys/,
     'delete-keys',
     async ({ cluster }, step) => {
       const named = /\/quota\//.exec([step.title, step.why, ...step.notes].join(' '));
