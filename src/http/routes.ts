@@ -63,7 +63,7 @@ export function apiRoutes(options: ApiOptions): Handler {
   return (request) => {
     const wrong = wrongHost(request, options.hosts);
     if (wrong !== undefined) return wrong;
-    if (source.stopping) return problem(503, 'stopping', 'the daemon is stopping', { 'Retry-After': '10' });
+    if (source.stopping) return problem(503, 'stopping', 'the daemon is shutting down', { 'Retry-After': '10' });
     if (!authorized(request, options.token())) {
       const message = 'send the token from api.token as `Authorization: Bearer TOKEN`';
       return problem(401, 'unauthorized', message, { 'WWW-Authenticate': 'Bearer realm="etcd-warden"' });
@@ -92,7 +92,7 @@ function startBackup(source: ApiSource, cluster: string): HttpResponse {
     case 'starting':
       return problem(503, 'starting', 'the daemon is starting', { 'Retry-After': '1' });
     case 'stopping':
-      return problem(503, 'stopping', 'the daemon is stopping');
+      return problem(503, 'stopping', 'the daemon is shutting down');
   }
 }
 
