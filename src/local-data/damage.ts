@@ -12,12 +12,12 @@ const META_MAGIC_OFFSETS = [16, 4096 + 16] as const;
 
 /**
  * @param directory the `member/snap` directory
- * @param log whether the write-ahead log has files
+ * @param hasWal whether the write-ahead log has files
  * @param inUse whether a process is writing to the database, in which case only its first bytes can be checked
  */
-export async function findDamage(directory: string, log: boolean, inUse: boolean): Promise<string[]> {
+export async function findDamage(directory: string, hasWal: boolean, inUse: boolean): Promise<string[]> {
   const found: string[] = [];
-  if (!log) found.push('its write-ahead log is missing');
+  if (!hasWal) found.push('its write-ahead log is missing');
   const database = join(directory, 'db');
   const head = await readFileHead(database, 2 * 4096).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;

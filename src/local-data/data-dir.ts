@@ -232,11 +232,11 @@ async function isInterrupted(directory: string): Promise<boolean> {
 }
 
 async function createDirectoryLike(directory: string, next: string, signal: AbortSignal): Promise<void> {
-  const like = await stat(directory);
+  const stats = await stat(directory);
   if (await exists(next)) await rmdir(next);
   await mkdir(next);
   try {
-    await changeOwner(next, ownerLike(like), like);
+    await changeOwner(next, ownerLike(stats), stats);
     await copySelinuxLabel(directory, next, { signal, hint: LABEL_HINT });
   } catch (error) {
     await rmdir(next);
@@ -244,7 +244,7 @@ async function createDirectoryLike(directory: string, next: string, signal: Abor
   }
 }
 
-/** @returns the name of the subdirectory of `folder`, unless that subdirectory is empty */
+/** @returns the name of the subdirectory of `directory`, unless that subdirectory is empty */
 async function listIfNotEmpty(directory: string, name: string): Promise<readonly string[]> {
   return (await list(join(directory, name))).length === 0 ? [] : [name];
 }

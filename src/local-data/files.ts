@@ -73,8 +73,8 @@ export async function moveFile(from: string, to: string): Promise<void> {
 }
 
 /** The kubelet ignores the temporary file, because its name starts with a dot. */
-async function writeAtomically(path: string, like: string, write: (next: string) => Promise<void>): Promise<void> {
-  const before = await stat(like);
+async function writeAtomically(path: string, template: string, write: (next: string) => Promise<void>): Promise<void> {
+  const before = await stat(template);
   const next = join(dirname(path), `.${basename(path)}.${process.pid}.next`);
   try {
     await write(next);

@@ -55,7 +55,7 @@ export function mountIn(directory: string, mounts: readonly Mount[]): string | u
   return mounts.find(({ path }) => isWithin(path, directory))?.path;
 }
 
-/** Whether `path` is `folder` or is below it. Both must be absolute and free of symlinks. */
+/** Whether `path` is `directory` or is below it. Both must be absolute and free of symlinks. */
 export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }

@@ -29,9 +29,9 @@ export function ownerLike(old: Owner): Owner {
 
 /**
  * Changes the owner of a file, or of a directory recursively.
- * @param like the file whose mode is copied too
+ * @param template the file whose mode is copied too
  */
-export async function changeOwner(path: string, { uid, gid }: Owner, like: Pick<Stats, 'mode'> | undefined): Promise<void> {
+export async function changeOwner(path: string, { uid, gid }: Owner, template: Pick<Stats, 'mode'> | undefined): Promise<void> {
   try {
     const current = currentOwner();
     if (uid !== current.uid || gid !== current.gid) {
@@ -39,7 +39,7 @@ export async function changeOwner(path: string, { uid, gid }: Owner, like: Pick<
       for (const name of names) await lchown(join(path, name), uid, gid);
       await lchown(path, uid, gid);
     }
-    if (like !== undefined) await chmod(path, like.mode & 0o7777);
+    if (template !== undefined) await chmod(path, template.mode & 0o7777);
   } catch (error) {
     throw await diskError(error, 'change the owner of', path, 0);
   }

@@ -54,8 +54,8 @@ export class Renames {
     } catch (error) {
       throw await diskError(error, 'create', to, 0);
     }
-    const like = await stat(directory);
-    await changeOwner(to, ownerLike(like), like);
+    const stats = await stat(directory);
+    await changeOwner(to, ownerLike(stats), stats);
     for (const name of names) {
       const [from, next] = [join(directory, name), join(to, name)];
       await this.#moveByLink(from, next);
@@ -64,7 +64,10 @@ export class Renames {
     return to;
   }
 
-  /** Puts a new file or directory in place. @param over an empty directory that the rename replaces */
+  /**
+   * Puts a new file or directory in place.
+   * @param over an empty directory that the rename replaces
+   */
   async put(from: string, to: string, over?: Stats): Promise<void> {
     if (over === undefined && (await lstat(to).catch(() => undefined)) !== undefined) throw concurrentChangeError(to, this.#operation);
     await this.#move(from, to);

@@ -155,7 +155,7 @@ function promoteGates(view: ClusterView, member: Member): MemberGate[] {
     gate(
       'not-caught-up',
       lag <= MAX_LAG && !leaderless ? 'passed' : 'refused',
-      leaderless ? `${label} has no leader` : `${label} is ${lag} raft entries behind`,
+      leaderless ? `${label} has no leader` : `${label} is ${lag} raft ${lag === 1n ? 'entry' : 'entries'} behind`,
       { ...about, hint: 'wait until it has caught up; `etcd-warden member list` shows its progress' },
     ),
     ...(hazard === undefined ? [] : [gate('version-hazard', 'warned', hazard)]),

@@ -171,7 +171,7 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     settle: 'wait 30 seconds for the kubelet, and ',
     certificates: KUBEADM_CERTIFICATES,
     etcdctl: localEtcdctl(KUBEADM_CERTIFICATES, 'crictl'),
-    install: (release) => `have kubeadm run the etcd ${release} image (\`etcd.local.imageTag\`)`,
+    install: (release) => `have kubeadm run an image of etcd ${release} (\`etcd.local.imageTag\`)`,
     files: etcdFiles(KUBEADM_PKI, `/${MANIFEST}`),
   },
   rke2: rancherRow(RKE2),
@@ -199,7 +199,7 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
         notes: ['if Helm or another tool manages the StatefulSet, change the setting there, or that tool will revert the edit'],
       }));
     },
-    install: (release) => `set the etcd ${release} image in the StatefulSet, wait for its pod`,
+    install: (release) => `set the StatefulSet image to etcd ${release}, wait for its pod`,
     files: [{ what: 'the StatefulSet, its Service, Secrets and ConfigMaps', where: 'in Kubernetes, and in Git or the Helm values' }],
   },
 };

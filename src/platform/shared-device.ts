@@ -21,7 +21,7 @@ export async function sharedDeviceWarning(
 /**
  * @param configured the configured data directory
  * @param root replaces /proc in tests
- * @returns the data directory of an etcd on the same device as `folder`
+ * @returns the data directory of an etcd on the same device as `directory`
  */
 export async function findDataDirOnSameDevice(
   directory: string,

@@ -231,7 +231,7 @@ function rangesOf(backups: readonly Backup[]): string {
     else if (to > last.to) last.to = to;
   }
   const text = ranges.slice(-2 * MAX_LISTED).map(({ from, to }) => (from === to ? String(from) : `${from} to ${to}`));
-  return `${ranges.length > text.length ? 'among others ' : ''}${text.join(', ')}`;
+  return `${text.join(', ')}${ranges.length > text.length ? ', among others' : ''}`;
 }
 
 /** @param candidates the backups that the choice was made from; empty if the user specified the backup */

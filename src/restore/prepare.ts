@@ -124,42 +124,42 @@ const DNS_TIMEOUT_MS = 2_000;
  * The caller must close the result.
  * @throws WardenError for invalid options, or if there is no such backup
  */
-export async function prepareRestore(order: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
+export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
   const { signal } = context;
-  const { attempt, builder, etcdutl, replace, acceptSuspect } = order;
-  const { planOnly } = order.members;
-  resolveMembers(order.members); // reports invalid options before anything is opened
-  for (const path of ['file' in order.source ? order.source.file : undefined, order.dataDir, order.walDir])
+  const { attempt, builder, etcdutl, replace, acceptSuspect } = options;
+  const { planOnly } = options.members;
+  resolveMembers(options.members); // reports invalid options before anything is opened
+  for (const path of ['file' in options.source ? options.source.file : undefined, options.dataDir, options.walDir])
     if (path !== undefined) refuseControlCharacters(path, 'the path');
   // The etcd binary takes a moment to print its version, so read the backup concurrently.
   const installedVersion = readInstalledEtcdVersion(signal);
   installedVersion.catch(() => undefined); // awaited below, unless another error comes first
   const [platform, owner] = await Promise.all([
-    resolvePlatform(order, inputs, signal),
-    order.owner === undefined ? undefined : parseOwner(order.owner, signal),
+    resolvePlatform(options, inputs, signal),
+    options.owner === undefined ? undefined : parseOwner(options.owner, signal),
   ]);
-  const dataDir = order.dataDir ?? defaultDataDir(platform, planOnly);
-  const walDir = order.walDir ?? (planOnly && order.dataDir === undefined ? platform.walDir : undefined);
-  const opened = await openSource(order, inputs, context);
+  const dataDir = options.dataDir ?? defaultDataDir(platform, planOnly);
+  const walDir = options.walDir ?? (planOnly && options.dataDir === undefined ? platform.walDir : undefined);
+  const opened = await openSource(options, inputs, context);
   const { source, chosen, summary } = opened;
   try {
     const oldMembers = summary?.members ?? [];
-    requireNamedMembers(order.members, oldMembers);
-    const backupMembers = membersFromBackup(order.members, oldMembers);
-    const members = resolveMembers(backupMembers ?? order.members);
-    const { inPods } = order;
+    requireNamedMembers(options.members, oldMembers);
+    const backupMembers = membersFromBackup(options.members, oldMembers);
+    const members = resolveMembers(backupMembers ?? options.members);
+    const { inPods } = options;
     const names = inPods === undefined ? members.names : [];
-    const targets = resolveTargets(names, dataDir, walDir, order.directory);
+    const targets = resolveTargets(names, dataDir, walDir, options.directory);
     requireKnownSchema(summary?.head ?? source.backup?.manifest ?? {}, 'a data directory');
     const minor = chooseMinor({
-      asked: order.etcdVersion,
+      asked: options.etcdVersion,
       backup: source.backup?.manifest.etcdVersion,
       head: summary?.head,
       installed: await installedVersion,
     });
-    const content: Content = { ...order.content, revision: opened.revision };
+    const content: Content = { ...options.content, revision: opened.revision };
     const { initialCluster } = members;
-    const token = order.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
+    const token = options.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
     const cluster = newCluster(initialCluster, token);
     const request: BuildRequest = {
       source,
@@ -189,7 +189,7 @@ export async function prepareRestore(order: RestoreOptions, inputs: RestoreInput
     const [running, expected, everyTarget, spaceCheck] = await Promise.all([
       catchRefusal(() => refuseRunningCluster({ cluster, targets: names, access: inputs.access, signal })),
       chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms }, signal),
-      inPods ?? planTargets(members, { dataDir, walDir, directory: order.directory, oldMembers }, signal),
+      inPods ?? planTargets(members, { dataDir, walDir, directory: options.directory, oldMembers }, signal),
       catchRefusal(() => checkTargets(targets, space)),
     ]);
     const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], acceptances: [] }, {
@@ -197,7 +197,7 @@ export async function prepareRestore(order: RestoreOptions, inputs: RestoreInput
       attempt,
       // One refusal for the same cluster is enough.
       running: running.value?.running ?? true,
-      tokenGiven: order.token !== undefined,
+      tokenGiven: options.token !== undefined,
       now: context.now(),
     });
     return {
@@ -210,7 +210,7 @@ export async function prepareRestore(order: RestoreOptions, inputs: RestoreInput
       platform,
       everyTarget,
       // If the old cluster caused the refusal, it is responding.
-      responding: running.value?.answering ?? true,
+      responding: running.value?.responding ?? true,
       foreign: running.value?.foreign ?? [],
       notes: [
         ...fewerMembersNotes(members, oldMembers),
@@ -219,7 +219,7 @@ export async function prepareRestore(order: RestoreOptions, inputs: RestoreInput
           : ['the plan uses the members and addresses of the backup: to change them, use --initial-cluster']),
         ...(chosen?.notes ?? []),
         ...(planOnly && inPods === undefined ? podsNote(cluster) : []),
-        ...(planOnly && inPods === undefined && order.dataDir === undefined ? unknownDataDirNotes(platform) : []),
+        ...(planOnly && inPods === undefined && options.dataDir === undefined ? unknownDataDirNotes(platform) : []),
         ...opened.notes,
         ...minor.notes,
         ...earlier.notes,
@@ -227,7 +227,7 @@ export async function prepareRestore(order: RestoreOptions, inputs: RestoreInput
       ],
       refusals: [
         acceptSuspect ? undefined : refuseSuspect(source, summary),
-        planOnly || order.dataDir !== undefined ? undefined : refuseRancher(platform.platform),
+        planOnly || options.dataDir !== undefined ? undefined : refuseRancher(platform.platform),
         running.refusal,
         earlier.refusal,
         spaceCheck.refusal,
@@ -314,11 +314,11 @@ interface OpenedSource extends Pick<PreparedRestore, 'chosen' | 'notes' | 'summa
   readonly revision: bigint | undefined;
 }
 
-async function openSource(order: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
+async function openSource(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
   const { stores, catalog, identities } = inputs;
-  if ('file' in order.source) {
-    const { file, revision } = order.source;
-    const { skipHashCheck } = order;
+  if ('file' in options.source) {
+    const { file, revision } = options.source;
+    const { skipHashCheck } = options;
     const source = await openFileSource(file, identities, context, { skipHashCheck });
     const { summary } = source;
     try {
@@ -334,16 +334,16 @@ async function openSource(order: RestoreOptions, inputs: RestoreInputs, context:
         ];
     return { source, chosen: undefined, summary, revision: revision === summary.head.revision ? undefined : revision, notes };
   }
-  if ('member' in order.source) {
-    const { member } = order.source;
+  if ('member' in options.source) {
+    const { member } = options.source;
     const base = member.onto === undefined ? undefined : await openBase(member.onto, inputs, context);
     const source = await openDataDirSource(member, context, base);
     const { summary, notes, directory, usedBy, noEtcd } = source;
     const survivor = { name: factsOf(directory).name, usedBy, noEtcd };
-    return { source, chosen: undefined, summary, revision: order.source.revision, notes, survivor };
+    return { source, chosen: undefined, summary, revision: options.source.revision, notes, survivor };
   }
   if (catalog === undefined) throw usageError('no store was specified', 'specify one with --from');
-  const { store, skipHashCheck } = order;
+  const { store, skipHashCheck } = options;
   const changeStores = (inputs.changeStores ?? stores).filter(({ name }) => store === undefined || name === store);
   const warnings = skipHashCheck
     ? ['--skip-hash-check applies only to files. The hashes of a stored backup are always checked, because another copy may be intact']
@@ -351,14 +351,14 @@ async function openSource(order: RestoreOptions, inputs: RestoreInputs, context:
   const readOptions = { stores: changeStores, identities, signal: context.signal, note: (message: string) => void warnings.push(message) };
   const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'restore', ...args);
   const candidates = store === undefined ? catalog : onStore(catalog, store);
-  const chosen = await chooseRecoveryPoint(candidates, order.source, {
+  const chosen = await chooseRecoveryPoint(candidates, options.source, {
     ...readOptions,
     now: context.now(),
     command: commandFor,
     ask: inputs.ask,
   });
   const { backup, moment } = chosen;
-  const { summary, notes } = await summarizeBackup(chosen, { store, planOnly: order.members.planOnly }, inputs, context);
+  const { summary, notes } = await summarizeBackup(chosen, { store, planOnly: options.members.planOnly }, inputs, context);
   const kubernetes = summary?.kubernetes;
   const source =
     moment === undefined

@@ -217,7 +217,7 @@ describe('probing', () => {
       foreign: [],
       notes: [],
       running: true,
-      answering: false,
+      responding: false,
     });
     // The server is not etcd, so it does not respond to Status.
     expect(await findRunningMembers({ ...options, access })).toMatchObject({ endpoints: [], ownUrls: [`http://${address}`] });

@@ -45,12 +45,12 @@ const PROBE_TIMEOUT_MS = 2_500;
 /** @returns notes for the user, whether a member of the same new cluster is already running, and whether a process listens at a configured endpoint */
 export async function refuseRunningCluster(
   options: RunningOptions,
-): Promise<Pick<RunningMembersVerdict, 'notes' | 'foreign'> & { readonly running: boolean; readonly answering: boolean }> {
+): Promise<Pick<RunningMembersVerdict, 'notes' | 'foreign'> & { readonly running: boolean; readonly responding: boolean }> {
   const found = await findRunningMembers(options);
   const { notes, foreign, refusal } = evaluateRunningMembers(options.cluster, options.targets, found);
   if (refusal !== undefined) throw refusal;
   const running = [...found.peers, ...found.endpoints].some(({ clusterId }) => clusterId === options.cluster.clusterId);
-  return { notes, foreign, running, answering: found.listening === true };
+  return { notes, foreign, running, responding: found.listening === true };
 }
 
 export async function findRunningMembers({ cluster, targets, access, signal }: RunningOptions): Promise<RunningMembers> {

@@ -138,7 +138,7 @@ export interface BuildRequest extends Omit<DatabaseRequest, 'path'> {
   readonly etcdutl: string | undefined;
   /** Move an existing directory to `NAME.before-restore-TIME`. */
   readonly replace: boolean;
-  /** If undefined, `ownerOf` decides. */
+  /** If undefined, `resolveOwner` decides. */
   readonly owner: Owner | undefined;
   readonly attempt: number;
 }

@@ -37,7 +37,7 @@ describe('the plan text', () => {
       1. stop everything that writes to this cluster, wherever its clients run
          new writes would be lost in the restore, and clients would act on a partially restored cluster
 
-      2. stop etcd on every member of the old cluster, on each member's host
+      2. stop the old cluster's etcd, on each member's host
          stop all members before the first restore: a running member holds its data directory and ports,
          and serves old data
 
@@ -72,7 +72,7 @@ describe('the plan text', () => {
           --initial-cluster-token=restore-11a379cb7a5eaa83b256a882
           --initial-cluster-state=existing
 
-      5. start etcd on every member, on each member's host
+      5. start etcd, on each member's host
          a single member serves clients as soon as it has started
 
           systemctl start --no-block etcd
@@ -121,10 +121,10 @@ describe('the plan text', () => {
     expect(plan.match(STEP_TITLES)).toEqual([
       '1. copy the backup to the hosts that cannot read it',
       '2. stop everything that writes to this cluster, wherever its clients run',
-      "3. stop etcd on every member of the old cluster, on each member's host",
+      "3. stop the old cluster's etcd, on each member's host",
       '4. restore',
       '5. check that etcd starts with these settings',
-      "6. start etcd on every member, on each member's host",
+      "6. start etcd, on each member's host",
       '7. check the restored cluster, on this host (m1)',
       '8. start the clients, wherever they run',
       "9. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",
@@ -179,7 +179,7 @@ describe('the remaining steps for a restored member', () => {
     const remaining = render(remainingText(planRestore(plannedInput({ platform: 'plain' })), ['m2']), Infinity);
     expect(remaining.match(STEP_TITLES)).toEqual([
       "1. check that etcd starts with these settings, on each member's host",
-      '2. start etcd on every member, on m2 (10.0.0.2)',
+      '2. start etcd, on m2 (10.0.0.2)',
       '3. check the restored cluster, on this host (m1)',
       '4. start the clients, wherever they run',
       "5. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",

@@ -91,8 +91,8 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   const { context, runState, recordStore, now } = run;
   const { id, peerUrls, clientUrls, learner } = member;
   const name = nameOf(state);
-  runState.recordStore = { name, clusterId: state.view.clusterId, oldId: id, peerUrls, clientUrls, learner, since: now().toISOString() };
-  const locations = await recordStore.write(runState.recordStore, context.signal);
+  runState.record = { name, clusterId: state.view.clusterId, oldId: id, peerUrls, clientUrls, learner, since: now().toISOString() };
+  const locations = await recordStore.write(runState.record, context.signal);
   crashPoint('after-note');
   await changeUnderLock('remove', `removal of ${name}`, run, ({ view }) => removeMember(view, id, run));
   crashPoint('after-remove');
@@ -108,10 +108,10 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
   const { manager, timing, context, dataPaths } = run;
   if (manager === undefined) {
     const newClusterWarning = `${name} is running as a new cluster and cannot join the other members: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
-    const data = dataPaths === undefined ? '' : `, and move the old data in ${dataPaths.dataDir} aside`;
+    const data = dataPaths === undefined ? '' : `, then move the old data in ${dataPaths.dataDir} aside`;
     run.print(
       [
-        `${step.astray === true ? newClusterWarning : ''}on the host of ${name}: stop etcd, make sure that nothing restarts it${data}. For example:`,
+        `${step.startedAsNewCluster === true ? newClusterWarning : ''}on the host of ${name}: stop etcd and make sure that nothing restarts it${data}. For example:`,
         '',
         '  systemctl stop etcd',
         '  mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/     # a static pod',

@@ -8,7 +8,7 @@ import { isPossible } from '../gates.ts';
 import { pendingGates, quorumGate, quorumRecoveryHint } from '../quorum-gates.ts';
 import { joinSettings } from '../join.ts';
 import { gate, type MemberGate } from '../rules.ts';
-import { hasMajority, isHealthy, majority, votersOf } from '../../etcd/cluster/voters.ts';
+import { countText, hasMajority, isHealthy, votersOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
 import { settingsProblems } from './manifest/start-config.ts';
 import { joinRoleOf } from './next-step.ts';
@@ -25,7 +25,8 @@ export interface GateOptions {
 export function replaceGates(state: ReplaceState, options: GateOptions): MemberGate[] {
   const { view } = state;
   const subject = subjectOf(state);
-  if (isUnknown(subject)) return [unknownGate(state)]; // Further rules would wrongly report the intended member as another broken member.
+  // The other rules would wrongly report the intended member as another broken member.
+  if (isUnknown(subject)) return [unknownGate(state)];
   const target = subject.old ?? subject.fresh;
   const others = view.members.filter((member) => member.id !== target?.id);
   return [
@@ -194,7 +195,7 @@ function quorumAfterGates(view: ClusterView, others: readonly Member[], { old }:
       }),
     ];
   }
-  const message = `without this member, ${voters.filter(isHealthy).length} of ${voters.length} voters are healthy, ${majority(voters.length)} are needed`;
+  const message = `without this member, ${countText(voters.filter(isHealthy).length, voters.length)}`;
   return [gate('quorum-after', hasMajority(others) ? 'passed' : 'refused', message, { hint: quorumRecoveryHint(view) })];
 }
 

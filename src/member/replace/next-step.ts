@@ -44,7 +44,7 @@ function stepBeforeStart(fresh: Member, { clientUrls }: Subject, state: ReplaceS
   if (data?.data === 'present' && !belongsTo(fresh, state)) return { kind: isRunning(state) ? 'stop' : 'move-data' };
   // The member was started with old data, or as a new cluster.
   const startedAsNewCluster = view.strays.some(({ endpoint }) => clientUrls.includes(endpoint));
-  return data === undefined && startedAsNewCluster ? { kind: 'stop', astray: startedAsNewCluster } : { kind: 'start', member: fresh };
+  return data === undefined && startedAsNewCluster ? { kind: 'stop', startedAsNewCluster } : { kind: 'start', member: fresh };
 }
 
 function belongsTo(fresh: Member, { data, view }: ReplaceState): boolean {

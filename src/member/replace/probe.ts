@@ -37,7 +37,7 @@ export async function probeReplaceState(
     dataPaths === undefined ? undefined : inspectDataDir(dataPaths, signal),
     manager?.running(signal),
   ]);
-  const record = validRecord(runState.recordStore, name, view.clusterId, now().getTime());
+  const record = validRecord(runState.record, name, view.clusterId, now().getTime());
   const strays = record === undefined ? [] : await probeStrays(record.clientUrls, access, view.clusterId, signal);
   const others = strays.filter(({ endpoint }) => !view.strays.some((stray) => stray.endpoint === endpoint));
   const known = { name, view: { ...view, strays: [...view.strays, ...others] }, record, peerUrls };
@@ -110,7 +110,7 @@ function probe({ host, port }: Endpoint, signal: AbortSignal): Promise<ProcessSt
 export async function gatherEvidence(
   state: ReplaceState,
   access: ClusterAccess,
-  { manager, place: dataPaths }: { readonly manager: ServiceManager | undefined; readonly place: DataPaths | undefined },
+  { manager, dataPaths }: { readonly manager: ServiceManager | undefined; readonly dataPaths: DataPaths | undefined },
   context: JobContext,
 ): Promise<Evidence> {
   const { view } = state;

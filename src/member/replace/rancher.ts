@@ -15,7 +15,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
   const nodeLocation = `the node ${node}`;
   return [
     {
-      title: `stop the server on ${node}, and move its database aside`,
+      title: 'stop the server and move its database aside',
       why: `${product} replaces its members itself, so etcd-warden does not add one. The other servers must have quorum`,
       where: nodeLocation,
       commands: [...stop('').commands, moveCommand(`${server}/db`)],

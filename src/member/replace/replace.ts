@@ -81,14 +81,14 @@ const DEFAULT_TIMING: ReplaceTiming = { pollMs: 1_000, waitMs: 60 * 60_000, stop
 export async function openReplace(
   request: ReplaceRequest,
   context: JobContext,
-  options: { readonly pace?: Partial<ReplaceTiming>; readonly root?: string } = {},
+  options: { readonly timing?: Partial<ReplaceTiming>; readonly root?: string } = {},
 ): Promise<ReplaceTask> {
   const { signal, logger, config, now } = context;
   const cluster = clusterOf(config, request.cluster);
   const { keyPrefix, name } = cluster;
   const access = accessOf(cluster);
   const manager = managerOf(request);
-  const runState: StepContext['runState'] = { recordStore: undefined, dataMoved: request.dataMoved, checked: false };
+  const runState: StepContext['runState'] = { record: undefined, dataMoved: request.dataMoved, checked: false };
   const probe = (inner: AbortSignal): Promise<ReplaceState> => probeReplaceState(request, { access, manager, runState, now }, inner);
   const initialState = await probe(signal).catch(async (error: unknown) => {
     throw await addDataDiagnosis(asError(error), request, signal);
@@ -114,10 +114,10 @@ export async function openReplace(
   const lock: StepContext['lock'] = (purpose, work) =>
     withClusterLock(coordination, { work: 'memberReplace', purpose, keyPrefix, logger, progress: context.progress }, signal, work);
   try {
-    runState.recordStore = await recordStore.read(signal);
-    const first = runState.recordStore === undefined ? initialState : await probe(signal);
+    runState.record = await recordStore.read(signal);
+    const first = runState.record === undefined ? initialState : await probe(signal);
     refuseControlCharacters(first);
-    const evidence = await gatherEvidence(first, access, { manager, place: request.dataPaths }, context);
+    const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths }, context);
     const given = request.platform ?? cluster.restore.platform;
     const detected =
       given === 'auto'
@@ -142,7 +142,7 @@ export async function openReplace(
       },
       async run({ onStep, ...events }) {
         if (managedBy !== undefined) throw new WardenError('refused', `${platform} replaces its members itself (${reason})`);
-        const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.pace };
+        const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.timing };
         const { dataPaths } = request;
         const result = await runReplace(
           {
@@ -162,7 +162,7 @@ export async function openReplace(
           },
           onStep,
         );
-        return { ...result, remarks: [...result.remarks, ...alarmWarnings(result.state, runState.recordStore?.oldId, access)] };
+        return { ...result, remarks: [...result.remarks, ...alarmWarnings(result.state, runState.record?.oldId, access)] };
       },
       close,
     };

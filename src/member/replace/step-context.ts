@@ -20,7 +20,7 @@ export interface StepContext {
   readonly probe: (signal: AbortSignal) => Promise<ReplaceState>;
   readonly gates: (state: ReplaceState) => readonly MemberGate[];
   /** State that lasts for one run. The next run can observe or prompt for all of it again. */
-  readonly runState: { recordStore: ReplaceRecord | undefined; dataMoved: boolean; checked: boolean };
+  readonly runState: { record: ReplaceRecord | undefined; dataMoved: boolean; checked: boolean };
   readonly manager: ServiceManager | undefined;
   readonly dataPaths: DataPaths | undefined;
   readonly recordStore: ReplaceRecordStore;

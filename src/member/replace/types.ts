@@ -40,8 +40,8 @@ export type Step =
   | { readonly kind: 'move-leader'; readonly from: Member; readonly to: Member }
   | { readonly kind: 'remove' | 'start' | 'catch-up' | 'promote' | 'check'; readonly member: Member }
   | { readonly kind: 'done'; readonly member: Member }
-  /** `astray`: etcd was started as a new cluster after the member had been added. */
-  | { readonly kind: 'stop'; readonly astray?: true }
+  /** `startedAsNewCluster`: etcd was started as a new cluster after the member had been added. */
+  | { readonly kind: 'stop'; readonly startedAsNewCluster?: true }
   | { readonly kind: 'move-data' }
   | { readonly kind: 'add'; readonly peerUrls: readonly string[]; readonly as: 'learner' | 'voter' };
 

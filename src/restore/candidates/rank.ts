@@ -89,9 +89,9 @@ function whyBest(best: DataSource, others: readonly DataSource[]): string {
   return `${describeSource(best)} is ${newer} ${describeSource(runnerUp)}`;
 }
 
-/** Describes a source as the subject of a sentence. */
+/** Describes a source as a noun phrase. */
 export function describeSource({ kind, name, place: location, host }: DataSource): string {
-  if (kind === 'member') return `the data of ${name}, which is still running,`;
+  if (kind === 'member') return `the data of the running member ${name}`;
   if (kind === 'disk') return `the disk of ${name} (${host === undefined ? '' : `${host}: `}${location})`;
   return kind === 'backup' ? `the backup ${name}` : `the backup ${name} plus the change log`;
 }

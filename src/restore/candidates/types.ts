@@ -10,7 +10,7 @@ export interface DataSource {
   readonly kind: 'member' | 'disk' | 'backup' | 'changes';
   /** The member name, or the backup ID. */
   readonly name: string;
-  /** The endpoint, the path of the data directory, or the stores. */
+  /** The location: the endpoint, the data directory, or the stores. `place` is its name in JSON and in `--survivor`. */
   readonly place: string;
   /** The host of a disk. Undefined for this host, or if the host is irrelevant. */
   readonly host?: string | undefined;
@@ -29,6 +29,7 @@ export interface DataSource {
   readonly memberId?: string | undefined;
   /** Where the member's data is on this host. The member may still be running. */
   readonly disk?: DiskLocation | undefined;
+  /** Warnings about the source. `doubts` is their name in JSON. */
   readonly doubts: readonly string[];
   /** Set if the source must not be used without an operator's decision. The last element of `doubts` gives the reason. */
   readonly unfit?: true | undefined;

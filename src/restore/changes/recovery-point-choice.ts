@@ -74,10 +74,10 @@ export async function chooseRecoveryPoint(
   if (time === undefined) return choose(catalog, selector, time, options);
   refuseFuture(time, options.now);
   const chosen = await choose(catalog, selector, time, options);
-  const { chosen: resolved, time: read, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
+  const { chosen: resolved, time: resolvedTime, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
   return {
     ...resolved,
-    notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(read, options.now))}`, ...notes, ...resolved.notes],
+    notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(resolvedTime, options.now))}`, ...notes, ...resolved.notes],
   };
 }
 

@@ -114,7 +114,11 @@ async function compareWithEachOther(past: string, options: CheckOptions, state: 
   const { verdict, message, members } = await compareHashes(state.probe, { access, context: options, timeoutMs });
   const compared = { ...state, hashed: members };
   if (since !== undefined && (verdict === 'agree' || members.length === 1)) {
-    const why = `only ${since.expired} keys have changed since the restore, because their leases expired. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
+    const expired =
+      since.expired === 1
+        ? '1 key has changed since the restore, because its lease expired'
+        : `${since.expired} keys have changed since the restore, because their leases expired`;
+    const why = `only ${expired}. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
     return checkResult('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
   }
   const outcome = { agree: 'agreed', differ: 'differs', unclear: hasOnlyTransientErrors(members) ? 'inconclusive' : 'waiting' } as const;

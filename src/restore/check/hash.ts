@@ -21,7 +21,7 @@ export interface ComparedMember extends HashedMember {
   readonly reason: string | undefined;
 }
 
-/** @throws WardenError any error from `ask`, except that a compacted revision yields the verdict `past` */
+/** @throws WardenError any error from `fetchHash`, except that a compacted revision yields the verdict `past` */
 export async function compareHash(
   record: RestoreRecord,
   name: string,
@@ -59,21 +59,7 @@ function evaluateHash(record: RestoreRecord, name: string, response: MemberHash,
     );
   }
   if (actual > recorded)
-    return withVerdict(
-      'past',
-      `${name} has compact revision ${actual}, but the restored compact revision is ${formatCompactRevision(recorded)}`,
-    );
-  if (newest)
-    return withVerdict(
-      'different',
-      `${name} has compact revision ${formatCompactRevision(actual)}, but the restored compact revision is ${recorded}`,
-    );
-  return withVerdict(
-    'past',
-    `${name} returned a hash cached before its last compaction, for compact revision ${formatCompactRevision(actual)}`,
-  );
-}
-
-function formatCompactRevision(revision: bigint): string {
-  return revision === 0n ? 'nothing' : String(revision);
+    return withVerdict('past', `${name} has compact revision ${actual}, but the restored compact revision is ${recorded}`);
+  if (newest) return withVerdict('different', `${name} has compact revision ${actual}, but the restored compact revision is ${recorded}`);
+  return withVerdict('past', `${name} returned a hash cached before its last compaction, for compact revision ${actual}`);
 }

@@ -73,9 +73,9 @@ export async function withVerified<Result>(
       );
     const read = build === undefined ? await readInto() : await buildAndRead(build, file, onBlock, signal);
     progress({ step: 'check', message: `proving ${source.name}` });
-    const examined = await scan.finish(file.access(read.databaseBytes), signal);
+    const scanned = await scan.finish(file.access(read.databaseBytes), signal);
     // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
-    const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), scanned: examined, scratch };
+    const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), scanned, scratch };
     await compareWithMembers(source, verified, signal);
     return await use(verified);
   } finally {

@@ -72,7 +72,7 @@ async function refuseInUse({ target }: TargetLocation, directories: readonly Dir
   const paths = directories.map(({ path }) => path);
   const timeout = AbortSignal.timeout(IN_USE_TIMEOUT_MS);
   const found = await findProcessUsing(paths, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
-  if (found !== undefined) throw refused(`${paths.join(' and ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
+  if (found !== undefined) throw refused(`${paths.join(' or ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
 }
 
 async function checkLocation(location: TargetLocation, { replace, owner, signal }: CheckOptions): Promise<void> {

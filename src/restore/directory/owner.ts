@@ -43,8 +43,8 @@ async function lookUpId(name: string, [binary, ...args]: readonly [string, ...st
  */
 export async function resolveOwner({ template, buildDirectory }: Directory, wanted: Owner | undefined): Promise<Owner> {
   if (wanted !== undefined) return wanted;
-  const like = template?.stats ?? (isRoot() ? await stat(buildDirectory) : undefined);
-  return like === undefined ? currentOwner() : { uid: like.uid, gid: like.gid };
+  const stats = template?.stats ?? (isRoot() ? await stat(buildDirectory) : undefined);
+  return stats === undefined ? currentOwner() : { uid: stats.uid, gid: stats.gid };
 }
 
 export function checkOwner(path: string, owner: Owner): void {

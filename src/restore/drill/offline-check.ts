@@ -40,7 +40,7 @@ async function checkDatabase({ dataDir, record, cluster, scratchDirectory, encry
     requireEqual('HashKV', found.hash, record.hash);
     const { members } = await readStoredMembers(await openBolt(file, signal), signal);
     const ids = (list: readonly { readonly id: bigint }[]): string => list.map(({ id }) => hex(id)).join(', ');
-    requireEqual('members', ids(members), ids(cluster.members));
+    requireEqual('member list', ids(members), ids(cluster.members));
   } finally {
     await file.close();
   }

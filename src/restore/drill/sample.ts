@@ -19,7 +19,7 @@ const NO_REVISION = 'the key of a record is not a revision';
 /** Yields at most `count` distinct records, and skips tombstones. */
 export async function* sampleRecords(file: RandomAccess, count: number, signal: AbortSignal): AsyncGenerator<KeyValue, void, undefined> {
   const bucket = await (await openBolt(file, signal)).bucket('key', signal);
-  if (bucket === undefined) throw notEtcd('it has no bucket key');
+  if (bucket === undefined) throw notEtcd('it has no bucket named key');
   const last = await bucket.last(signal);
   if (last === undefined || count === 0) return;
   if (!isRevision(last.key)) throw notEtcd(NO_REVISION);

@@ -43,7 +43,7 @@ describe('the directory of a drill in another container', () => {
 });
 
 test('a drill sends heartbeats until its directory is removed', async () => {
-  const directory = await makeDrillDirectory(parent, 0, { aliveEveryMs: 5 });
+  const directory = await makeDrillDirectory(parent, 0, { heartbeatIntervalMs: 5 });
   const longAgo = new Date(Date.now() - 60 * MINUTE);
   for (let again = 0; again < 2; again++) {
     utimesSync(directory.path, longAgo, longAgo);

@@ -31,12 +31,12 @@ export interface DrillDirectory {
 
 /**
  * @param databaseBytes the total size of the databases that the directory will hold
- * @param options.aliveEveryMs the heartbeat interval, which tests shorten
+ * @param options.heartbeatIntervalMs the heartbeat interval, which tests shorten
  */
 export async function makeDrillDirectory(
   parent: string,
   databaseBytes: number,
-  { what = 'a drill', aliveEveryMs = HEARTBEAT_INTERVAL_MS }: { readonly what?: string; readonly aliveEveryMs?: number } = {},
+  { what = 'a drill', heartbeatIntervalMs = HEARTBEAT_INTERVAL_MS }: { readonly what?: string; readonly heartbeatIntervalMs?: number } = {},
 ): Promise<DrillDirectory> {
   const directory = join(parent, SUBDIRECTORY);
   const path = join(directory, temporaryName());
@@ -58,7 +58,7 @@ export async function makeDrillDirectory(
   }
   const heartbeat = setInterval(() => {
     utimes(path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the directory is gone
-  }, aliveEveryMs);
+  }, heartbeatIntervalMs);
   heartbeat.unref();
   return {
     path,

@@ -93,7 +93,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
       ...(noEtcd === undefined || unapplied === 0 || options.planned
         ? []
         : [
-            `THE LAST ${unapplied} RAFT LOG ENTRIES ARE MISSING, because ${noEtcd}. They may be writes that clients rely on. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
+            `THE LAST ${unapplied === 1 ? 'RAFT LOG ENTRY IS' : `${unapplied} RAFT LOG ENTRIES ARE`} MISSING, because ${noEtcd}. Writes that clients rely on may be lost. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
           ]),
     ],
     readInto(sink, readSignal) {
@@ -102,7 +102,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
       const reading =
         etcd === undefined
           ? readFile(directory.database!, options, sink, readContext)
-          : readApplied({ ...directory, log }, { etcd, order: options, base: base?.source }, sink, readContext);
+          : readApplied({ ...directory, log }, { etcd, options, base: base?.source }, sink, readContext);
       return reading.catch((error: unknown) => {
         throw base === undefined ? withOntoHint(error) : error;
       });

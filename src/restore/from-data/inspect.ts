@@ -21,7 +21,7 @@ export interface DataDirectory {
   readonly summary: SnapshotSummary;
   /** The last log entry that is applied to the database. */
   readonly applied: LogPoint;
-  /** Undefined if the log is unreadable or does not continue the database. The last element of `doubts` then gives the reason. */
+  /** Undefined if the log is unreadable or does not continue the database. The last element of `warnings` then gives the reason. */
   readonly log: RaftLog | undefined;
   /** Sentences that describe what is missing or damaged. */
   readonly warnings: readonly string[];

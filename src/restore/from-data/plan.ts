@@ -97,7 +97,7 @@ function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[
   const others = {
     ...stop,
     name: 'stop-others',
-    title: 'stop all other members of the old cluster, so that none of them comes back',
+    title: 'stop the rest of the old cluster and keep it stopped',
     why: 'old members that restart can form a second cluster next to the new one, and clients would write to it',
     where: 'the host of each other member',
     notes: [

@@ -107,7 +107,7 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
 }
 
 /**
- * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `ownerOf`
+ * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `resolveOwner`
  * in restore/directory/owner.ts.
  */
 function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): string[] {

@@ -46,7 +46,7 @@ export function warnings(input: PlanInput): string[] {
     ],
     [
       native && members.length % 2 === 0,
-      `a cluster of ${members.length} members survives the loss of ${Math.ceil(members.length / 2) - 1}, the same as a cluster of ${members.length - 1}: use an odd number of members`,
+      `a cluster of ${members.length} members tolerates no more failures than a cluster of ${members.length - 1}: use an odd number of members`,
     ],
     [isMoved && https, 'the peer certificates must be valid for the hosts of these peer URLs, and signed by the same CA'],
     [isMoved && guessed, GUESSED_CLIENT_URLS_WARNING],

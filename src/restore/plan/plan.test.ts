@@ -535,7 +535,7 @@ describe('the warnings of a plan', () => {
 
   test('note that an even number of members has no advantage', () => {
     expect(warned({}, 'm1=http://10.0.0.1:1,m2=http://10.0.0.2:1')).toContain(
-      'a cluster of 2 members survives the loss of 0, the same as a cluster of 1',
+      'a cluster of 2 members tolerates no more failures than a cluster of 1',
     );
     expect(warned({})).not.toContain('survives');
   });

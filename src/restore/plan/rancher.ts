@@ -73,7 +73,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
     }),
     step({
       name: 'start-first',
-      title: 'start the first server',
+      title: `start ${platform}`,
       why: 'it runs as the only member until the other servers join it',
       answer: '"ok"',
       where: FIRST_SERVER,
@@ -89,7 +89,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
     }),
     step({
       name: 'start-others',
-      title: 'start the other servers one at a time',
+      title: `start ${platform}, one server at a time`,
       why: 'etcd accepts the next new member only after the previous one has copied the data',
       where: OTHER_SERVERS,
       commands: start(unit),

@@ -76,7 +76,7 @@ function stopClients({ platform, source }: PlanInput): PlanStep {
 function stopMembers({ platform, unit = 'etcd' }: PlanInput): PlanStep {
   return step({
     name: 'stop-etcd',
-    title: 'stop etcd on every member of the old cluster',
+    title: "stop the old cluster's etcd",
     why: 'stop all members before the first restore: a running member holds its data directory and ports, and serves old data',
     where: EACH_MEMBER_HOST,
     ...PLATFORM_TABLE[platform].stop(unit),
@@ -152,7 +152,7 @@ function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'da
 function startMembers({ platform, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const common = {
     name: 'start-etcd',
-    title: 'start etcd on every member',
+    title: 'start etcd',
     why:
       members.length === 1
         ? 'a single member serves clients as soon as it has started'

@@ -90,6 +90,7 @@ export interface PlanStep extends Step {
   readonly where: string;
   /** Undefined if the step is not specific to one member. */
   readonly member: string | undefined;
+  /** The expected output. `answer` is its name in JSON. */
   readonly answer: string | undefined;
   readonly notes: readonly string[];
 }

@@ -34,6 +34,7 @@ export interface VolatileObjects {
 
 export interface UndoneChanges {
   readonly groups: readonly Group[];
+  /** The volatile objects. `restless` is their name in JSON. */
   readonly restless: readonly VolatileObjects[];
 }
 

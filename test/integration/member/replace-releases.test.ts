@@ -74,7 +74,7 @@ test.concurrent('a member of 3.4 on a different host is replaced through instruc
       },
     });
     expect(instructions).toHaveLength(2);
-    expect(instructions[0]).toContain('stop etcd, make sure that nothing restarts it');
+    expect(instructions[0]).toContain('stop etcd and make sure that nothing restarts it');
     expect(instructions[1]).toContain('ETCD_INITIAL_CLUSTER_STATE="existing"');
     expect(prompts).toEqual([expect.stringContaining('has its old data been moved aside?')]);
   });

@@ -144,7 +144,7 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     for (const { dataDir } of lost) rmSync(dataDir, { recursive: true });
     await writer.stop();
     const plan = await planFor(cluster, shell, flags);
-    expect(plan.newest.why).toMatch(/^the data of m1, which is still running, is .* backup /);
+    expect(plan.newest.why).toMatch(/^the data of the running member m1 is .* backup /);
     expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     const server = `--cert-file ${tls.serverCertFile} --key-file ${tls.serverKeyFile} --trusted-ca-file ${tls.caFile} --client-cert-auth`;
     await using restored = await follow(plan, shell, { stop: () => m1!.stop(), flags: server, tls });

@@ -241,7 +241,7 @@ export function openReplacement({ product, member, request = {}, context = {} }:
       ...request,
     },
     product.context(context),
-    { pace: { pollMs: 100 }, root: '/nonexistent' },
+    { timing: { pollMs: 100 }, root: '/nonexistent' },
   );
 }
 

@@ -159,7 +159,7 @@ describe('the start settings of a member', () => {
       joinedAs,
     );
     expect(wrong).toEqual([
-      expect.stringMatching(/nothing, which means new.*set it to existing/),
+      expect.stringMatching(/does not set initial-cluster-state, which defaults to new.*set it to existing/),
       expect.stringContaining('exactly the current members: initial-cluster=m1=http://a:1,m3=http://c:1'),
       expect.stringMatching(/names the member m9.*names it m3/),
     ]);

@@ -25,9 +25,11 @@ export function settingsProblems(config: StartConfig, expected: Pick<JoinSetting
   const found: string[] = [];
   const { where, name, initialCluster, initialClusterState } = config;
   if (initialClusterState !== 'existing') {
-    found.push(
-      `${where} sets initial-cluster-state to ${initialClusterState ?? 'nothing, which means new'}, so etcd would start a new cluster; set it to existing`,
-    );
+    const state =
+      initialClusterState === undefined
+        ? 'does not set initial-cluster-state, which defaults to new'
+        : `sets initial-cluster-state to ${initialClusterState}`;
+    found.push(`${where} ${state}, so etcd would start a new cluster; set it to existing`);
   }
   if (initialCluster === undefined || listOf(initialCluster) !== listOf(expected.initialCluster)) {
     const given = initialCluster === undefined ? 'no initial-cluster' : `initial-cluster=${initialCluster}`;
