@@ -8,7 +8,7 @@ export interface Step {
   readonly where?: string | undefined;
   /** The commands to paste verbatim, in this order. Settings for a file are also listed here. */
   readonly commands: readonly string[];
-  /** The expected output of the last command. */
+  /** The expected output of the last command. The name is that of the JSON field. */
   readonly answer?: string | undefined;
   /** The first line of a note is a sentence. Further lines are commands or settings to copy. */
   readonly notes?: readonly string[] | undefined;

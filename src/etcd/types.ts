@@ -133,7 +133,7 @@ export interface ClusterView {
   readonly listed: 'quorum' | 'memory' | undefined;
   readonly alarms: readonly Alarm[];
   readonly strays: readonly Stray[];
-  /** Configured endpoints that do not respond, and that no listed member advertises. */
+  /** Configured endpoints that are unreachable, and that no listed member advertises. */
   readonly silent: readonly { readonly endpoint: string; readonly error: MemberError }[];
   /** Additional notes for the operator, for example about addresses that were skipped. */
   readonly notes: readonly string[];

@@ -12,7 +12,7 @@ export interface Endpoint {
 
 export interface BadEndpoint {
   /** Completes a sentence that starts with "the address". Never contains a user name or password. */
-  readonly wrong: string;
+  readonly problem: string;
   readonly suggestion?: string;
 }
 
@@ -24,28 +24,28 @@ export function tryParseEndpoint(address: string, secureByDefault: boolean): End
   const trimmed = address.trim();
   const scheme = SCHEME.exec(trimmed)?.[1]?.toLowerCase();
   if (/[\u2018-\u201f]/u.test(trimmed))
-    return { wrong: 'contains typographic quotes', suggestion: trimmed.replaceAll(/[\u2018-\u201f]/gu, '') };
-  if (/^unixs?:/i.test(trimmed)) return { wrong: "is a Unix socket; use the member's TCP address" };
+    return { problem: 'contains typographic quotes', suggestion: trimmed.replaceAll(/[\u2018-\u201f]/gu, '') };
+  if (/^unixs?:/i.test(trimmed)) return { problem: "is a Unix socket; use the member's TCP address" };
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
-    return { wrong: `has the scheme ${scheme}://, not http:// or https://` };
-  if (trimmed.includes(',')) return { wrong: 'contains several addresses; write each one as a separate list item' };
+    return { problem: `has the scheme ${scheme}://, not http:// or https://` };
+  if (trimmed.includes(',')) return { problem: 'contains several addresses; write each one as a separate list item' };
   const rest = scheme === undefined ? trimmed : trimmed.slice(scheme.length + 3);
-  if (/^[^/?#]*@/.test(rest)) return { wrong: 'contains a user or a password; use the options user and passwordFile' };
+  if (/^[^/?#]*@/.test(rest)) return { problem: 'contains a user or a password; use the options user and passwordFile' };
   // kubeadm used to write IPv4 addresses in brackets, which URL does not accept.
   const plain = rest.replace(/^\[(\d+\.\d+\.\d+\.\d+)\]/, '$1').replace(/\/+$/, '');
   // `::1:2379` is a valid address too, but its last part is meant as the port.
   const [, bare = '', trailingPort = ''] = /^(.+):(\d{5}|2379)$/.exec(plain) ?? [];
-  const meant = isIPv6(bare) ? `[${bare}]:${trailingPort}` : isIPv6(plain) ? `[${plain}]:${DEFAULT_PORT}` : undefined;
-  if (meant !== undefined) return { wrong: 'is an IPv6 address without brackets', suggestion: `${prefix(scheme)}${meant}` };
-  if (/^\[[^\]]*%/.test(plain)) return { wrong: 'contains a zone (%), which is not supported; use an address that is not link-local' };
+  const bracketed = isIPv6(bare) ? `[${bare}]:${trailingPort}` : isIPv6(plain) ? `[${plain}]:${DEFAULT_PORT}` : undefined;
+  if (bracketed !== undefined) return { problem: 'is an IPv6 address without brackets', suggestion: `${prefix(scheme)}${bracketed}` };
+  if (/^\[[^\]]*%/.test(plain)) return { problem: 'contains a zone (%), which is not supported; use an address that is not link-local' };
   const url = URL.parse(`${scheme ?? (secureByDefault ? 'https' : 'http')}://${plain}`);
-  if (url === null || url.hostname === '') return { wrong: plain === '' ? 'has no host' : 'has no valid host and port' };
+  if (url === null || url.hostname === '') return { problem: plain === '' ? 'has no host' : 'has no valid host and port' };
   const secure = url.protocol === 'https:';
   // URL drops the default ports 80 and 443, so only the text shows whether there was a port.
   const port = url.port !== '' ? Number(url.port) : /^[^/?#]*:0*(?:80|443)(?![^/?#])/.test(plain) ? (secure ? 443 : 80) : DEFAULT_PORT;
-  if (port === 0) return { wrong: 'has port 0' };
+  if (port === 0) return { problem: 'has port 0' };
   if ((url.pathname !== '/' && url.pathname !== '') || url.search !== '' || url.hash !== '')
-    return { wrong: 'must end after the port', suggestion: `${prefix(scheme)}${url.hostname}:${port}` };
+    return { problem: 'must end after the port', suggestion: `${prefix(scheme)}${url.hostname}:${port}` };
   return { url: `${url.protocol}//${url.hostname}:${port}`, secure, host: url.hostname.replace(/^\[|\]$/g, ''), port };
 }
 

@@ -293,7 +293,7 @@ function checkItems(value: unknown, expected: string, check: (item: string) => s
 /** @returns the address in its canonical form, without a scheme if `text` has none */
 function checkEndpoint(text: string): string {
   const endpoint = tryParseEndpoint(text, false);
-  if ('wrong' in endpoint) throw new BadValue(ENDPOINTS, didYouMean(endpoint.suggestion) ?? `the address ${endpoint.wrong}`);
+  if ('problem' in endpoint) throw new BadValue(ENDPOINTS, didYouMean(endpoint.suggestion) ?? `the address ${endpoint.problem}`);
   const spelled = hasScheme(text) ? endpoint.url : endpoint.url.replace(/^http:\/\//, '');
   if (!hasPort(text)) throw new BadValue(ENDPOINTS, didYouMean(spelled));
   return spelled;

@@ -272,13 +272,13 @@ stores:
   });
 
   test.each([
-    ['clusters:\n\u00a0\u00a0main:\n', 'a space (U+00A0)'],
-    ['clusters:\n\u3000main: {}\n', 'a space (U+3000)'],
-    ['clusters:\n  main: {}\n  other：{}\n', 'a colon (U+FF1A)'],
-    ['\u200bclusters: {}\n', 'nothing (U+200B)'],
-  ])('a pasted look-alike character is reported: %j', (text, lookAlike) => {
+    ['clusters:\n\u00a0\u00a0main:\n', 'no character that only looks like a space (U+00A0)'],
+    ['clusters:\n\u3000main: {}\n', 'no character that only looks like a space (U+3000)'],
+    ['clusters:\n  main: {}\n  other：{}\n', 'no character that only looks like a colon (U+FF1A)'],
+    ['\u200bclusters: {}\n', 'no invisible character (U+200B)'],
+  ])('a pasted look-alike character is reported: %j', (text, expected) => {
     expect(problemsOf(text)[0]).toMatchObject({
-      expected: `no character that only looks like ${lookAlike}`,
+      expected,
       suggestion: 'retype this line',
     });
   });
@@ -328,7 +328,7 @@ stores:
     expect(problems.map(({ path, expected, value }) => [path, expected, value])).toEqual([
       ['clusters.main.tls', 'a map of options', 'a single value'],
       ['clusters.main.user', 'a single value', 'a map'],
-      ['clusters.main.password', 'a single value', 'a list of other values'],
+      ['clusters.main.password', 'a single value', 'a list'],
       ['clusters.main.member', 'a single value', 'nothing'],
       ['clusters.main.discover', 'true or false', '"yes"'],
     ]);

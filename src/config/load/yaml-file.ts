@@ -56,8 +56,9 @@ const LOOK_ALIKES = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[
 function checkLookAlikes(line: string): string | undefined {
   const [found] = LOOK_ALIKES.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
   if (found === undefined) return undefined;
-  const appearance = found === '\uff1a' ? 'a colon' : /[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found) ? 'nothing' : 'a space';
-  return `no character that only looks like ${appearance} (U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`;
+  const codePoint = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
+  if (/[\u200b-\u200f\u2060-\u2064\ufeff]/u.test(found)) return `no invisible character (${codePoint})`;
+  return `no character that only looks like ${found === '\uff1a' ? 'a colon' : 'a space'} (${codePoint})`;
 }
 
 export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
@@ -209,7 +210,7 @@ class FileReader {
     const items = nodes.filter((item) => item !== null && !(yaml().isScalar(item) && item.value === null)).map(scalarValue);
     const value = isList ? (takesList && items.every((item) => typeof item === 'string') ? items : undefined) : scalarValue(node);
     if (value !== undefined) return { value, origin };
-    const kind = yaml().isMap(node) ? 'a map' : isList ? 'a list of other values' : 'nothing';
+    const kind = yaml().isMap(node) ? 'a map' : isList ? (takesList ? 'a list of other values' : 'a list') : 'nothing';
     const suggestion = kind === 'nothing' ? 'remove the key to use its default' : undefined;
     this.#problems.push({ path, origin, value: kind, expected: takesList ? 'a list of strings' : 'a single value', suggestion });
     return undefined;

@@ -24,14 +24,14 @@ const VERIFIED_CACHE_TTL_MS = 60_000;
 const UNVERIFIED_CACHE_TTL_MS = 10_000;
 
 /** Keyed by access object, so that all clients of a job authenticate only once. */
-const cached = new WeakMap<ClusterAccess, Credentials>();
+const credentialsCache = new WeakMap<ClusterAccess, Credentials>();
 
 /** @throws WardenError `config-invalid` */
 export function credentialsOf(access: ClusterAccess): Credentials {
-  let credentials = cached.get(access);
+  let credentials = credentialsCache.get(access);
   if (credentials === undefined) {
     credentials = new Credentials(access);
-    cached.set(access, credentials);
+    credentialsCache.set(access, credentials);
   }
   return credentials;
 }

@@ -127,8 +127,9 @@ export class MemberClient {
   }
 
   /**
-   * The auth revision starts at 1 and increases with each change to a user or role. The call appends a raft entry.
-   * @throws WardenError `permission-denied` without the root role, `unsupported` before etcd 3.5
+   * The auth revision starts at 1 and increases with each change to a user or role. The call appends a raft entry, and
+   * exists since etcd 3.5.
+   * @throws WardenError `permission-denied` without the root role
    */
   authRevision(signal?: AbortSignal): Promise<bigint> {
     return this.#read(AUTH_REVISION, undefined, signal);

@@ -18,7 +18,7 @@ const REJECTIONS: readonly { readonly text: string; readonly code: ErrorCode; re
   {
     text: 're-configuration failed due to not enough started members',
     code: 'too-few-started',
-    message: 'too few voters would be started to form a quorum',
+    message: 'after the change, too few voters would have been started to form a quorum',
     hint: 'start or remove the members that were added earlier; `etcd-warden member list` shows them',
   },
   {

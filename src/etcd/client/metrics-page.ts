@@ -83,10 +83,10 @@ export async function fetchMetricsPage<T>(
   request.on('error', reject).end();
   try {
     const response = await promise;
-    const answerMs = performance.now() - startedMs;
+    const responseMs = performance.now() - startedMs;
     if (response.statusCode !== 200)
       throw new WardenError('etcd-failed', `${url.href} responded with ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd());
-    return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, responseMs: answerMs };
+    return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, responseMs };
   } finally {
     request.destroy();
   }

@@ -157,9 +157,9 @@ class ClusterProbe {
     );
     const { signal = new AbortController().signal } = this.#options;
     const found = await Promise.all(
-      unreachableUrls.map(async (url) => ({ url, right: await probeOtherScheme(url, { signal, timeoutMs: DIAGNOSIS_TIMEOUT_MS }) })),
+      unreachableUrls.map(async (url) => ({ url, correctUrl: await probeOtherScheme(url, { signal, timeoutMs: DIAGNOSIS_TIMEOUT_MS }) })),
     );
-    const { url, right: correctUrl } = found.find((one) => one.right !== undefined) ?? {};
+    const { url, correctUrl } = found.find((one) => one.correctUrl !== undefined) ?? {};
     if (correctUrl === undefined) return undefined;
     const { name, tls } = this.#access;
     const secure = correctUrl.startsWith('https:');

@@ -26,7 +26,7 @@ export function chooseMembers(view: ClusterView, preference: string): Candidate[
   const highestIndex = statuses.reduce((index, status) => max(index, max(status.raftIndex, status.raftAppliedIndex)), 0n);
   const rated = statuses.map((status) => ({
     status,
-    drawbacks: drawbacksOf(status, { view, statuses, furthest: highestIndex, preference }),
+    drawbacks: drawbacksOf(status, { view, statuses, highestIndex, preference }),
   }));
   return rated
     .map((one) => ({ ...one, sum: one.drawbacks.reduce((sum, drawback) => sum + drawback.weight, 0) }))
@@ -40,11 +40,11 @@ export function chooseMembers(view: ClusterView, preference: string): Candidate[
 interface RankingContext {
   readonly view: ClusterView;
   readonly statuses: readonly MemberStatus[];
-  readonly furthest: bigint;
+  readonly highestIndex: bigint;
   readonly preference: string;
 }
 
-function drawbacksOf(status: MemberStatus, { view, statuses, furthest: highestIndex, preference }: RankingContext): Drawback[] {
+function drawbacksOf(status: MemberStatus, { view, statuses, highestIndex, preference }: RankingContext): Drawback[] {
   const drawbacks: Drawback[] = [];
   const label = status.name || status.endpoint;
   const role = preferenceDrawback(status, preference);

@@ -19,7 +19,8 @@ export function majority(voters: number): number {
 /** For example `2 of 3 voters respond, 2 are needed`. */
 export function countText(healthy: number, voters: number): string {
   const needed = majority(voters);
-  return `${healthy} of ${voters} ${voters === 1 ? 'voter responds' : 'voters respond'}, ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
+  const verb = healthy === 1 || voters === 1 ? 'responds' : 'respond';
+  return `${healthy} of ${voters} ${voters === 1 ? 'voter' : 'voters'} ${verb}, ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
 }
 
 export function votersOf({ members }: Pick<ClusterView, 'members'>): Member[] {

@@ -161,7 +161,7 @@ describe('while another process holds the lock', () => {
   });
 
   test('no operation waits for a manually written lock, because it never expires', async () => {
-    const written: LockResult = { outcome: 'held-by-other', holder: 'ask Ada', stays: true };
+    const written: LockResult = { outcome: 'held-by-other', holder: 'ask Ada', permanent: true };
     expect(await waitMessage('backup', written, true)).toBeUndefined();
     expect(await waitMessage('memberReplace', written)).toBeUndefined();
   });

@@ -28,7 +28,7 @@ const POLICIES = {
   // CORRUPT is active, so etcd grants no leases. No daemon recovers from this alarm.
   corrupt: { backup: 'continue', proof: 'continue', maintenance: 'continue', memberChange: 'continue', memberReplace: 'continue' },
   // Quorum is lost, the request timed out, or another error occurred.
-  noAnswer: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
+  noResponse: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
   noPermission: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'refuse' },
   // The endpoints belong to different clusters, or to a different cluster than before.
   otherCluster: { backup: 'refuse', proof: 'refuse', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
@@ -104,15 +104,15 @@ export class ClusterLock {
   /** @throws WardenError `locked`, or the reason why etcd cannot grant the lock, if the policy is `refuse` */
   async acquire(signal: AbortSignal): Promise<void> {
     if (this.#coordination === undefined) return;
-    const { work, purpose, ttlSeconds, manual: byHand, progress } = this.#options;
-    const policy = byHand === true ? 'wait' : POLICIES.busy[work];
+    const { work, purpose, ttlSeconds, manual, progress } = this.#options;
+    const policy = manual === true ? 'wait' : POLICIES.busy[work];
     const deadlineMs = performance.now() + LOCK_WAIT_TIMEOUT_MS;
     for (;;) {
       const result = await this.#coordination.lock(purpose, signal, { ttlSeconds, outlive: policy === 'outlive' });
       if (result.outcome === 'held') return this.#hold(result.lock);
       if (result.outcome === 'unavailable') return this.#continueWithout(result);
-      const { holder, stays } = result;
-      if (policy !== 'wait' || stays === true || performance.now() > deadlineMs)
+      const { holder, permanent } = result;
+      if (policy !== 'wait' || permanent === true || performance.now() > deadlineMs)
         throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
       progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
@@ -120,7 +120,7 @@ export class ClusterLock {
     }
   }
 
-  /** Call this before each step that must not run twice. @throws WardenError as {@link take} */
+  /** Call this before each step that must not run twice. @throws WardenError as {@link acquire} */
   async confirm(signal: AbortSignal): Promise<void> {
     if (this.#coordination === undefined) return;
     if (this.#lock === undefined) return this.acquire(signal);
@@ -169,18 +169,14 @@ export class ClusterLock {
   }
 
   #continueWithout({ code, reason, elected }: Extract<LockResult, { outcome: 'unavailable' }>): void {
-    const policy = POLICIES[POLICY_BY_CODE[code] ?? 'noAnswer'][this.#options.work];
+    const policy = POLICIES[POLICY_BY_CODE[code] ?? 'noResponse'][this.#options.work];
     if (policy === 'refuse')
       throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? NO_COORDINATE_HINT });
     if (policy === 'elected' && elected !== undefined && !this.#state.elected) {
       this.#state = { ...this.#state, state: 'elsewhere', detail: elected };
-      throw new WardenError(
-        'locked',
-        `etcd cannot grant the lock while NOSPACE is active, and another daemon is the active daemon: ${elected}`,
-        {
-          hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
-        },
-      );
+      throw new WardenError('locked', `etcd cannot grant the lock while NOSPACE is active, and another daemon is active: ${elected}`, {
+        hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
+      });
     }
     if (this.#state.state !== 'without')
       this.#options.logger.warn({ reason, error: { code, message: reason } }, LOG_MESSAGES.continuingWithoutLock);

@@ -28,7 +28,7 @@ export type LockResult =
       readonly outcome: 'held-by-other';
       readonly holder: string;
       /** The key was written manually. It has no lease, so it never expires. */
-      readonly stays?: boolean | undefined;
+      readonly permanent?: boolean | undefined;
     }
   | {
       readonly outcome: 'unavailable';

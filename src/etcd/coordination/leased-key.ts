@@ -30,7 +30,7 @@ interface StoredHolder extends Holder {
 
 export type AcquireResult =
   | { readonly outcome: 'held' }
-  | { readonly outcome: 'held-by-other'; readonly holder: Holder; readonly stays?: boolean }
+  | { readonly outcome: 'held-by-other'; readonly holder: Holder; readonly permanent?: boolean }
   | { readonly outcome: 'unavailable'; readonly error: WardenError };
 
 const TTL_REQUEST_TIMEOUT_MS = 2_000;
@@ -49,7 +49,7 @@ interface KeyState {
    */
   readonly dead: boolean;
   /** The key has no lease: it was written manually and remains until it is deleted. */
-  readonly stays: boolean;
+  readonly permanent: boolean;
 }
 
 /** The holder that is reported when another process changed the key between two requests. */
@@ -88,7 +88,7 @@ export class LeasedKey {
       // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
       const present = await this.#readState(signal);
       if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
-        return { outcome: 'held-by-other', holder: present.holder, stays: present.stays };
+        return { outcome: 'held-by-other', holder: present.holder, permanent: present.permanent };
       const dead = present?.dead === true ? present.modRevision : undefined;
       const lease = newLeaseId();
       const startedMs = performance.now();
@@ -203,11 +203,11 @@ export class LeasedKey {
     if (kv === undefined) return undefined;
     const { cluster, ...holder } = parseHolder(kv.value.toString());
     const { modRevision } = kv;
-    const stays = kv.lease === 0n;
-    if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, stays };
+    const permanent = kv.lease === 0n;
+    if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, permanent };
     // The remaining TTL is truncated to seconds. At 0 the lease may still be valid, so only -1 counts as expired.
-    const ttl = stays || holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
-    return { holder, modRevision, dead: ttl !== undefined && ttl < 0, stays };
+    const ttl = permanent || holder.holder === this.#value.holder ? undefined : await this.#fetchRemainingTtl(kv.lease, signal);
+    return { holder, modRevision, dead: ttl !== undefined && ttl < 0, permanent };
   }
 
   /** Returns undefined if etcd does not respond, for example because the leader is blocked. */

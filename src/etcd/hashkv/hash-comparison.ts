@@ -66,7 +66,7 @@ export async function compareHashes(
     const idle = revision === before;
     before = revision;
     const members: HashedMember[] = [];
-    for (const voter of voters) members.push(await fetchVoterHash(voter, { revision, still: idle }, options));
+    for (const voter of voters) members.push(await fetchVoterHash(voter, { revision, idle }, options));
     if (signal.aborted) throw interruption(signal, 'the hash comparison');
     const { verdict, message, again } = evaluateHashes(revision, members, voters);
     const isFirst = verdict === 'differ' && !differed;
@@ -102,11 +102,11 @@ async function fetchLatestRevision(voters: readonly Hashable[], { access, contex
 /**
  * For the revision of its last compaction, a member (3.5.5+) returns a cached hash from before that compaction, while a
  * restarted member has no cached hash. Without new writes these hashes never become comparable. So if the revision has
- * not changed since the last round (`still`), this requests revision 0, the latest, whose hash is always computed.
+ * not changed since the last round (`idle`), this requests revision 0, the latest, whose hash is always computed.
  */
 async function fetchVoterHash(
   voter: Hashable,
-  { revision, still: idle }: { readonly revision: bigint; readonly still: boolean },
+  { revision, idle }: { readonly revision: bigint; readonly idle: boolean },
   { access, context, timeoutMs }: HashOptions,
 ): Promise<HashedMember> {
   const { id, endpoint, status, reachable } = voter;

@@ -226,8 +226,8 @@ export class FailoverClient {
   }
 
   #usable(clusterId: bigint): EndpointLink[] {
-    const wardenError = this.#links.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
-    return [...wardenError, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
+    const identified = this.#links.filter(({ currentIdentity }) => currentIdentity?.clusterId === clusterId);
+    return [...identified, ...this.#links.filter(({ currentIdentity }) => currentIdentity === undefined)];
   }
 
   /** Retries unidentified endpoints in the background, so that the next call can use them. */

@@ -58,7 +58,7 @@ export function openMaintenanceClient(access: ClusterAccess, options: { readonly
     /** Returns 0n if nothing was compacted, or undefined if the revision is unknown. @throws WardenError `interrupted` */
     async compactRevision(signal?: AbortSignal): Promise<bigint | undefined> {
       try {
-        return await client.run('reading the compact revision', signal, (attempt) => compactRevision(attempt, unwritten), {
+        return await client.run('reading the compacted revision', signal, (attempt) => fetchCompactRevision(attempt, unwritten), {
           timeoutMs: READ_TIMEOUT_MS,
         });
       } catch (error) {
@@ -121,7 +121,7 @@ async function findMemberInQuorum(access: ClusterAccess, client: FailoverClient,
  * whether anything was compacted. That read is linearizable, because the member serves the watch from its applied
  * state.
  */
-async function compactRevision({ call, exchange }: Attempt, key: Buffer): Promise<bigint> {
+async function fetchCompactRevision({ call, exchange }: Attempt, key: Buffer): Promise<bigint> {
   try {
     await call(RANGE_PAGE, { key, revision: 1n, keysOnly: true });
     return 0n;

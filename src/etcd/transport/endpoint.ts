@@ -12,7 +12,7 @@ export type { Endpoint };
 export function parseEndpoint(address: string, secureByDefault: boolean): Endpoint {
   const endpoint = tryParseEndpoint(address, secureByDefault);
   if ('url' in endpoint) return endpoint;
-  throw new WardenError('config-invalid', `endpoint ${JSON.stringify(address.replace(/[^/]*@/, ''))} ${endpoint.wrong}`, {
+  throw new WardenError('config-invalid', `endpoint ${JSON.stringify(address.replace(/[^/]*@/, ''))} ${endpoint.problem}`, {
     hint:
       endpoint.suggestion === undefined
         ? 'endpoints look like https://10.0.0.1:2379 or etcd-0.example:2379'

@@ -77,7 +77,7 @@ export class TlsMaterial {
     if ((certFile === undefined) !== (keyFile === undefined)) {
       throw new WardenError(
         'config-invalid',
-        `tls has ${certFile === undefined ? 'a key but no certificate' : 'a certificate but no key'}`,
+        `the TLS configuration has ${certFile === undefined ? 'a key but no certificate' : 'a certificate but no key'}`,
         {
           hint: 'a client certificate needs both certFile and keyFile',
         },

@@ -21,9 +21,9 @@ import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts
 
 /**
  * Why members are considered. `routine`: the daemon selects members that cross a threshold. `worthwhile`: an operator
- * requests the same selection. `asked`: an operator names the members. `cure`: NOSPACE is active.
+ * requests the same selection. `requested`: an operator names the members. `recovery`: NOSPACE is active.
  */
-export type Reason = 'routine' | 'worthwhile' | 'asked' | 'cure';
+export type Reason = 'routine' | 'worthwhile' | 'requested' | 'recovery';
 
 export interface Candidate {
   readonly member: MemberState;
@@ -54,8 +54,8 @@ export function isSettled({ why, checks }: Candidate): boolean {
 /** Returns why the member should be defragmented, or the check that explains why not. */
 function needOf(member: MemberState, reason: Reason, view: View): string | Check {
   if (isDone(member, view)) return checkOf('done', 'passed', `${member.name} was defragmented in this round`, { member: member.name });
-  if (reason === 'asked') return 'requested manually';
-  return reason === 'cure' ? needInRecovery(member, view) : needByThresholds(member, view);
+  if (reason === 'requested') return 'requested manually';
+  return reason === 'recovery' ? needInRecovery(member, view) : needByThresholds(member, view);
 }
 
 function needByThresholds(member: MemberState, { policy }: View): string | Check {
@@ -117,8 +117,13 @@ function hasTrialFailed(view: View): boolean {
 
 function obstacles(member: MemberState, reason: Reason, view: View): readonly Check[] {
   const forbidden = forbiddenFor(member, view);
-  if (reason === 'cure' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
-  return [...forbidden, ...(reason === 'asked' ? [] : cooldown(member, view)), ...longPause(member, view), ...outsideWindow(member, view)];
+  if (reason === 'recovery' || isAboutToRaiseNoSpace(sizesOf(member), view.policy)) return [...forbidden, ...snapshotStream(member)];
+  return [
+    ...forbidden,
+    ...(reason === 'requested' ? [] : cooldown(member, view)),
+    ...longPause(member, view),
+    ...outsideWindow(member, view),
+  ];
 }
 
 /** Defragmentation waits for the slowest reader, and the member is blocked until then. */

@@ -1,4 +1,4 @@
-/** Finds the revision to compact to. It is never the newest one. */
+/** Finds the revision to compact to. It is never the latest revision. */
 import { formatDurationShort } from '../../util/units.ts';
 import type { ClusterState, Keep } from './types.ts';
 
@@ -27,7 +27,7 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
       hint: 'let the daemon run longer, or keep a number of revisions (`--keep 10000`, `maintenance.keep: 10000`)',
     };
   }
-  // Without writes, the newest revision may itself be old enough. It remains readable anyway.
+  // Without writes, the latest revision may itself be old enough. It remains readable anyway.
   const old = found < state.revision ? found : state.revision - 1n;
   const compacted = state.compactRevision ?? 0n;
   // Compacted revisions can no longer be added to the change log. But under NOSPACE the cluster rejects writes, and
@@ -39,12 +39,12 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
     return { rule: 'keeps-everything', message: `the revisions after ${revision} are not in the change log yet (\`changes.keep\` is set)` };
   return {
     rule: 'keeps-everything',
-    message: `there is no history beyond what must be kept: the newest revision is ${state.revision}, and ${compacted} is already compacted`,
+    message: `there is no history beyond what must be kept: the latest revision is ${state.revision}, and the compacted revision is ${compacted}`,
   };
 }
 
 /**
- * Returns the newest revision that is certainly this old. If the clock jumped, the marks contradict each other. The
+ * Returns the highest revision that is certainly this old. If the clock jumped, the marks contradict each other. The
  * older revision is then used, because compacted history cannot be recovered.
  */
 function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigint | undefined {

@@ -28,7 +28,10 @@ export function routineCompaction(view: View): Decision {
   const gain = target.revision - (state.compactRevision ?? 0n);
   const part = (state.revision - target.revision) / MIN_FRACTION_DIVISOR;
   const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
-  if (gain < minimum) return settled(refused('not-needed', `only ${gain} revisions could be compacted, and the minimum is ${minimum}`));
+  if (gain < minimum)
+    return settled(
+      refused('not-needed', `only ${gain} revision${gain === 1n ? '' : 's'} could be compacted, and the minimum is ${minimum}`),
+    );
   return compact(target.revision, `${gain} revisions are older than ${keepText(policy.keep)}`, gates);
 }
 
@@ -66,14 +69,14 @@ export function emergencyCompaction(view: View): Decision | undefined {
     const [a = 0n, b = 0n] = [compactTo({ revisions }, view.state).revision, compactTo({ ms }, view.state).revision];
     const target = a > b ? a : b;
     if (target > 0n) {
-      const why = `NOSPACE is active: keeping only ${revisions} revisions or ${formatDurationShort(ms)} of history`;
+      const why = `NOSPACE is active: keeping only ${revisions} revision${revisions === 1 ? '' : 's'} or ${formatDurationShort(ms)} of history`;
       return compact(target, why, gatesFor('compaction', view));
     }
   }
   return binding.emergencyKeep ? undefined : fullCompaction(view);
 }
 
-/** Compacts to the newest revision, at most once per round and only if a member would otherwise remain too full. */
+/** Compacts to the latest revision, at most once per round and only if a member would otherwise remain too full. */
 function fullCompaction(view: View): Decision | undefined {
   const { state, down, degraded } = view;
   if (!needsFullCompaction(view)) return undefined;
@@ -152,5 +155,5 @@ function leftToOthers({ policy, state }: View): Check | undefined {
 
 function keepText(keep: Keep): string {
   if ('ms' in keep) return formatDurationShort(keep.ms);
-  return keep.revisions === 1 ? 'the newest revision' : `the newest ${keep.revisions} revisions`;
+  return keep.revisions === 1 ? 'the latest revision' : `the latest ${keep.revisions} revisions`;
 }

@@ -28,15 +28,15 @@ export function backedUp({ state, down }: View): Check {
 }
 
 /**
- * With a member down, only the remaining members have the newest data. A bug (etcd #17780) can also leave a member at
- * an older revision: it would reject a compaction to the newest revision, and its data would diverge from then on.
+ * With a member down, only the remaining members have the latest data. A bug (etcd #17780) can also leave a member at
+ * an older revision: it would reject a compaction to the latest revision, and its data would diverge from then on.
  */
 export function sameRevision({ members }: Pick<View, 'members'>): Check {
   const responding = members.filter(({ reachable }) => reachable);
   if (new Set(responding.map(({ revision }) => revision)).size <= 1)
     return passed('revisions-differ', 'all members report the same revision');
   const reported = responding.map(({ name, revision }) => `${name} ${revision}`).join(', ');
-  return refused('revisions-differ', `members report different revisions (${reported}), so the newest revision is uncertain`, {
+  return refused('revisions-differ', `members report different revisions (${reported}), so the latest revision is uncertain`, {
     hint: 'if clients are deleting keys, this clears automatically; a member that stays behind has lost data: `etcd-warden member replace`',
   });
 }

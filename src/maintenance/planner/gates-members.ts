@@ -75,7 +75,7 @@ function gaugeRule({ rule, gauge, refusal, pass, hint }: GaugeRule, { members }:
   const withoutMetric = members.filter(({ reachable, gauges }) => reachable && gauges?.[gauge] === undefined);
   if (withoutMetric.length === 0) return [passed(rule, pass)];
   const error = withoutMetric.find(({ gaugesError }) => gaugesError !== undefined)?.gaugesError;
-  return [checkOf(rule, 'unchecked', `could not be checked on ${namesOf(withoutMetric)}: ${error ?? 'their metrics do not show it'}`)];
+  return [checkOf(rule, 'unchecked', `could not be checked on ${namesOf(withoutMetric)}: ${error ?? 'the metrics do not show it'}`)];
 }
 
 /** Checks that there is a leader, and that all members are up, responsive and up to date. */

@@ -11,7 +11,7 @@ export function versionGates(purpose: Purpose, view: View): readonly Check[] {
   return purpose === 'defrag' ? [...raftSnapshotBugGates(view), ...warnings(view.members, ['defragmentation', 'recovery', 'upgrade'])] : [];
 }
 
-/** Warns about bugs that only a compaction to the newest revision triggers. */
+/** Warns about bugs that only a compaction to the latest revision triggers. */
 export function newestRevisionWarnings({ members }: View): readonly Check[] {
   return warnings(members, ['newestCompaction']);
 }
@@ -48,7 +48,7 @@ function raftSnapshotBugGates(view: View): readonly Check[] {
   // With clock skew, the start time may be in the future. It then counts as a moment ago.
   const started = exposed.filter(({ gauges }) => gauges?.startedMs !== undefined && view.state.nowMs - gauges.startedMs < restartQuietMs);
   const why =
-    exposed.length === 0 ? 'no voter is exposed to etcd #20271' : `etcd #20271 affects ${namesOf(exposed)}, and the metrics can be read`;
+    exposed.length === 0 ? 'no voter is at risk from etcd #20271' : `etcd #20271 affects ${namesOf(exposed)}, and the metrics can be read`;
   return [
     ...(withoutMetrics.length === 0 ? [passed('version-unchecked', why)] : []),
     ...withoutMetrics.map(({ name, version, gaugesError }) => {

@@ -10,9 +10,9 @@ import { degradedGates } from './gates-degraded.ts';
 import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
 
 /** The backoff after a failed round. It doubles with each further failure. */
-const BACKOFF = { firstMs: 5 * 60_000, longestMs: 6 * 3_600_000 };
+const BACKOFF = { firstMs: 5 * 60_000, maxMs: 6 * 3_600_000 };
 /** The cluster rejects writes, so wait only as long as an election or a restart takes. */
-const BACKOFF_NO_SPACE = { firstMs: 60_000, longestMs: 15 * 60_000 };
+const BACKOFF_NO_SPACE = { firstMs: 60_000, maxMs: 15 * 60_000 };
 
 /** Returns the checks in a stable order. */
 export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
@@ -66,7 +66,7 @@ function lockElsewhere({ state: { lock } }: View): Check {
 function backingOff({ state, request, noSpace }: View): Check {
   const { failure } = state.past;
   if (request.kind !== 'routine' || failure === undefined) return passed('backing-off', 'no backoff from a failed round applies');
-  const { firstMs, longestMs: maxMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
+  const { firstMs, maxMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
   const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), maxMs);
   if (!isWithin(failure.atMs, waitMs, state.nowMs))
     return passed('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
@@ -98,7 +98,7 @@ function singleMember(view: View): Check {
 
 function quorumAtRisk(view: View): Check {
   const left = Math.max(0, view.voters.filter((member) => isHealthy(member, view)).length - 1);
-  const message = `while one voter is blocked, ${left} of ${view.voters.length} voters remain, and quorum requires ${view.quorum}`;
+  const message = `while one voter is blocked, ${left} of ${view.voters.length} voters ${left === 1 ? 'remains' : 'remain'}, and quorum requires ${view.quorum}`;
   if (left >= view.quorum) return passed('quorum-at-risk', message);
   if (view.degraded) return checkOf('quorum-at-risk', 'overridden', `${message}; ${whyDegraded(view)}`);
   return refused('quorum-at-risk', message, { hint: 'bring the other members back first' });

@@ -82,7 +82,7 @@ function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defr
     if (orphans !== undefined) return orphans;
     if (view.noSpace.length > 0) return planRecovery(view);
     if (request.unarmed !== true && wasInRound(view.state.past.disarmedMs, view)) {
-      const others = candidatesAmong(view.up, 'cure', view).flatMap(({ checks }) => checks.filter(isRefused));
+      const others = candidatesAmong(view.up, 'recovery', view).flatMap(({ checks }) => checks.filter(isRefused));
       const { reasons, ...end } = finished('NOSPACE recovery finished in this round');
       return { ...end, reasons: [...reasons, ...others] };
     }
@@ -92,7 +92,7 @@ function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defr
   if (ineligible.length > 0) return { checks: ineligible, reasons: ineligible };
   const all = worthwhile ? view.up : view.voters;
   const chosen = members === 'all' ? all : view.members.filter(({ id }) => members.includes(id));
-  const found = defragmentation(chosen, worthwhile ? 'worthwhile' : 'asked', view);
+  const found = defragmentation(chosen, worthwhile ? 'worthwhile' : 'requested', view);
   return found.complete === true && found.reasons.length === 0
     ? finished('all requested members have been defragmented', found.checks)
     : found;

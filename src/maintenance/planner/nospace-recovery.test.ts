@@ -351,7 +351,7 @@ describe('history that fills the members', () => {
     expect(stepsOf(plan(young, POLICY, defragRequest({ members: ['2a'], yes: true })))).toEqual(['defrag 2a']);
   });
 
-  test('is kept if the newest revision is uncertain', () => {
+  test('is kept if the latest revision is uncertain', () => {
     const apart = { ...young, members: young.members.map((member) => (member.id === '3a' ? { ...member, revision: 4990n } : member)) };
     const result = plan(apart, POLICY, ROUTINE);
     expect(rulesOf(result)).toEqual(['revisions-differ']);

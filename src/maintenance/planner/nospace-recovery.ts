@@ -26,7 +26,7 @@ import { isZeroId, isStreaming, isWithin, memberCommand, type View } from './vie
 const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
 
 export function planRecovery(view: View): Decision {
-  const rolling = defragmentation(view.up, 'cure', view);
+  const rolling = defragmentation(view.up, 'recovery', view);
   const isFull = view.members.some((member) => member.reachable && isNearQuota(sizesInRecovery(member, view), view.policy));
   const before = isFull ? (snapshotWait(view) ?? emergencyCompaction(view)) : undefined;
   if (before !== undefined) return { ...before, checks: mergeChecks(before.checks, rolling.checks) };

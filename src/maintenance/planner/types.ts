@@ -37,7 +37,7 @@ export interface MemberState {
   readonly neverStarted: boolean;
   /** Why the member is unreachable, or why its linearizable read failed. */
   readonly error: string | undefined;
-  /** The member accepts connections but does not respond, so it may be blocked rather than dead. */
+  /** The member is unresponsive: it accepts connections but does not respond, so it may be blocked rather than dead. */
   readonly silent: boolean;
   /** The host refuses connections, so etcd is not running. */
   readonly stopped: boolean;
@@ -149,7 +149,10 @@ export interface ClusterState {
         readonly estimatedBytes?: number | undefined;
         /** The largest prefixes, as text. If `whole` is false, their sizes are estimates. */
         readonly largest?: readonly { readonly prefix: string; readonly keys: number; readonly bytes: number }[];
-        /** The client that wrote the most since the keys were created; see `LargestWriter` in src/writers/largest-writer.ts. */
+        /**
+         * The client that wrote the most since the keys were created; see `LargestWriter` in
+         * src/writers/largest-writer.ts. `place` is a Kubernetes kind or a key prefix.
+         */
         readonly writer?:
           | { readonly writer: string | undefined; readonly place: string; readonly bytes: number; readonly totalBytes: number }
           | undefined;
@@ -213,7 +216,7 @@ export type Action =
       /** A decimal string, so that a plan is plain JSON. */
       readonly revision: string;
       readonly why: string;
-      /** This is the newest revision, so all history is removed. */
+      /** This is the latest revision, so all history is removed. */
       readonly newest?: true;
     }
   /** Clients are reading snapshots from these members. Until they finish, a compaction frees no space. */

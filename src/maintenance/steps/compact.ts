@@ -61,7 +61,7 @@ export async function compact(
   const message =
     outcome === 'already'
       ? `revision ${text} was already compacted`
-      : `compacted up to ${newest === true ? 'the newest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} on the fullest member`;
+      : `compacted up to ${newest === true ? 'the latest revision, ' : 'revision '}${text}: removed ${removedText(removed)}, and freed ${formatBytes(freed)} on the fullest member`;
   events.logger.info({ revision: text, newest: newest === true, gone: removed, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
   await context.note({ kind: 'compacted', atMs: context.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
   return { action: 'compact', member: undefined, tookMs, revision: text, message };

@@ -138,7 +138,7 @@ async function runDefragmentation(
 const REQUEST_ARRIVAL_MS = 2;
 
 type Call =
-  | { readonly outcome: 'answered'; readonly overdue: boolean }
+  | { readonly outcome: 'responded'; readonly overdue: boolean }
   | { readonly outcome: 'failed'; readonly error: Error }
   /** The call is overdue, although the member responds to everything else. */
   | { readonly outcome: 'lost' };
@@ -153,7 +153,7 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
   const stop = AbortSignal.any([context.signal, done.signal]);
   let overdue = false;
   const response = rpc.then(
-    (): Call => ({ outcome: 'answered', overdue }),
+    (): Call => ({ outcome: 'responded', overdue }),
     (error: unknown): Call => ({ outcome: 'failed', error: asError(error) }),
   );
   const progress = (message: string): void => events.progress({ step: 'defrag', subject: name, message, ...(overdue ? { overdue } : {}) });
@@ -165,7 +165,9 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
       events.logger.error(fields, 'defragmentation is taking much longer than predicted; waiting for the member');
     }
     const took = formatDurationShort(Math.max(1, Math.round(tookMs / 1000) * 1000));
-    progress(`defragmenting ${name} for ${took}${overdue ? `, much longer than the predicted ${predicted}` : ` of about ${predicted}`}`);
+    progress(
+      `defragmenting ${name}: ${took} elapsed, ${overdue ? `much longer than the predicted ${predicted}` : `about ${predicted} predicted`}`,
+    );
   };
   progress(`defragmenting ${name}, which blocks its requests for about ${predicted}`);
   const reports = setInterval(report, timings.progressIntervalMs);

@@ -49,10 +49,10 @@ export async function moveLeader(
 function whyNotTransferred(oldLeader: string, state: ClusterState): string | undefined {
   const voters = state.members.filter((member) => member.voter && member.reachable);
   const [only = '', ...others] = new Set(voters.map(({ leader }) => leader));
-  if (only === '' || others.length > 0) return 'the members report different leaders';
+  if (only === '' || others.length > 0) return 'the members do not agree on a leader';
   if (only === oldLeader) return `${nameOf(state, only)} is still the leader`;
   const terms = new Set(voters.map(({ raftTerm }) => raftTerm));
   return terms.size === 1 && voters.every(({ readMs }) => readMs !== undefined)
     ? undefined
-    : "not every voter is in the new leader's term and serves reads";
+    : "some voters are not in the new leader's term or do not serve reads";
 }

@@ -85,7 +85,7 @@ describe('two daemons on one cluster', () => {
   test('a foreign value in our keys is reported, not trusted', async () => {
     await cluster.etcdctl(['put', `${PREFIX}/lock`, 'hands off']);
     await cluster.etcdctl(['put', `${PREFIX}/slots/test`, '{"slot":7}']);
-    expect(await a.lock('x')).toEqual({ outcome: 'held-by-other', holder: 'hands off', stays: true });
+    expect(await a.lock('x')).toEqual({ outcome: 'held-by-other', holder: 'hands off', permanent: true });
     expect(await a.slotServed(new Date().toISOString())).toBe(false);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
   });
