@@ -18,11 +18,11 @@ export async function diskError(thrown: unknown, action: string, path: string, n
   if (DISK_FULL_CODES.has(code)) {
     // The error is still useful if the free space is unknown.
     const free = await readFreeBytes(dirname(path)).catch(() => undefined);
-    return new WardenError(
-      'disk-full',
-      `cannot ${action} ${path}: ${reason}, ${free ?? 'unknown'} bytes free, about ${neededBytes} more needed`,
-      { hint: 'free up space on this disk, or move the spool to a larger disk', cause: error },
-    );
+    const sizes = free === undefined ? `about ${neededBytes} more bytes needed` : `${free} bytes free, about ${neededBytes} more needed`;
+    return new WardenError('disk-full', `cannot ${action} ${path}: ${reason}, ${sizes}`, {
+      hint: 'free up space on this disk, or move the spool to a larger disk',
+      cause: error,
+    });
   }
   return new WardenError('disk-failed', `cannot ${action} ${path}: ${reason}`, { hint, cause: error });
 }

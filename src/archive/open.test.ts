@@ -99,10 +99,10 @@ describe('reading archives', () => {
 
   describe.each(['a.db.zst', 'b.db.zst.age'])('%s after a pass over it', (key) => {
     async function pass(): Promise<OpenArchive> {
-      const notes = createReadRecord();
-      const { storedBytes } = await hashStoredAndDecode(store, key, { signal, identities, readRecord: notes });
+      const readRecord = createReadRecord();
+      const { storedBytes } = await hashStoredAndDecode(store, key, { signal, identities, readRecord });
       store.calls.length = 0;
-      return reopenObject(store, key, storedBytes, { notes, signal });
+      return reopenObject(store, key, storedBytes, { readRecord, signal });
     }
 
     test('can be read at any offset, without a preliminary request', async () => {

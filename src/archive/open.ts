@@ -56,7 +56,7 @@ export async function openObject(store: Store, key: string, options: OpenOptions
 /**
  * Reopens a compressed object after a sequential pass over it, without sending a request.
  * @param size the size of the stored object
- * @param notes what the pass recorded
+ * @param readRecord what the pass recorded
  * @throws WardenError on reads: `object-missing`; `verification-failed`, including when the object has changed since
  *   the pass
  */
@@ -64,12 +64,12 @@ export function reopenObject(
   store: Store,
   key: string,
   size: number,
-  { notes, signal }: { notes: ReadRecord; signal: AbortSignal },
+  { readRecord, signal }: { readRecord: ReadRecord; signal: AbortSignal },
 ): OpenArchive {
   const stored = rangeAccess(store, key, size, signal);
-  const inner = notes.key === undefined ? stored : ageAccess(stored, notes.key);
-  const plain = frameAccess(inner, notes.frames, notes.checks);
-  return { ...plain, encrypted: notes.key !== undefined, compressed: true, close: () => Promise.resolve() };
+  const inner = readRecord.key === undefined ? stored : ageAccess(stored, readRecord.key);
+  const plain = frameAccess(inner, readRecord.frames, readRecord.checks);
+  return { ...plain, encrypted: readRecord.key !== undefined, compressed: true, close: () => Promise.resolve() };
 }
 
 async function objectAccess(store: Store, key: string, signal: AbortSignal): Promise<RandomAccess> {

@@ -245,7 +245,7 @@ describe('errors identify the damaged page', () => {
   const firstOf = (file: BoltFile, kind: 'branch' | 'leaf'): number => [...file.kinds].find(([, each]) => each === kind)![0];
 
   test.each<[string, (file: BoltFile) => void, RegExp]>([
-    ['a wrong page ID', (f) => f.bytes.writeBigUInt64LE(99n, at(f, f.bucketRoots.get('key')!, 0)), /page \d+ .*says that it is page 99/],
+    ['a wrong page ID', (f) => f.bytes.writeBigUInt64LE(99n, at(f, f.bucketRoots.get('key')!, 0)), /page \d+ .*header has page ID 99/],
     ['flags of a free page', (f) => f.bytes.writeUInt16LE(0x10, at(f, f.bucketRoots.get('key')!, 8)), /flags are 0x10/],
     ['two flags', (f) => f.bytes.writeUInt16LE(3, at(f, firstOf(f, 'leaf'), 8)), /flags are 0x3/],
     ['more elements than fit', (f) => f.bytes.writeUInt16LE(65_000, at(f, firstOf(f, 'leaf'), 10)), /65000 elements do not fit/],

@@ -43,7 +43,7 @@ describe('a damaged database', () => {
       PLANTED.find((each) => each.what === what)!.plant(file);
     expect((await problems(inMemory(file.bytes))).map(({ bucket, reason }) => [bucket.join('/'), reason])).toEqual([
       ['', expect.stringMatching(/as free twice/)],
-      ['key', expect.stringMatching(/says that it is page 99/)],
+      ['key', expect.stringMatching(/header has page ID 99/)],
       ['outer/inner', expect.stringMatching(/not greater/)],
     ]);
   });

@@ -64,7 +64,7 @@ async function* metaDamage({ file, metas }: Bolt, signal?: AbortSignal): AsyncGe
       continue;
     }
     const header = await file.read(id * pageSize, 16, signal);
-    if (order.id(header, 0) !== id) yield damaged({ id }, `its header says that it is page ${order.u64(header, 0)}`);
+    if (order.id(header, 0) !== id) yield damaged({ id }, `its header has page ID ${order.u64(header, 0)}`);
     const flags = order.u16(header, 8);
     if (flags !== META) yield damaged({ id }, `its flags are 0x${flags.toString(16)}, but a meta page has 0x4`);
     if (meta.flags !== 0) yield damaged({ id }, `the flags of the database are 0x${meta.flags.toString(16)}, but bbolt sets none`);

@@ -26,12 +26,11 @@ export async function readFreelist(file: RandomAccess, meta: Meta, signal?: Abor
   const { order, pageSize } = meta;
   if (meta.freelist === undefined) return undefined;
   const [id, highWater] = [Number(meta.freelist), Number(meta.highWater)];
-  if (id < 2 || id >= highWater)
-    throw damaged({ id }, `it cannot be the list of free pages, which must start on a page from 2 to ${highWater - 1}`);
+  if (id < 2 || id >= highWater) throw damaged({ id }, `it cannot be the freelist, which must start on a page from 2 to ${highWater - 1}`);
   const header = Buffer.from(await file.read(id * pageSize, HEADER_LENGTH + ID_LENGTH, signal));
-  if (order.id(header, 0) !== id) throw damaged({ id }, `its header says that it is page ${order.u64(header, 0)}`);
+  if (order.id(header, 0) !== id) throw damaged({ id }, `its header has page ID ${order.u64(header, 0)}`);
   const flags = order.u16(header, 8);
-  if (flags !== FREELIST) throw damaged({ id }, `its flags are 0x${flags.toString(16)}, the list of free pages has 0x10`);
+  if (flags !== FREELIST) throw damaged({ id }, `its flags are 0x${flags.toString(16)}, but a freelist page has 0x10`);
   const pages = order.u32(header, 12) + 1;
   if (id + pages > highWater) throw damaged({ id }, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
   const countOverflows = order.u16(header, 10) === COUNT_OVERFLOW;

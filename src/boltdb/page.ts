@@ -192,7 +192,7 @@ function checkRange(page: Page, range: KeyRange, firstAt: number, firstEnd: numb
 }
 
 function misplaced(page: Page, index: number): Error {
-  return damaged(page, `element ${index} has no key, or is not inside the ${page.bytes.length} bytes after the table of elements`);
+  return damaged(page, `element ${index} has no key, or is not inside the ${page.bytes.length} bytes after the element table`);
 }
 
 function unordered(page: Page, index: number): Error {

@@ -60,7 +60,7 @@ export async function readPage(tree: Tree, id: number, signal?: AbortSignal): Pr
   const offset = id * pageSize;
   const first = await file.read(offset, pageSize, signal);
   const ownId = order.id(first, 0);
-  if (ownId !== id) throw damaged(location, `its header says that it is page ${order.u64(first, 0)}`);
+  if (ownId !== id) throw damaged(location, `its header has page ID ${order.u64(first, 0)}`);
   const pages = order.u32(first, 12) + 1;
   if (id + pages > highWater) throw damaged(location, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
   const page = parsePage(first, location, order);

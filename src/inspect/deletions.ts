@@ -22,9 +22,9 @@ export class DeletionSearch {
   #deletions = 0;
   #hasOverflowed = false;
 
-  /** @param most the maximum number of revisions to track */
-  constructor(most = MAX_REVISIONS) {
-    this.#maxRevisions = most;
+  /** @param maxRevisions the maximum number of revisions to track */
+  constructor(maxRevisions = MAX_REVISIONS) {
+    this.#maxRevisions = maxRevisions;
   }
 
   get isEmpty(): boolean {

@@ -73,7 +73,7 @@ export function snapshotSide(directory: KeyDirectory, revision: bigint): DiffSid
           lease,
           valueBytes,
           at: 'at' in live ? Number(live.at) : undefined,
-          value: (own) => directory.value(entry, live, own),
+          value: (readSignal) => directory.value(entry, live, readSignal),
         };
       }
     },

@@ -27,14 +27,14 @@ export class Groups<Counts extends { [Name in keyof Counts]: number }> {
   #others: Counts | undefined;
 
   /**
-   * @param none all counts set to 0
+   * @param zero all counts set to 0
    * @param sizeOf ranks the groups by size
    */
-  constructor(none: Counts, sizeOf: (counts: Counts) => number, maxGroups = MAX_GROUPS) {
-    this.#zero = none;
+  constructor(zero: Counts, sizeOf: (counts: Counts) => number, maxGroups = MAX_GROUPS) {
+    this.#zero = zero;
     this.#sizeOf = sizeOf;
     this.#maxGroups = maxGroups;
-    this.#total = { ...none };
+    this.#total = { ...zero };
   }
 
   /** @param name undefined for the merged small groups of another result */

@@ -11,8 +11,8 @@ export function liveSide(live: LiveRange): DiffSide {
         yield {
           ...key,
           valueBytes: undefined,
-          async value(own) {
-            const found = await live.get(key.key, own);
+          async value(readSignal) {
+            const found = await live.get(key.key, readSignal);
             if (found !== undefined) return found.value;
             throw new WardenError('etcd-failed', `the cluster listed ${displayKey(key.key)}, but did not return it at the same revision`);
           },

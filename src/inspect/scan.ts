@@ -67,7 +67,7 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
     async value(entry, revision, signal) {
       // Any index can read a value, because the revision contains its file offset.
       const [index] = indexes;
-      if (index === undefined) throw new Error('the directory is closed');
+      if (index === undefined) throw new Error('the key directory is closed');
       try {
         return await index.directory.value(entry, revision, signal);
       } catch (error) {

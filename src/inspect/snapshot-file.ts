@@ -97,7 +97,10 @@ async function readFileStart(path: string): Promise<Buffer> {
 /** Checks that the decoded content is a database. Errors name the compressed or encrypted file that contains it. */
 async function requireDatabase(file: OpenArchive, path: string, signal: AbortSignal): Promise<void> {
   const kind = foreignKind('', await file.read(0, Math.min(START_LENGTH, file.size), signal));
-  if (kind !== undefined) throw new WardenError('not-bolt', `${path} contains ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
+  if (kind !== undefined) {
+    const content = file.size === 0 ? 'an empty file' : kind.what;
+    throw new WardenError('not-bolt', `${path} contains ${content}, not an etcd 3 snapshot`, { hint: kind.hint });
+  }
   try {
     await readMetas(file, signal);
   } catch (error) {
@@ -120,8 +123,8 @@ async function unpack(
     await file.close();
     throw error;
   }
-  const access = checkedAccess(path, file.size, async (offset, length, own) => {
-    (own ?? signal).throwIfAborted();
+  const access = checkedAccess(path, file.size, async (offset, length, readSignal) => {
+    (readSignal ?? signal).throwIfAborted();
     return file.read(offset, length);
   });
   return { ...access, close: () => file.close() };

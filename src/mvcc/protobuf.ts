@@ -29,7 +29,7 @@ export function readTag(cursor: Cursor): number {
   return tag;
 }
 
-/** Calls `take` for each field of a message; `take` must read or skip the field's value. */
+/** Calls `onField` for each field of a message. It must read or skip the field's value. */
 export function readFields(cursor: Cursor, onField: (field: number, tag: number, cursor: Cursor) => void): void {
   while (cursor.at < cursor.bytes.length) {
     const tag = readTag(cursor);

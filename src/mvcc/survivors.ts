@@ -71,10 +71,10 @@ export async function findSurvivors(source: RecordSource, query: SurvivorQuery, 
 
   try {
     let ordinal = 0;
-    notes: for await (const batch of source.records({ from: floor + 1n, signal })) {
+    updates: for await (const batch of source.records({ from: floor + 1n, signal })) {
       for (const { key, value } of batch) {
         const main = mainOf(key);
-        if (main > revision) break notes;
+        if (main > revision) break updates;
         ordinal += 1;
         if (main <= upTo) ordinalAtUpTo = ordinal;
         digest(keyOf(value), seed, out);
@@ -93,10 +93,10 @@ export async function findSurvivors(source: RecordSource, query: SurvivorQuery, 
   async function queueLookups(): Promise<void> {
     const next = counter(floor);
     let index = -1;
-    questions: for await (const batch of source.records({ signal })) {
+    lookups: for await (const batch of source.records({ signal })) {
       for (const { key, value } of batch) {
         const main = mainOf(key);
-        if (main > upTo) break questions;
+        if (main > upTo) break lookups;
         index += 1;
         const ordinal = next(main);
         if (isTombstone(key)) continue;

@@ -17,6 +17,7 @@ export interface StoreTestResult {
   /** The steps that succeeded. */
   readonly done: readonly Step[];
   readonly error: ErrorDetails | undefined;
+  /** The store's notes. The name is part of the JSON output. */
   readonly remarks: readonly StoreNote[];
 }
 

@@ -89,7 +89,7 @@ export interface FaultText {
   readonly hint?: string | undefined;
 }
 
-/** @param answer the code, status and message */
+/** @param response the code, status and message */
 export type DescribeFault = (diagnosis: Diagnosis, response: string) => FaultText;
 
 const ERROR_CODES: Partial<Record<Fault, ErrorCode>> = {
@@ -126,7 +126,7 @@ export function faultError(
 }
 
 function generalFaultText(fault: Fault, code: string, response: string, attempts: number): FaultText {
-  if (fault === 'transient') return { sentence: `failed ${attempts} times, last with ${response}` };
+  if (fault === 'transient' && attempts > 1) return { sentence: `failed ${attempts} times, last with ${response}` };
   if (fault === 'denied') return { sentence: `was denied: ${response}` };
   if (fault === 'clock')
     return {

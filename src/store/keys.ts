@@ -57,7 +57,7 @@ export function compareKeys(left: string, right: string): number {
 function faultOf(key: string): string | undefined {
   if (key === '') return 'it is empty';
   if (!key.isWellFormed()) return 'it is not valid Unicode';
-  // eslint-disable-next-line no-control-regex -- control characters are what is looked for
+  // eslint-disable-next-line no-control-regex -- the pattern must match control characters
   if (/[\u0000-\u001f\u007f\\]/.test(key)) return 'it contains a control character or a backslash';
   if (Buffer.byteLength(key) > MAX_KEY_BYTES) return `it is longer than ${MAX_KEY_BYTES} bytes`;
   const names = key.split('/');

@@ -13,7 +13,7 @@ import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
 import type { SweepOptions, SweepReport } from './types.ts';
 
-const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<place>[0-9a-f]{8})-[0-9a-f]{12}$/;
+const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
 
 /** Returns a name for a temporary file or spool of this process. */
 export function temporaryName(): string {
@@ -26,7 +26,7 @@ export function nameOfProcess(pid: number): string {
 }
 
 /**
- * Removes the abandoned temporary files in `folder`. Keeps files with other names, and files of users other than this
+ * Removes the abandoned temporary files in `directory`. Keeps files with other names, and files of users other than this
  * user and the directory owner.
  */
 export async function sweepTemporaryFiles(directory: string, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
@@ -60,8 +60,8 @@ export async function sweepTemporaryFiles(directory: string, { signal, now, olde
 export function isAbandoned(name: string, ageMs: number, olderThanMs: number): boolean | undefined {
   const writer = NAME.exec(name)?.groups;
   if (writer === undefined) return undefined;
-  const { pid, start, place: pidScope } = writer;
-  return pidScope === currentPidScope() ? readStartTime(Number(pid)) !== start : ageMs > olderThanMs;
+  const { pid, start, scope } = writer;
+  return scope === currentPidScope() ? readStartTime(Number(pid)) !== start : ageMs > olderThanMs;
 }
 
 async function listNames(directory: string): Promise<string[]> {

@@ -145,7 +145,7 @@ async function finish<Result>(
   { readRecord, use }: { readonly readRecord: ReadRecord; readonly use: ScanCallback<Result> },
 ): Promise<Result> {
   try {
-    const file = reopenObject(store, key, backup.manifest.stored.bytes, { notes: readRecord, signal: context.signal });
+    const file = reopenObject(store, key, backup.manifest.stored.bytes, { readRecord, signal: context.signal });
     return await use(await scan.finish(file, context.signal), file);
   } catch (error) {
     if (!(error instanceof WardenError) || (error.code !== 'verification-failed' && error.code !== 'object-missing')) throw error;

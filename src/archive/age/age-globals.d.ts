@@ -1,7 +1,4 @@
-/**
- * The types of age-encryption use these names of the browser's library, which this project does not
- * load.
- */
+/** The typings of age-encryption refer to these types from TypeScript's DOM library, which this project does not load. */
 import type { webcrypto } from 'node:crypto';
 
 declare global {

@@ -28,12 +28,12 @@ const DECODE_AHEAD_FRAMES = 6;
 /**
  * Yields the plain bytes in file order. A seek table at the end must match the frames; otherwise a bad table would go
  * unnoticed until a later random read.
- * @param notes receives the frames. If it is given, frame checksums are not verified: the caller verifies a hash of all
+ * @param readRecord receives the frames. If it is given, frame checksums are not verified: the caller verifies a hash of all
  *   stored bytes.
  * @throws WardenError `verification-failed` naming the first damaged frame
  */
-export async function* decodeFrames(queue: ByteQueue, notes?: ReadRecord): AsyncGenerator<Buffer> {
-  const frames: Frame[] = notes?.frames ?? [];
+export async function* decodeFrames(queue: ByteQueue, readRecord?: ReadRecord): AsyncGenerator<Buffer> {
+  const frames: Frame[] = readRecord?.frames ?? [];
   const decoding: Promise<Buffer>[] = [];
   const decoder = createFrameDecoder(DECODE_AHEAD_FRAMES);
   try {
@@ -54,8 +54,8 @@ export async function* decodeFrames(queue: ByteQueue, notes?: ReadRecord): Async
         throw error;
       }
       frames.push({ storedLength: stored.length, plainLength: -1 });
-      notes?.checks.push(frameChecksumOf(stored));
-      const plain = decoder.decode(notes === undefined ? stored : withoutChecksum(stored), label);
+      readRecord?.checks.push(frameChecksumOf(stored));
+      const plain = decoder.decode(readRecord === undefined ? stored : withoutChecksum(stored), label);
       plain.catch(() => undefined); // awaited by drain
       decoding.push(plain);
       yield* drain(decoding, frames, stored.length > 2 * FRAME_LENGTH ? 0 : DECODE_AHEAD_FRAMES);

@@ -1,5 +1,5 @@
 /**
- * Encodes pages as bbolt does (internal/common/inode.go): header, table of elements, then keys and
+ * Encodes pages as bbolt does (internal/common/inode.go): header, element table, then keys and
  * values without gaps.
  */
 import { BUCKET_HEADER_LENGTH } from '../bucket-header.ts';

@@ -285,7 +285,7 @@ describe('a key index', () => {
     const at = leaf * intact.pageSize;
     const damage: [(bytes: Buffer) => void, RegExp][] = [
       [(bytes) => bytes.writeUInt16LE(0x10, at + 8), new RegExp(`page ${leaf} \\(bucket key\\).*flags`)],
-      [(bytes) => bytes.writeBigUInt64LE(1n, at), new RegExp(`page ${leaf} \\(bucket key\\).*says that it is page 1`)],
+      [(bytes) => bytes.writeBigUInt64LE(1n, at), new RegExp(`page ${leaf} \\(bucket key\\).*header has page ID 1`)],
       [(bytes) => bytes.writeUInt32LE(2 ** 31, at + 20), new RegExp(`page ${leaf} \\(bucket key\\)`)],
       [(bytes) => bytes.fill(0, at + 16 + 5 * 16, at + 16 + 5 * 16 + 17), new RegExp(`page ${leaf} \\(bucket key\\)`)],
       [

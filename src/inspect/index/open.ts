@@ -21,7 +21,8 @@ export async function openKeyIndex(snapshot: OpenedSnapshot, { identities, signa
     const object = await asIndex(manifest.id, () => openObject(store, key, { signal, identities }));
     const index = {
       size: object.size,
-      read: (offset: number, length: number, own?: AbortSignal) => asIndex(manifest.id, () => object.read(offset, length, own)),
+      read: (offset: number, length: number, readSignal?: AbortSignal) =>
+        asIndex(manifest.id, () => object.read(offset, length, readSignal)),
       close: () => object.close(),
     };
     return await readKeyIndex({ index, snapshot: snapshot.file, subject: subjectOf(manifest), signal });

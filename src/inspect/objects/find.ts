@@ -47,11 +47,11 @@ export async function objectMissingError(
   side: DiffSide,
   signal: AbortSignal,
 ): Promise<WardenError> {
-  const prefix = prefixOf(resource).length;
+  const prefixLength = prefixOf(resource).length;
   const elsewhere: string[] = [];
   const names: string[] = [];
   for await (const { key } of side.keys(prefixRange(prefixOf(resource)), signal)) {
-    const [firstSegment = '', objectName] = key.toString('utf8', prefix).split('/');
+    const [firstSegment = '', objectName] = key.toString('utf8', prefixLength).split('/');
     if (objectName === name) elsewhere.push(firstSegment);
     if (elsewhere.length > MAX_NAMESPACES) break;
     if ((objectName === undefined || firstSegment === namespace) && names.length < MAX_COMPARED) names.push(objectName ?? firstSegment);

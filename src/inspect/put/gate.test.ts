@@ -15,7 +15,7 @@ function view(changes: { clusterId?: bigint; quorum?: boolean; alarms?: readonly
 }
 
 function plan(changes: Partial<PutPlan> = {}): PutPlan {
-  return { changes: [], same: 0, kubernetes: { keys: 0, encrypted: 0 }, keptOutLeases: 0, goneLeases: 0, own: 0, ...changes };
+  return { changes: [], same: 0, kubernetes: { keys: 0, encrypted: 0 }, omittedLeases: 0, expiredLeases: 0, own: 0, ...changes };
 }
 
 describe('checks before keys are put back', () => {
@@ -74,7 +74,7 @@ describe('checks before keys are put back', () => {
   test('warn of a suspect backup and of leases', () => {
     const change = { kind: 'changed', liveLease: 5n, lease: 'keep' } as Change;
     const added = { kind: 'added', liveLease: 0n, lease: 7n } as Change;
-    const leases = plan({ changes: [change, added], keptOutLeases: 2, goneLeases: 3, own: 1 });
+    const leases = plan({ changes: [change, added], omittedLeases: 2, expiredLeases: 3, own: 1 });
     expect(warningsOf(leases, view(), { ...BACKUP, suspect: 'members disagreed' }, { withLease: true, same: SAME })).toEqual([
       'the backup is suspect: members disagreed',
       '2 keys had a lease in the backup and will have none; --with-lease restores leases',

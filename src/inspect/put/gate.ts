@@ -70,7 +70,7 @@ const KUBERNETES =
   'a restored object has its old UID, so owners and controllers may not recognize it and the garbage collector may delete it. It gets a new resourceVersion, and no admission or validation runs';
 
 export function warningsOf(
-  { changes, kubernetes, keptOutLeases, goneLeases, own }: PutPlan,
+  { changes, kubernetes, omittedLeases, expiredLeases, own }: PutPlan,
   view: ClusterView,
   backup: Backup | undefined,
   { withLease, same }: { readonly withLease: boolean; readonly same: SameEtcd },
@@ -93,9 +93,9 @@ export function warningsOf(
       kubernetes.encrypted > 0,
       `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys`,
     ],
-    [keptOutLeases > 0, `${count(keptOutLeases)} had a lease in the backup and will have none; --with-lease restores leases`],
+    [omittedLeases > 0, `${count(omittedLeases)} had a lease in the backup and will have none; --with-lease restores leases`],
     [own > 0, `${count(own)} belonging to etcd-warden, such as its lock, will not be put back`],
-    [goneLeases > 0, `${count(goneLeases)} will have no lease, because the lease in the backup has expired`],
+    [expiredLeases > 0, `${count(expiredLeases)} will have no lease, because the lease in the backup has expired`],
     [leased > 0, `${count(leased)} will be deleted when the lease in the live cluster expires`],
     [newLeases, 'keys with a restored lease will be deleted when that lease expires'],
   ];

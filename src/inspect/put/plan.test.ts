@@ -48,7 +48,7 @@ describe('planning to put keys back', () => {
       ['added', '/a/absent', 2n, 0n, 0, 0n],
       ['changed', '/a/changed', 7n, 3n, 5, 'keep'],
     ]);
-    expect(found).toMatchObject({ same: 1, keptOutLeases: 0, goneLeases: 0, kubernetes: { keys: 0, encrypted: 0 } });
+    expect(found).toMatchObject({ same: 1, omittedLeases: 0, expiredLeases: 0, kubernetes: { keys: 0, encrypted: 0 } });
     expect(found.changes[1]?.preview).toBe('/a/changed: newer -> new');
     expect(live.transactions).toEqual([]);
   });
@@ -71,10 +71,10 @@ describe('planning to put keys back', () => {
     live.leases.add(0x7fffffffffffffffn);
     live.set('/a/3', 'x', 9n);
     const without = await plan(live, { directory });
-    expect(without).toMatchObject({ keptOutLeases: 2, goneLeases: 0, same: 1 });
+    expect(without).toMatchObject({ omittedLeases: 2, expiredLeases: 0, same: 1 });
     expect(without.changes.map(({ lease }) => lease)).toEqual([0n, 0n]);
     const withLease = await plan(live, { directory, withLease: true });
-    expect(withLease).toMatchObject({ keptOutLeases: 0, goneLeases: 1, same: 0 });
+    expect(withLease).toMatchObject({ omittedLeases: 0, expiredLeases: 1, same: 0 });
     // The third key differs only in its lease, which the user requested.
     expect(withLease.changes.map(({ lease }) => lease)).toEqual([0x7fffffffffffffffn, 0n, 0x7fffffffffffffffn]);
   });
@@ -101,7 +101,7 @@ describe('planning to put keys back', () => {
     for (const withLease of [false, true]) {
       const found = await plan(live, { directory, range: {}, own, withLease });
       expect(brief(found)).toEqual([['added', '/a/1', 2n, 0n, 0, 0n]]);
-      expect(found).toMatchObject({ own: 1, same: 0, keptOutLeases: 0, goneLeases: 0 });
+      expect(found).toMatchObject({ own: 1, same: 0, omittedLeases: 0, expiredLeases: 0 });
     }
   });
 

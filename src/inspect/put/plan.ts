@@ -39,7 +39,7 @@ interface BackupKey {
 export async function planPut(request: PlanRequest): Promise<PutPlan> {
   const { directory, live, range, at, withLease, maxChanges = MAX_CHANGES, signal } = request;
   const changes: Change[] = [];
-  const plan = { changes, same: 0, kubernetes: { keys: 0, encrypted: 0 }, keptOutLeases: 0, goneLeases: 0, own: 0 };
+  const plan = { changes, same: 0, kubernetes: { keys: 0, encrypted: 0 }, omittedLeases: 0, expiredLeases: 0, own: 0 };
   const leases = new Map<bigint, boolean>();
   let compared = 0;
   let batch: BackupKey[] = [];
@@ -66,7 +66,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
         hint: 'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
       });
     }
-    if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'goneLeases' : 'keptOutLeases'] += 1;
+    if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'expiredLeases' : 'omittedLeases'] += 1;
     if (isKubernetesKey(entry.key, value)) plan.kubernetes.keys += 1;
     if (isEncryptedAtRest(value)) plan.kubernetes.encrypted += 1;
     changes.push({ ...change, preview: request.preview(entry.key, value, now?.value) });

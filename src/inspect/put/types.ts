@@ -26,9 +26,9 @@ export interface PutPlan {
   /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
   readonly kubernetes: { readonly keys: number; readonly encrypted: number };
   /** The number of changes that drop the backup's lease because the user did not request leases. */
-  readonly keptOutLeases: number;
+  readonly omittedLeases: number;
   /** The number of changes that drop the backup's lease because it has expired. */
-  readonly goneLeases: number;
+  readonly expiredLeases: number;
   /** The number of etcd-warden's own keys, which are not put back. */
   readonly own: number;
 }

@@ -1,15 +1,15 @@
 /**
- * The part of WebAssembly that this folder uses. Node's types lack it, and the browser's types
- * declare much more.
+ * Declares the parts of the WebAssembly API that this directory uses. Node's typings lack them, and TypeScript's DOM
+ * library would also declare browser globals.
  */
 declare namespace WebAssembly {
-  // eslint-disable-next-line typescript/no-extraneous-class -- it is a class
+  // eslint-disable-next-line typescript/no-extraneous-class -- this declares a built-in class
   class Module {
     constructor(bytes: Uint8Array<ArrayBuffer>);
   }
   interface Memory {
     readonly buffer: ArrayBuffer;
-    /** Adds `pages` times 64 KiB, and replaces `buffer`. */
+    /** Grows the memory by `pages` pages of 64 KiB, and replaces `buffer`. */
     grow(pages: number): number;
   }
   class Instance {

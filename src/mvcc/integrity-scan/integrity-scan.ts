@@ -171,14 +171,14 @@ interface Totals {
 }
 
 function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals {
-  let [recordCount, inHistory, keyCount, kubernetes, sealed] = [0, 0, 0, false, false];
+  let [recordCount, inHistory, keyCount, kubernetes, encryptedAtRest] = [0, 0, 0, false, false];
   for (const leaf of order) {
     const size = leaves.size(leaf);
     recordCount += size;
     if (leaves.lastMain(leaf) > floor) inHistory += size;
     keyCount += leaves.creations(leaf) - leaves.tombstones(leaf);
     kubernetes ||= leaves.kubernetes(leaf);
-    sealed ||= leaves.encryptedAtRest(leaf);
+    encryptedAtRest ||= leaves.encryptedAtRest(leaf);
   }
-  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest: sealed };
+  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest };
 }

@@ -20,7 +20,7 @@ export function createAzureCalls(clients: Clients, target: Target): AzureCalls {
       // After a rotation, the old secret or CA fails, and its file may already contain the new one.
       return async ({ fault }) => (fault === 'login' || fault === 'tls') && !isRenewed && (isRenewed = await clients.renew());
     },
-    describeFault: (diagnosis, response) => describeFault(diagnosis, response, clients.login()),
+    describeFault: (diagnosis, response) => describeFault(diagnosis, response, clients.credentials()),
   });
   return {
     ...calls,

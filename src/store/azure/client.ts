@@ -23,7 +23,7 @@ export interface Clients {
    */
   renew(): Promise<boolean>;
   /** Returns the credentials of the last attempt. */
-  login(): AzureCredentials | undefined;
+  credentials(): AzureCredentials | undefined;
   close(): void;
 }
 
@@ -62,11 +62,11 @@ export function createClients(config: AzureStoreConfig): Clients {
     async renew() {
       const before = cached;
       // Recreating the credential of an identity also discards its cached token.
-      if (before !== undefined && isIdentity(before.connection.login)) cached = undefined;
+      if (before !== undefined && isIdentity(before.connection.credentials)) cached = undefined;
       cached = await refresh();
       return cached.client !== before?.client;
     },
-    login: () => cached?.connection.login,
+    credentials: () => cached?.connection.credentials,
     close() {
       for (const agent of agents) agent.destroy();
     },
@@ -79,16 +79,17 @@ function isIdentity({ kind }: AzureCredentials): boolean {
 
 async function createClient(
   { container, accessTier }: AzureStoreConfig,
-  { endpoint, login }: AzureAccess,
+  { endpoint, credentials }: AzureAccess,
   agent: HttpAgent,
 ): Promise<ContainerClient> {
   const url = `${endpoint}/${container}`;
   // The SDK passes `agent` on, although its types omit it. An agent also disables the SDK's own proxy handling.
   const options = { agent, retryOptions: { maxTries: 1 } } as StoragePipelineOptions;
   const version = versionFor(accessTier);
-  if (login.kind === 'key')
-    return new ContainerClient(url, pipelineFor(new StorageSharedKeyCredential(login.account, login.key), version, options));
-  if (login.kind === 'sas') return new ContainerClient(`${url}?${login.sas}`, pipelineFor(new AnonymousCredential(), version, options));
+  if (credentials.kind === 'key')
+    return new ContainerClient(url, pipelineFor(new StorageSharedKeyCredential(credentials.account, credentials.key), version, options));
+  if (credentials.kind === 'sas')
+    return new ContainerClient(`${url}?${credentials.sas}`, pipelineFor(new AnonymousCredential(), version, options));
   const { credentialFor } = await import('./identity.ts');
-  return new ContainerClient(url, pipelineFor(credentialFor(login, agent as HttpsAgent), version, options));
+  return new ContainerClient(url, pipelineFor(credentialFor(credentials, agent as HttpsAgent), version, options));
 }

@@ -10,7 +10,7 @@ test.each([
   ['an endpoint with the account in its path', { endpoint: 'http://127.0.0.1:10000/acme-secondary' }],
   ['an account', { account: 'acme-secondary' }],
 ])('requests to the read-only secondary are signed with the name of the primary account: %s', (_, changes) => {
-  const { endpoint, login } = resolveAccess({ ...config, ...changes }, {});
+  const { endpoint, credentials } = resolveAccess({ ...config, ...changes }, {});
   expect(endpoint).toContain('acme-secondary');
-  expect(login).toEqual({ kind: 'key', account: 'acme', key });
+  expect(credentials).toEqual({ kind: 'key', account: 'acme', key });
 });

@@ -18,9 +18,9 @@ function sdkError(status: number, code: string, message = '', detail = ''): Erro
   return Object.assign(new Error(message), { code, statusCode: status, response: { headers, bodyAsText } });
 }
 
-function reported(error: Error, login: AzureCredentials): { message: string; hint: string | undefined } {
+function reported(error: Error, credentials: AzureCredentials): { message: string; hint: string | undefined } {
   const diagnosis = diagnose(error, NOW);
-  const { message, hint } = faultError(diagnosis, 'LIST', 1, error, (each, text) => describeFault(each, text, login, NOW));
+  const { message, hint } = faultError(diagnosis, 'LIST', 1, error, (each, text) => describeFault(each, text, credentials, NOW));
   return { message, hint };
 }
 
@@ -39,7 +39,9 @@ describe('an Azure error', () => {
     [403, 'AuthorizationPermissionMismatch', KEY, /Storage Blob Data Contributor/],
     [403, 'AuthorizationPermissionMismatch', SAS, /permissions read, create/],
     [400, 'AccountRequiresHttps', KEY, /https/],
-  ] as const)('%i %s has a remedy', (status, code, login, hint) => expect(reported(sdkError(status, code), login).hint).toMatch(hint));
+  ] as const)('%i %s has a remedy', (status, code, credentials, hint) =>
+    expect(reported(sdkError(status, code), credentials).hint).toMatch(hint),
+  );
 
   test('for a truncated download is transient, although the SDK gives it no code', () => {
     const error = new Error('Data corruption failure: received less data than required and reached maxRetires limitation.');

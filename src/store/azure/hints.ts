@@ -17,10 +17,10 @@ const PERMISSIONS_HINT =
 export function describeFault(
   diagnosis: Diagnosis,
   response: string,
-  login: AzureCredentials | undefined,
+  credentials: AzureCredentials | undefined,
   now: number = Date.now(),
 ): FaultText {
-  return { ...generalFaultText(diagnosis, response), ...reasonFor(diagnosis, login, now) };
+  return { ...generalFaultText(diagnosis, response), ...reasonFor(diagnosis, credentials, now) };
 }
 
 function generalFaultText({ fault, code }: Diagnosis, response: string): FaultText {
@@ -57,13 +57,13 @@ function generalFaultText({ fault, code }: Diagnosis, response: string): FaultTe
 }
 
 /** Describes the probable cause of a fault. */
-function reasonFor({ fault, code, message }: Diagnosis, login: AzureCredentials | undefined, now: number): FaultText | undefined {
-  if (login?.kind === 'sas' && (fault === 'login' || fault === 'denied')) {
-    const { start, expiry } = sasPeriod(login.sas);
+function reasonFor({ fault, code, message }: Diagnosis, credentials: AzureCredentials | undefined, now: number): FaultText | undefined {
+  if (credentials?.kind === 'sas' && (fault === 'login' || fault === 'denied')) {
+    const { start, expiry } = sasPeriod(credentials.sas);
     if (expiry !== undefined && expiry.getTime() <= now)
       return {
         sentence: `failed: the SAS token expired at ${expiry.toISOString()}`,
-        hint: `replace the token (${login.from}); etcd-warden re-reads it automatically`,
+        hint: `replace the token (${credentials.from}); etcd-warden re-reads it automatically`,
       };
     if (start !== undefined && start.getTime() > now)
       return {
@@ -71,14 +71,14 @@ function reasonFor({ fault, code, message }: Diagnosis, login: AzureCredentials 
         hint: 'wait, create a token with an earlier start time, or synchronize the clock of this host',
       };
   }
-  if (login?.kind === 'managed-identity' && code === 'CredentialUnavailableError')
+  if (credentials?.kind === 'managed-identity' && code === 'CredentialUnavailableError')
     return {
       sentence: `failed: the store has no key or SAS token, and no managed identity is available on this host: ${message}`,
       hint: 'set accountKeyFile, sasTokenFile or connectionStringFile, or assign a managed identity to this host (docs/stores.md)',
     };
   const hint = fault === 'login' ? undefined : BY_CODE[code];
   if (hint !== undefined) return { hint };
-  if (fault === 'denied' && login?.kind === 'sas')
+  if (fault === 'denied' && credentials?.kind === 'sas')
     return { hint: 'the SAS token needs the permissions read, create, write, delete and list' };
   if (/WRONG.VERSION.NUMBER|PACKET.LENGTH.TOO.LONG/i.test(`${code} ${message}`))
     return { hint: 'the server does not use TLS on this port: set the endpoint to http://…' };

@@ -15,13 +15,16 @@ import type { AzureCredentials } from './credentials.ts';
 const AUTHORITIES: ReadonlySet<string> = new Set(['login.microsoftonline.com', 'login.microsoftonline.us', 'login.chinacloudapi.cn']);
 
 /** @param agent carries the proxy and the CAs of the store */
-export function credentialFor(login: AzureCredentials, agent: HttpsAgent): TokenCredential {
-  if (login.kind === 'managed-identity') return managedIdentity(login.clientId);
+export function credentialFor(credentials: AzureCredentials, agent: HttpsAgent): TokenCredential {
+  if (credentials.kind === 'managed-identity') return managedIdentity(credentials.clientId);
   const host = URL.parse(process.env['AZURE_AUTHORITY_HOST'] ?? '')?.hostname;
   const disableInstanceDiscovery = host !== undefined && !AUTHORITIES.has(host);
   const options = { agent, disableInstanceDiscovery };
-  if (login.kind === 'workload-identity')
-    return new WorkloadIdentityCredential({ ...options, ...(login.clientId === undefined ? {} : { clientId: login.clientId }) });
+  if (credentials.kind === 'workload-identity')
+    return new WorkloadIdentityCredential({
+      ...options,
+      ...(credentials.clientId === undefined ? {} : { clientId: credentials.clientId }),
+    });
   return new EnvironmentCredential(options);
 }
 

@@ -51,9 +51,12 @@ function ownerHint(error: NodeJS.ErrnoException, path: string): string {
 }
 
 export function diskFull(path: string, free: number | undefined, needed: number | undefined, cause?: unknown): WardenError {
-  const sizes = `${free ?? 'unknown'} bytes free, ${needed ?? 'more'} needed`;
+  const sizes = [
+    ...(free === undefined ? [] : [`${free} bytes free`]),
+    ...(needed === undefined ? [] : [`${needed} ${free === undefined ? 'bytes needed' : 'needed'}`]),
+  ];
   const missing = free === undefined || needed === undefined ? undefined : Math.max(0, needed - free);
-  return new StoreFull(`${path} is out of space: ${sizes}`, missing, {
+  return new StoreFull(`${path} is out of space${sizes.length === 0 ? '' : `: ${sizes.join(', ')}`}`, missing, {
     hint: 'free up space, run `etcd-warden prune`, or choose another directory',
     cause,
   });

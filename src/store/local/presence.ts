@@ -43,10 +43,7 @@ export interface Presence {
 /** @param mountOf finds the mount point of the file system that contains a directory */
 export function startPresence(
   path: string,
-  {
-    memory: stateFile,
-    mountOf = findMountPoint,
-  }: { memory: StoreStateFile; mountOf?: ((directory: string) => Promise<string>) | undefined },
+  { stateFile, mountOf = findMountPoint }: { stateFile: StoreStateFile; mountOf?: ((directory: string) => Promise<string>) | undefined },
 ): Presence {
   /** Handles a directory that exists but has none of the known backups. */
   async function evaluateUnknownDirectory(root: string, before: StoreState): Promise<void> {
@@ -66,8 +63,8 @@ export function startPresence(
 
   function missing(how: string, { manifests, covered }: Pick<StoreState, 'manifests' | 'covered'>): WardenError {
     const newest = manifests.at(-1)!;
-    const count = manifests.length === 1 ? 'a backup' : `${manifests.length} backups`;
-    const held = isManifest(newest) ? `${count}, the newest ${idOf(newest)}` : newest;
+    const backups = manifests.length === 1 ? 'the backup' : `${manifests.length} backups, of which the newest is`;
+    const held = isManifest(newest) ? `${backups} ${idOf(newest)}` : newest;
     const below = covered.length === 0 ? '' : '; the mount point hides older backups';
     return new WardenError('store-missing', `${path} ${how}: it held ${held}${below}`, {
       hint: `mount its disk, or restore the directory; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', stateFile.stateDir)}`,
@@ -114,7 +111,7 @@ export function startPresence(
       const manifests = left.flatMap((directory) => directory.manifests);
       if (manifests.length === 0) return [];
       const named = newestOf(manifests).slice(-MAX_LISTED_BACKUPS).map(idOf).join(', ');
-      const others = manifests.length > MAX_LISTED_BACKUPS ? ` and ${manifests.length - MAX_LISTED_BACKUPS} older ones` : '';
+      const others = manifests.length > MAX_LISTED_BACKUPS ? ` and ${manifests.length - MAX_LISTED_BACKUPS} more` : '';
       const message = `a mount point hides these backups: ${named}${others}; ${await buildRecoveryHint(root, path, mountOf)}`;
       return [{ code: 'covered-backups', message }];
     },
@@ -158,7 +155,7 @@ export function startPresence(
  * @returns the previous state, or undefined if there was none
  */
 export async function acceptStore(path: string, stateFile: StoreStateFile): Promise<StoreState | undefined> {
-  const isPresent = await startPresence(path, { memory: stateFile })
+  const isPresent = await startPresence(path, { stateFile })
     .confirm(await resolveRoot(path).catch(() => undefined))
     .then(
       () => true,

@@ -159,7 +159,7 @@ describe('the root of a local store', () => {
       for (const call of calls) {
         await expect(call()).rejects.toMatchObject({
           code: 'store-missing',
-          message: `${path} is missing: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
+          message: `${path} is missing: it held the backup 20261122T100000123Z-k3f9qa`,
           hint: expect.stringContaining(`etcd-warden accept-store ${path} --state-dir ${join(directory, 'state')}`),
         });
       }
@@ -287,7 +287,7 @@ describe('the root of a local store', () => {
       for (const call of [() => write(KEYS[1]!), listed])
         await expect(call()).rejects.toMatchObject({
           code: 'store-missing',
-          message: `${path} is missing the disk of prod: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
+          message: `${path} is missing the disk of prod: it held the backup 20261122T100000123Z-k3f9qa`,
         });
       await write('shop/20261122T110000123Z-k3f9qa.r41.json');
       // Its backups may have been moved to the disk of the other clusters.

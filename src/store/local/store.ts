@@ -34,7 +34,7 @@ export interface LocalStoreTools {
 export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools): Store {
   const path = resolve(config.path);
   const stateFile = tools === undefined ? undefined : openStoreState(tools.stateDir, path);
-  const presence = stateFile === undefined ? undefined : startPresence(path, { memory: stateFile, mountOf: tools?.mountOf });
+  const presence = stateFile === undefined ? undefined : startPresence(path, { stateFile, mountOf: tools?.mountOf });
   const root = startRoot(path, async (at) => presence?.confirm(at));
   let remarks: readonly StoreNote[] = [];
   registerDisk(path);

@@ -13,7 +13,7 @@ import { withDiskTimeout } from './disk-timeout.ts';
 
 export interface StuckProcess {
   readonly pid: number;
-  /** The job kind, such as `prune`, or `probe` if the process only checks whether the disk responds. */
+  /** The job kind, such as `prune`, or `probe` if the process only checks whether the disk responds. The name is part of the stored record. */
   readonly verb: string;
   /** Empty for a job that does not belong to one cluster. */
   readonly cluster: string;
@@ -89,6 +89,7 @@ export function stuckProcessText(store: string, { pid, verb, cluster, sinceMs }:
   return `${store} must not be changed now: process ${pid} (${job}) has been stuck since ${new Date(sinceMs).toISOString()}, cannot be killed, and may still change backups there`;
 }
 
+/** Other etcd-warden versions on this host read the same directory, so its name must not change. */
 function directoryOf(stateDir: string): string {
   return join(stateDir, 'given-up');
 }

@@ -63,7 +63,7 @@ export const PLANTED: readonly PlantedDamage[] = [
   {
     what: 'a page with another id',
     plant: (f) => f.bytes.writeBigUInt64LE(99n, at(f, leaf(f))),
-    reason: /says that it is page 99/,
+    reason: /header has page ID 99/,
     page: leaf,
     bucket: KEY,
     bbolt: 'finds',
@@ -201,7 +201,7 @@ export const PLANTED: readonly PlantedDamage[] = [
   {
     what: 'an element inside the element table',
     plant: (f) => f.bytes.writeUInt32LE(16, at(f, leaf(f), element(0, 4))),
-    reason: /after the table of elements/,
+    reason: /after the element table/,
     page: leaf,
     bucket: KEY,
     bbolt: 'finds', // as a key out of order
@@ -373,7 +373,7 @@ export const PLANTED: readonly PlantedDamage[] = [
   {
     what: 'a freelist with the wrong flags',
     plant: (f) => f.bytes.writeUInt16LE(2, at(f, f.freelist!, 8)),
-    reason: /flags are 0x2, the list of free pages has 0x10/,
+    reason: /flags are 0x2, but a freelist page has 0x10/,
     page: (f) => f.freelist,
     bucket: [],
     bbolt: 'finds',
@@ -381,7 +381,7 @@ export const PLANTED: readonly PlantedDamage[] = [
   {
     what: 'a freelist with the wrong ID',
     plant: (f) => f.bytes.writeBigUInt64LE(5n, at(f, f.freelist!)),
-    reason: /says that it is page 5/,
+    reason: /header has page ID 5/,
     page: (f) => f.freelist,
     bucket: [],
   },
@@ -407,7 +407,7 @@ export const PLANTED: readonly PlantedDamage[] = [
         f.seal(page);
       }
     },
-    reason: /cannot be the list of free pages/,
+    reason: /cannot be the freelist/,
     page: () => 1,
     bucket: [],
     bbolt: 'finds',
@@ -423,7 +423,7 @@ export const PLANTED: readonly PlantedDamage[] = [
   {
     what: 'a meta page with the wrong ID',
     plant: (f) => f.bytes.writeUInt8(7, at(f, 1, 0)),
-    reason: /says that it is page 7/,
+    reason: /header has page ID 7/,
     page: () => 1,
     bucket: [],
     bbolt: 'finds',
