@@ -51,8 +51,8 @@ describe('without quorum, only the steps that restore it are shown', () => {
 
   test('the stopped members are started, and a restore is planned only if they are lost', () => {
     expect(stepLines({ view, host: SYSTEMD }, others)).toEqual([
-      'start etcd on m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
-      'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
+      'start member m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
+      'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if a majority of the members is permanently lost: restore the cluster\n  etcd-warden restore --latest --plan ${FLAGS}`,
     ]);
     expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
@@ -76,7 +76,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
   });
 
   test('starting etcd is a manual step if the platform is unknown', () => {
-    expect(stepLines({ view })[0]).toBe('! start etcd on m2 @ m2 (10.0.0.2)');
+    expect(stepLines({ view })[0]).toBe('! start member m2 @ m2 (10.0.0.2)');
   });
 
   test('without the member list, etcd is started at the unreachable endpoints', () => {
@@ -151,15 +151,15 @@ describe('a member that is down', () => {
 
   test('is started first, and replaced only if it is lost', () => {
     expect(stepLines({ view, host: SYSTEMD })).toEqual([
-      'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
+      'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if the data or the host of m3 is lost: replace m3: its data is moved aside, and it resyncs from the other members @ m3 (10.0.0.3)\n  etcd-warden member replace m3 --yes --data-dir /var/lib/etcd --unit etcd.service ${FLAGS}`,
     ]);
   });
 
   test('is replaced manually only if it is lost, and both steps state that condition', () => {
     expect(stepLines({ view })).toEqual([
-      '! start etcd on m3 @ m3 (10.0.0.3)',
-      '! only if the data or the host of m3 is lost: stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
+      '! start member m3 @ m3 (10.0.0.3)',
+      '! only if the data or the host of m3 is lost: stop member m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
       `! only after that: replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
     ]);
   });
@@ -169,7 +169,7 @@ describe('a member that is down', () => {
     for (const code of ['timeout', 'unreachable'] as const) {
       const hung = { ...down(3n), error: { code, message: 'hangs' } };
       expect(stepLines({ view: clusterViewOf([memberView(1n), memberView(2n), hung]), host: SYSTEMD })[0]).toMatch(
-        /^restart etcd on m3 .*no defragmentation is blocking it.*\n {2}systemctl restart --no-block etcd$/,
+        /^restart member m3 .*no defragmentation is blocking it.*\n {2}systemctl restart --no-block etcd$/,
       );
     }
   });
@@ -188,7 +188,7 @@ test('a member of a different cluster is replaced before anything else', () => {
   const view = clusterViewOf([memberView(1n), memberView(2n), { ...down(3n), askedAt: undefined }], { strays: [stray] });
   const steps = stepLines({ view }, [{ code: 'too-old', measured: 'old' }]);
   expect(steps).toEqual([
-    '! stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
+    '! stop member m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
     `replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
     `take a backup\n  etcd-warden backup ${FLAGS}`,
   ]);

@@ -118,7 +118,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
       events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster changed after the step was planned; replanning');
       if (outcome.elsewhere === true ? ++elsewhere >= MAX_ACTIONS : ++stale >= MAX_STALE_PLANS)
         throw unexpectedResult(
-          `the cluster changed ${stale} times between planning a step and running it: ${outcome.stale}`,
+          `the cluster kept changing between planning a step and running it: ${outcome.stale}`,
           'retry when the cluster is stable',
         );
     }

@@ -29,13 +29,13 @@ describe('messages', () => {
   });
 
   test('include the next step until the problem is resolved', () => {
-    const steps = [{ title: 'start etcd on m2', where: 'm2 (10.0.0.2)', commands: ['systemctl start etcd'] }];
+    const steps = [{ title: 'start member m2', where: 'm2 (10.0.0.2)', commands: ['systemctl start etcd'] }];
     const { body } = messageFor('slack', [notice({ steps }), notice({ steps, resolved: true })], to);
     expect(body).toMatchObject({
-      text: expect.stringMatching(/\(too-old\)\. Next: start etcd on m2, on m2 \(10\.0\.0\.2\): systemctl start etcd\n.*\(too-old\)$/),
+      text: expect.stringMatching(/\(too-old\)\. Next: start member m2, on m2 \(10\.0\.0\.2\): systemctl start etcd\n.*\(too-old\)$/),
     });
     expect(messageFor('webhook', [notice({ steps })], to).body).toMatchObject({
-      notices: [{ steps: [{ title: 'start etcd on m2', commands: ['systemctl start etcd'], decision: false }] }],
+      notices: [{ steps: [{ title: 'start member m2', commands: ['systemctl start etcd'], decision: false }] }],
     });
   });
 

@@ -8,7 +8,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { version } from '../../version.ts';
 import { CHILD_MAIN } from '../child-main-path.ts';
 import { environmentOverIpc, inheritedEnvironment } from './environment.ts';
-import { NO_CLUSTER, type JobRequest } from './registry.ts';
+import { NO_CLUSTER, type JobKind, type JobRequest } from './registry.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
 
 export interface ChildOptions {
@@ -230,8 +230,21 @@ export function interrupted(job: JobRequest): WardenError {
   return new WardenError('interrupted', `${describeJob(job)} was stopped`);
 }
 
+/** Names for messages. The kinds themselves are metric labels and API values, so they cannot change. */
+const JOB_NAMES: Partial<Record<JobKind, string>> = {
+  maintain: 'maintenance',
+  prove: 'proof',
+  survey: 'inventory',
+  others: 'cluster discovery',
+  record: 'change log recorder',
+  deliver: 'change log upload',
+  join: 'change log join',
+  probe: 'disk probe',
+};
+
 export function describeJob({ verb, request: { cluster } }: JobRequest): string {
-  return cluster === NO_CLUSTER ? `the ${verb} job` : `the ${verb} job of ${cluster}`;
+  const job = `the ${JOB_NAMES[verb] ?? verb} job`;
+  return cluster === NO_CLUSTER ? job : `${job} of ${cluster}`;
 }
 
 function crashed(name: string, code: number | null, signal: NodeJS.Signals | null, stderr: string): WardenError {

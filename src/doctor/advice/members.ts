@@ -99,7 +99,7 @@ function disagreementStep({ etcdctl }: AdviceFacts): Step {
 function strayStep(member: Member): Step {
   const label = labelOf(member);
   return {
-    title: `start etcd on ${label} with its old data directory`,
+    title: `start member ${label} with its old data directory`,
     why: `a different cluster responds at the address of ${label}, so its etcd was started with different data`,
     where: locationOf(member),
     commands: [],

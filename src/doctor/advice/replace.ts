@@ -42,7 +42,7 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
   if (local !== undefined) return [{ title, why, where, commands: [warden(...args, ...local)], answer }];
   return [
     {
-      title: `stop etcd on ${label} and rename its data directory; do not delete anything`,
+      title: `stop member ${label} and rename its data directory; do not delete anything`,
       why,
       where,
       commands: [],

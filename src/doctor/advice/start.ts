@@ -16,7 +16,7 @@ export function startStep(member: Member, { host: platform, warden }: Pick<Advic
   const commands = hangs ? restartCommands(platform) : startCommands(platform);
   const log = logCommand(platform);
   return {
-    title: hangs ? `restart etcd on ${label} if its host is up and no defragmentation is blocking it` : `start etcd on ${label}`,
+    title: hangs ? `restart member ${label} if its host is up and no defragmentation is blocking it` : `start member ${label}`,
     why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
     where: locationOf(member),
     commands,

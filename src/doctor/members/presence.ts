@@ -58,7 +58,7 @@ function noQuorum(view: ClusterView): Condition {
   const measured =
     voters.length - unreachable.length >= needed
       ? `${respondingText(view)}, but they do not agree on a leader: check the network between them`
-      : `${respondingText(view)}, and ${needed} are needed`;
+      : `${respondingText(view)}, and ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
   return {
     key: 'no-quorum',
     graceMs: 0,

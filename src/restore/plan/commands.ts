@@ -157,7 +157,7 @@ function contentArgs({ revision, only, without, defragmented, bump }: PlanInput[
 }
 
 function whyNotEtcdutl({ content, source }: PlanInput): string | undefined {
-  if (content.revision !== undefined) return 'etcdutl can restore only the newest revision of a snapshot';
+  if (content.revision !== undefined) return 'etcdutl can restore only the latest revision of a snapshot';
   if (content.only.length > 0 || content.without.length > 0) return 'etcdutl always restores all keys';
   if (content.bump === 'none' || (content.bump === 'auto' && source.kubernetes === false)) return undefined;
   const when = content.bump === 'auto' && source.kubernetes === undefined ? ' if the backup contains Kubernetes keys' : '';

@@ -96,7 +96,7 @@ test('the page shows within seconds that a member died, and what to do', async (
   const [follower] = await cluster.followers();
   await follower!.kill();
   await until(
-    async () => (await daemon.get('/')).body.includes(`start etcd on ${follower!.name}`.slice(1)),
+    async () => (await daemon.get('/')).body.includes(`Start member ${follower!.name}`),
     () => `the page does not show what to do:\n${daemon.output()}`,
     { everyMs: 1_000, timeoutMs: 30_000 },
   );

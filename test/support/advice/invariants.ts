@@ -12,9 +12,9 @@ export function harmfulAdvice({ cluster, harmed }: World, steps: readonly Printe
   const healthy = cluster.members.slice(0, 3).filter((member) => !harmed.has(member));
   return steps.flatMap(({ title, where, commands }) => {
     // `restart etcd with these settings` is allowed, because changing settings restarts every member.
-    const stops = /^(?:stop|restart) etcd (?:on|at)\b/.test(title) ? (where ?? '') : '';
+    const stops = /^(?:stop|restart) (?:member|etcd (?:on|at))\b/.test(title) ? (where ?? '') : '';
     const named = [title, ...commands].flatMap((text) =>
-      [...text.matchAll(/\b(?:stop|restart|replace|remove)\b(?: etcd on)? (\S+?)(?=[\s:,]|$)/g)].map(([, name]) => name),
+      [...text.matchAll(/\b(?:stop|restart|replace|remove)\b(?: member| etcd on)? (\S+?)(?=[\s:,]|$)/g)].map(([, name]) => name),
     );
     const affected = healthy.filter(({ name }) => named.includes(name) || stops.startsWith(`${name} `)).map(({ name }) => name);
     const restores = healthy.length > 1 && commands.some((line) => /^etcd-warden restore\b/.test(line)) ? ['the cluster'] : [];

@@ -43,7 +43,7 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
     },
   ],
   [
-    /^stop etcd on (\S+) and rename its data directory/,
+    /^stop member (\S+) and rename its data directory/,
     'move-data',
     async ({ cluster }, _step, [, name]) => {
       const member = cluster.members.find((one) => one.name === name)!;
