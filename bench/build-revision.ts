@@ -28,14 +28,14 @@ const now = (): Date => new Date();
 await withStores(config, Object.keys(config.stores), logger, async (stores) => {
   const catalog = await readCatalog(stores, 'default', { signal });
   const readOptions = { stores, identities: undefined, signal };
-  const { moment } = await chooseRecoveryPoint(
+  const { recoveryPoint } = await chooseRecoveryPoint(
     catalog,
     { revision: BigInt(revision) },
     { ...readOptions, now: now(), command: (args) => args },
   );
-  if (moment === undefined) throw new Error(`the change log does not reach revision ${revision}`);
+  if (recoveryPoint === undefined) throw new Error(`the change log does not reach revision ${revision}`);
   const context = { config, logger, signal, now, progress: () => undefined };
-  const database = await buildRecoveryPoint(moment, { ...readOptions, changeStores: stores }, context);
+  const database = await buildRecoveryPoint(recoveryPoint, { ...readOptions, changeStores: stores }, context);
   console.log(database.file.size);
   await database.close();
 });

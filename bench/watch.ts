@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { scanAllOtherClusters } from '../src/backup/inventory/other-clusters.ts';
+import { discoverAllClusters } from '../src/backup/inventory/other-clusters.ts';
 import { loadConfig } from '../src/config/load/load.ts';
 import type { Logger } from '../src/telemetry/logger.ts';
 import { sampleManifest } from '../test/support/backups/manifests.ts';
@@ -56,7 +56,7 @@ export async function benchWatch({ clusters, backups }: WatchBenchOptions): Prom
   async function poll(name: string, isLimited = true): Promise<{ readonly seconds: number; readonly row: string[] }> {
     const before = counts(proxy);
     const startedMs = performance.now();
-    const { clusters: found } = await scanAllOtherClusters({ configured: [], known }, context);
+    const { clusters: found } = await discoverAllClusters({ configured: [], known }, context);
     known = Object.fromEntries(found.map(({ name: cluster, mark }) => [cluster, mark]));
     const seconds = (performance.now() - startedMs) / 1000;
     const after = counts(proxy);

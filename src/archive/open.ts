@@ -49,7 +49,7 @@ export async function openPath(path: string, options: OpenOptions): Promise<Open
 
 /** @throws WardenError `object-missing`, `key-missing`, `not-seekable`, `verification-failed` */
 export async function openObject(store: Store, key: string, options: OpenOptions): Promise<OpenArchive> {
-  const object = await objectAccess(store, key, options.signal);
+  const object = await openObjectAccess(store, key, options.signal);
   return { ...(await openLayers(object, key, options)), close: () => Promise.resolve() };
 }
 
@@ -72,7 +72,7 @@ export function reopenObject(
   return { ...plain, encrypted: readRecord.key !== undefined, compressed: true, close: () => Promise.resolve() };
 }
 
-async function objectAccess(store: Store, key: string, signal: AbortSignal): Promise<RandomAccess> {
+async function openObjectAccess(store: Store, key: string, signal: AbortSignal): Promise<RandomAccess> {
   const info = await store.head(key, { signal });
   if (info === undefined) throw new WardenError('object-missing', `store ${store.name} has no object ${key}`);
   return rangeAccess(store, key, info.size, signal);

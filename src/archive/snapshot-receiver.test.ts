@@ -12,7 +12,7 @@ const MESSAGE = 32_768;
 function collector(slow = Infinity): { readonly writer: ArchiveWriter; readonly bytes: () => Buffer } {
   const parts: Buffer[] = [];
   let calls = 0;
-  const sealer = {
+  const writer = {
     write(bytes: Buffer) {
       calls += 1;
       if (calls % slow !== 0) {
@@ -28,7 +28,7 @@ function collector(slow = Infinity): { readonly writer: ArchiveWriter; readonly 
     },
     digest: () => createHash('sha256').update(Buffer.concat(parts)).digest(),
   } as unknown as ArchiveWriter;
-  return { writer: sealer, bytes: () => Buffer.concat(parts) };
+  return { writer, bytes: () => Buffer.concat(parts) };
 }
 
 function sha256(bytes: Buffer): Buffer {
@@ -69,11 +69,11 @@ describe('intake', () => {
       fc.asyncProperty(fc.integer({ min: 1, max: 300 }), fc.nat(), fc.integer({ min: 1, max: 9 }), async (pages, seed, slow) => {
         const random = seeded(seed);
         const data = random.fill(Buffer.alloc(pages * 512));
-        const { writer: sealer, bytes } = collector(slow);
+        const { writer, bytes } = collector(slow);
         const totals: number[] = [];
         const received = await writeSnapshotStream(
           inBatches(messagesOf(data), () => 1 + random.below(5)),
-          sealer,
+          writer,
           { signal: never, onTotal: (total) => void totals.push(total) },
         );
         expect(received).toEqual({ databaseBytes: data.length, databaseSha256: sha256(data).toString('hex'), storageVersion: '3.6.0' });
@@ -160,15 +160,15 @@ describe('intake', () => {
     ).rejects.toMatchObject({
       code: 'snapshot-wrong-length',
     });
-    const { writer: sealer, bytes } = collector();
-    await receive([{ blob: database, remaining: 0 }, { blob: hash.subarray(0, 5), remaining: 0 }, ...joined.slice(1)], {}, sealer);
+    const { writer, bytes } = collector();
+    await receive([{ blob: database, remaining: 0 }, { blob: hash.subarray(0, 5), remaining: 0 }, ...joined.slice(1)], {}, writer);
     expect(bytes().length).toBe(database.length + 32);
   });
 
   test('writes nothing before onTotal accepts the length', async () => {
-    const { writer: sealer, bytes } = collector();
+    const { writer, bytes } = collector();
     await expect(
-      receive(messagesOf(database), { onTotal: () => Promise.reject(new Error('too large for the disk')) }, sealer),
+      receive(messagesOf(database), { onTotal: () => Promise.reject(new Error('too large for the disk')) }, writer),
     ).rejects.toThrow('too large');
     expect(bytes().length).toBe(0);
   });

@@ -30,7 +30,7 @@ import { backupLockPurpose } from '../format/released-texts.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, Manifest } from '../format/types.ts';
 import type { Head } from '../mvcc/head.ts';
-import { sharedDeviceWarning } from '../platform/shared-device.ts';
+import { findSharedDeviceWarning } from '../platform/shared-device.ts';
 import { command } from '../util/quote.ts';
 import { READABLE } from '../store/local/network-share.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
@@ -53,11 +53,11 @@ import {
   type BackupResult,
   type CheckedSnapshot,
 } from './take/manifest.ts';
-import { noSnapshotError, receiveFrom, type Streamed, type SnapshotTarget } from './take/member-snapshot.ts';
+import { noSnapshotError, receiveFrom, type StreamedSnapshot, type SnapshotTarget } from './take/member-snapshot.ts';
 import { BackupProof } from './take/proof.ts';
 import { publishEach } from './take/publish.ts';
 import { uploadToRecovered } from './take/recovered-stores.ts';
-import { checkSpool, neededBytes, spoolDirectory } from './take/spool-directory.ts';
+import { checkSpool, neededBytes, prepareSpoolDirectory } from './take/spool-directory.ts';
 import { canReuseBackup } from './take/concurrent-backup.ts';
 
 export type { BackupResult } from './take/manifest.ts';
@@ -245,17 +245,17 @@ class BackupRun {
     const stores = this.#destinations.ready;
     for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? []))
       if (code !== READABLE || recipients.length === 0) this.#warn(code, message);
-    const directory = await spoolDirectory(this.#destinations.responsive, context.config.stateDir);
+    const directory = await prepareSpoolDirectory(this.#destinations.responsive, context.config.stateDir);
     await checkSpool(directory, spaceFor(largest));
     const addresses = view.members.flatMap(({ askedAt }) => askedAt ?? []);
     // This reads a file for every process, so the stream does not wait for it.
     const wanted = { endpoints: addresses, clusterIds: [hex(view.clusterId)] };
-    const shared = sharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate).then((warning) => {
+    const shared = findSharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate).then((warning) => {
       if (warning !== undefined) this.#warn('shared-device', warning);
     });
     const proof = new BackupProof({ cluster, access, view, catalog, lineage: assignment.lineage, directory, context });
     // Without this revision, only records written by clients are compared with the last backup.
-    const identityRevision = await coordination?.identityRevision(signal).catch((error: unknown) => {
+    const identityRevision = await coordination?.ensureIdentityRevision(signal).catch((error: unknown) => {
       signal.throwIfAborted();
       logger.debug({ err: asError(error) }, 'failed to read the key that identifies this etcd cluster');
       return undefined;
@@ -274,7 +274,7 @@ class BackupRun {
     };
     let files: BackupFiles | undefined;
     let controlPlane: ControlPlaneFiles | undefined;
-    let streamed: Streamed | undefined;
+    let streamed: StreamedSnapshot | undefined;
     try {
       if (cluster.backup.files.length > 0) {
         const [{ BackupFiles: Files }, { ControlPlaneFiles: Found }] = await Promise.all([
@@ -339,7 +339,7 @@ class BackupRun {
   }
 
   /** Tries the members in order until one delivers an intact snapshot that continues the history. */
-  async #receive(candidates: readonly Candidate[], params: ReceiveContext): Promise<Streamed> {
+  async #receive(candidates: readonly Candidate[], params: ReceiveContext): Promise<StreamedSnapshot> {
     const failures: { readonly endpoint: string; readonly error: Error }[] = [];
     for (const candidate of candidates) {
       const { name, endpoint } = candidate.status;
@@ -358,7 +358,7 @@ class BackupRun {
   }
 
   /** @param hasFallback whether another member can be tried if this one fails */
-  async #receiveFrom(candidate: Candidate, hasFallback: boolean, params: ReceiveContext): Promise<Streamed> {
+  async #receiveFrom(candidate: Candidate, hasFallback: boolean, params: ReceiveContext): Promise<StreamedSnapshot> {
     const { target, view, assignment, recorded, check, proof, context } = params;
     const { received, end } = await receiveFrom(candidate, target, context);
     try {
@@ -449,12 +449,12 @@ class BackupRun {
     const { uploads, uploadTo, encoded } = streamed.attempt;
     const uploadsDone = new AbortController();
     void Promise.all(uploads).then(() => uploadsDone.abort());
-    const returned = uploadToRecovered(this.#destinations.unavailable, uploadTo, {
+    const recoveredUploads = uploadToRecovered(this.#destinations.unavailable, uploadTo, {
       neededBytes: encoded.storedBytes,
       stopSignal: AbortSignal.any([uploadsDone.signal, signal]),
     });
     const signer = this.#signer;
-    const published = await publishEach([...uploads, ...returned], {
+    const published = await publishEach([...uploads, ...recoveredUploads], {
       manifest,
       signer,
       key,
@@ -548,7 +548,7 @@ class BackupRun {
     if (own.some(isForSlot)) return true;
     // Stores without any backup are new, so the record in etcd refers to different stores.
     if (coordination === undefined || own.length === 0) return false;
-    return coordination.slotServed(slot, context.signal).catch((error: unknown) => {
+    return coordination.isSlotServed(slot, context.signal).catch((error: unknown) => {
       this.#warn('slot-unknown', `another daemon may have taken this backup already: ${asError(error).message}`);
       return false;
     });

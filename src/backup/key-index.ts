@@ -31,7 +31,7 @@ import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { StoreResult } from './take/attempt.ts';
 import { confirmStored } from './take/confirm.ts';
 import { storedFields } from './take/manifest.ts';
-import { spoolDirectory } from './take/spool-directory.ts';
+import { prepareSpoolDirectory } from './take/spool-directory.ts';
 
 export interface IndexLine {
   readonly id: string;
@@ -172,7 +172,7 @@ export async function copyIndex(manifest: Manifest, from: Store, to: Store, cont
   if (source === undefined) return undefined;
   const line = { id: manifest.id, store: to.name, bytes: source.size };
   if ((await to.head(key, { signal })) !== undefined) return { ...line, outcome: 'present' };
-  const directory = await spoolDirectory([to], context.config.stateDir);
+  const directory = await prepareSpoolDirectory([to], context.config.stateDir);
   const spool = await createSpool(join(directory, temporaryName()), source.size);
   try {
     for await (const block of from.stream(key, { signal })) await spool.append([block]);
@@ -296,7 +296,7 @@ async function withIndex<Result>(
     throw new WardenError('refused', message, { hint: 'set encryption.recipients: an unencrypted index would expose every key' });
   }
   const writer = await createArchiveWriter({
-    spoolPath: join(await spoolDirectory(to.stores, context.config.stateDir), temporaryName()),
+    spoolPath: join(await prepareSpoolDirectory(to.stores, context.config.stateDir), temporaryName()),
     // Each record is smaller in the index than in the database.
     maxPlainBytes: plain.bytes,
     recipients: encrypted ? to.recipients : [],

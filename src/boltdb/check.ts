@@ -35,13 +35,13 @@ export async function* findDamage(database: RandomAccess | Bolt, options: CheckO
     yield error;
     return;
   }
-  yield* metaDamage(bolt, signal);
+  yield* findMetaDamage(bolt, signal);
 
   const pages = Number(bolt.meta.highWater);
   const claims = createClaims(pages);
   claims.claim(0, 2);
   const free = createClaims(pages);
-  const listed = yield* freelistDamage(bolt, claims, free, signal);
+  const listed = yield* findFreelistDamage(bolt, claims, free, signal);
   let complete = true;
   for await (const damage of findTreeDamage(rootTree(bolt.file, bolt.meta), visitor?.(claims) ?? {}, { claims, signal })) {
     complete = false;
@@ -56,7 +56,7 @@ export async function* findDamage(database: RandomAccess | Bolt, options: CheckO
 }
 
 /** Checks the page headers of the meta pages, which their own checksums do not cover. */
-async function* metaDamage({ file, metas }: Bolt, signal?: AbortSignal): AsyncGenerator<Damage> {
+async function* findMetaDamage({ file, metas }: Bolt, signal?: AbortSignal): AsyncGenerator<Damage> {
   const { pageSize, order } = metas.current;
   for (const [id, meta] of metas.pages.entries()) {
     if (meta === undefined) {
@@ -72,7 +72,12 @@ async function* metaDamage({ file, metas }: Bolt, signal?: AbortSignal): AsyncGe
 }
 
 /** Reads the stored freelist into `free`. @returns whether there is an intact freelist */
-async function* freelistDamage(bolt: Bolt, claims: Claims, free: Claims, signal?: AbortSignal): AsyncGenerator<Damage, boolean, undefined> {
+async function* findFreelistDamage(
+  bolt: Bolt,
+  claims: Claims,
+  free: Claims,
+  signal?: AbortSignal,
+): AsyncGenerator<Damage, boolean, undefined> {
   const { file, meta } = bolt;
   try {
     const list = await readFreelist(file, meta, signal);

@@ -18,7 +18,7 @@ function depthOf(check: Check): number {
 }
 
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
-  const anomalies = scans.flatMap((scan) => [...scan.oddities, ...dataWithoutManifest(scan)]);
+  const anomalies = scans.flatMap((scan) => [...scan.anomalies, ...dataWithoutManifest(scan)]);
   const facts = Map.groupBy(
     scans.flatMap(({ checks }) => checks),
     ({ id }) => id,
@@ -105,9 +105,9 @@ function assembleBackup(
     const { failed, check } = verdictOf(verifies);
     const isIntact = found?.status === 'present' && data === 'present' && !failed;
     if (isIntact) intactStores.add(store);
-    const lastSuccessMs = lastSuccessTimes(verifies);
+    const intactMs = lastSuccessTimes(verifies);
     // `keyCount` shows that the entire backup was read. A proof is not required, because members may reject the request for one.
-    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || lastSuccessMs.content !== undefined;
+    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || intactMs.content !== undefined;
     const verified = isIntact && suspect === undefined && !differs && wasRead;
     const files = filesOf(scan, manifest);
     return [
@@ -117,7 +117,7 @@ function assembleBackup(
         data,
         ...(files === undefined ? {} : { files }),
         check,
-        intactMs: lastSuccessMs,
+        intactMs,
         verified,
       },
     ];

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { LINEAGE_ONE, LINEAGE_TWO, sampleRestore, seededBytes } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
-import { announceRestore, datedAfter, releaseBackup, writeAcceptance, writeCheck, type FactContext } from './facts.ts';
+import { announceRestore, dateAfterStoredChecks, releaseBackup, writeAcceptance, writeCheck, type FactContext } from './facts.ts';
 import { holdBackup } from './removal/hold.ts';
 import { readCatalog } from './read.ts';
 
@@ -44,7 +44,7 @@ describe('facts', () => {
     const stores = [memoryStore('local')];
     const manifest = seedBackup(stores);
     seedCheck(stores, { id: manifest.id, kind: 'verify', level: 'proved', time: '2026-12-24T11:00:00.000Z' });
-    const context = await datedAfter(['verify'], stores, manifest, at('11:00'));
+    const context = await dateAfterStoredChecks(['verify'], stores, manifest, at('11:00'));
     await writeCheck(stores, 'prod', { kind: 'verify', id: manifest.id, store: 'local', level: 'proved', outcome: 'failed' }, context);
     expect((await readCatalog(stores, 'prod', { signal })).backups[0]!.state).toBe('damaged');
   });

@@ -53,7 +53,7 @@ export async function writeCheck(
  * The newest check of a kind wins, by the time in its object key. A new check is therefore dated after the existing
  * ones, even if another host's clock was ahead.
  */
-export async function datedAfter(
+export async function dateAfterStoredChecks(
   kinds: readonly Check['kind'][],
   stores: readonly Store[],
   { cluster, id }: Pick<Backup, 'cluster' | 'id'>,
@@ -92,7 +92,7 @@ export async function releaseBackup(
     stores,
     cluster,
     { kind: 'release', id },
-    await datedAfter(['hold', 'release'], stores, { cluster, id }, context),
+    await dateAfterStoredChecks(['hold', 'release'], stores, { cluster, id }, context),
   );
   const { lineage, clusterId } = manifest;
   const newest = backups.findLast((each) => each.manifest.lineage === lineage && each.copies.some(({ verified }) => verified));

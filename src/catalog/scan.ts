@@ -39,7 +39,7 @@ export interface StoreScan {
   readonly files: ReadonlyMap<string, ObjectInfo>;
   readonly checks: readonly FoundCheck[];
   readonly acceptances: readonly Acceptance[];
-  readonly oddities: readonly Anomaly[];
+  readonly anomalies: readonly Anomaly[];
   /** The objects to cache for the next scan. */
   readonly cacheable: CachedObjects;
 }
@@ -114,7 +114,7 @@ export async function scanStore(
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     else acceptances.push(result);
   }
-  return { store: store.name, manifests, data, indexes, files, checks, acceptances, oddities: anomalies, cacheable };
+  return { store: store.name, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
 }
 
 type ReadAll = <T, L extends { readonly info: ObjectInfo }>(

@@ -44,7 +44,7 @@ const COMPARED_REVISIONS = 8;
 export type HashEntry = Extract<SegmentEntry, { readonly kind: 'hash' }>;
 
 /** @returns the length of the database. @throws WardenError `changes-damaged` if a revision is missing */
-export async function buildAt(options: BuildOptions): Promise<number> {
+export async function buildDatabaseAt(options: BuildOptions): Promise<number> {
   const { base, sink, signal } = options;
   const writer = createBoltWriter(sink, { pageSize: base.meta.pageSize, order: base.meta.order.name, signal });
   try {
@@ -134,13 +134,13 @@ async function writeRecords(
 async function* untilDamage(
   blocks: AsyncIterable<Buffer>,
   hasAll: () => boolean,
-  onDamageBehind: BuildOptions['onDamageAfterTarget'],
+  onDamageAfterTarget: BuildOptions['onDamageAfterTarget'],
 ): AsyncGenerator<Buffer> {
   try {
     yield* blocks;
   } catch (error) {
     if (!hasAll() || !(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
-    onDamageBehind?.(error);
+    onDamageAfterTarget?.(error);
   }
 }
 

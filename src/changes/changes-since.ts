@@ -1,7 +1,7 @@
 /** Reads the change log of a cluster from a given time, even if the cluster has been restored or replaced since. */
 import type { KeyValue } from '../mvcc/key-value.ts';
 import type { Revision } from '../mvcc/revision.ts';
-import { type Dated, datedChanges } from './dated-changes.ts';
+import { type Dated, readDatedChanges } from './dated-changes.ts';
 import type { ReadSegmentOptions } from './segments/read-segments.ts';
 import type { StoredSegment } from './segments/stored-segments.ts';
 
@@ -15,7 +15,7 @@ export interface Gap {
   readonly reason: 'not-recorded' | 'other-history';
 }
 
-export interface Since {
+export interface ChangesSinceOptions {
   /** The lineages of the cluster, oldest first. */
   readonly lineages: readonly string[];
   /** Undefined: all changes. */
@@ -25,7 +25,7 @@ export interface Since {
 /** @param keep as in `readDatedChanges`; it is also called for some changes before the given time */
 export async function* readChangesSince<Kept>(
   segments: readonly StoredSegment[],
-  { lineages, sinceMs }: Since,
+  { lineages, sinceMs }: ChangesSinceOptions,
   readOptions: ReadSegmentOptions,
   keep: (revision: Revision, record: KeyValue) => Kept | undefined,
   onGap: (gap: Gap) => void,
@@ -33,7 +33,7 @@ export async function* readChangesSince<Kept>(
   let last: bigint | undefined;
   for (const own of inOrder(segments, lineages, sinceMs)) {
     if (last !== undefined) onGap({ after: last, before: own[0]!.first, reason: 'other-history' });
-    const found = datedChanges(own, readOptions, keep, (after, before, reason) =>
+    const found = readDatedChanges(own, readOptions, keep, (after, before, reason) =>
       onGap({ after, before, reason: reason ?? 'not-recorded' }),
     );
     for await (const each of found) if (sinceMs === undefined || each.by === undefined || each.by.timeMs >= sinceMs) yield each;

@@ -12,7 +12,7 @@ export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChange
 /** Stores that could not be listed before are not queried again. */
 type Listed = Pick<Catalog, 'cluster' | 'unreachable'>;
 
-type Tools = Pick<JobContext, 'config' | 'logger' | 'signal'>;
+type ChangesContext = Pick<JobContext, 'config' | 'logger' | 'signal'>;
 
 /** Returns the stores whose change log is unknown and may depend on any backup. Without `keepMs`, they probably have none. */
 export function unlistedChanges(changes: ClusterChanges | undefined): ClusterChanges['unreachable'] {
@@ -27,15 +27,15 @@ export function unlistedChanges(changes: ClusterChanges | undefined): ClusterCha
 export async function readClusterChanges(
   stores: readonly Store[],
   { cluster, unreachable }: Listed,
-  tools: Tools,
+  context: ChangesContext,
 ): Promise<ClusterChanges | undefined> {
-  const { clusters, file } = tools.config;
+  const { clusters, file } = context.config;
   const settings = clusters[cluster] ?? (file === undefined ? Object.values(clusters)[0] : undefined);
   const keepMs = settings?.changes.keepMs;
   if (file !== undefined && settings !== undefined && keepMs === undefined) return undefined;
-  return withChangesStores(stores, cluster, tools, async (all) => {
+  return withChangesStores(stores, cluster, context, async (all) => {
     const readable = all.filter(({ name }) => !unreachable.some(({ store }) => store === name));
-    return { ...(await readStoredChanges(readable, cluster, tools.signal)), keepMs };
+    return { ...(await readStoredChanges(readable, cluster, context.signal)), keepMs };
   });
 }
 
@@ -43,7 +43,7 @@ export async function readClusterChanges(
 export async function withChangesStores<Result>(
   stores: readonly Store[],
   cluster: string,
-  { config, logger }: Tools,
+  { config, logger }: ChangesContext,
   work: (stores: readonly Store[]) => Promise<Result>,
 ): Promise<Result> {
   const missing = missingStores(stores, config.clusters[cluster]);

@@ -5,7 +5,7 @@ import { writeSegment } from '../../test/support/backups/change-log.ts';
 import { saltOf } from '../catalog/history/fingerprints.ts';
 import { encodeKeyValue } from '../mvcc/key-value.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
-import { datedChanges } from './dated-changes.ts';
+import { readDatedChanges } from './dated-changes.ts';
 import { encodeEarlier, encodeRecord } from './segments/frames.ts';
 import { readStoredChanges } from './segments/stored-segments.ts';
 import { Tail } from './segments/tail.ts';
@@ -37,7 +37,7 @@ test('reports a segment that continues a different history, although no revision
   const gaps: unknown[] = [];
   const found: bigint[] = [];
   const options = { stores: [store], identities: undefined, signal };
-  for await (const { kept } of datedChanges(
+  for await (const { kept } of readDatedChanges(
     segments,
     options,
     ({ main }) => main,

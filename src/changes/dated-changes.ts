@@ -26,7 +26,7 @@ const MAX_UNDATED_CHANGES = 20_000;
  * @param onGap is called with the last revision before a gap and the first one after it. If they are adjacent, a
  *   different history follows
  */
-export async function* datedChanges<Kept>(
+export async function* readDatedChanges<Kept>(
   segments: readonly StoredSegment[],
   options: ReadSegmentOptions,
   keep: (revision: Revision, record: KeyValue) => Kept | undefined,
@@ -36,13 +36,13 @@ export async function* datedChanges<Kept>(
   for (const { first, last } of coverage(segments)) {
     if (before !== undefined) onGap?.(before, first);
     before = last;
-    yield* dated(readSegments(chooseSegments(segments, first - 1n, last) ?? [], options), keep, (revision) =>
+    yield* withTimeMarks(readSegments(chooseSegments(segments, first - 1n, last) ?? [], options), keep, (revision) =>
       onGap?.(revision, revision + 1n, 'other-history'),
     );
   }
 }
 
-async function* dated<Kept>(
+async function* withTimeMarks<Kept>(
   entries: AsyncIterable<SegmentEntry>,
   keep: (revision: Revision, record: KeyValue) => Kept | undefined,
   onOtherHistory: (after: bigint) => void,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seeded } from '../../test/support/random.ts';
-import { findRestorePath, nearest, bracketTime, restorableRanges, searchFrom } from './point-in-time.ts';
+import { findRestorePath, nearestRestorable, bracketTime, restorableRanges, searchFrom } from './point-in-time.ts';
 
 const base = (revision: number, first = revision) => ({ revision: BigInt(revision), first: BigInt(first) });
 const range = (first: number, last: number) => ({ first: BigInt(first), last: BigInt(last) });
@@ -24,10 +24,10 @@ describe('the restore path to a revision', () => {
   test('a gap lies between the nearest revisions that can be restored', () => {
     const ranges = restorableRanges(bases, segments);
     expect(ranges).toEqual([range(10, 65), range(70, 90)]);
-    expect(nearest(ranges, 67n)).toEqual({ before: 65n, after: 70n });
-    expect(nearest(ranges, 20n)).toEqual({ before: 20n, after: 21n });
-    expect(nearest(ranges, 95n)).toEqual({ before: 90n, after: undefined });
-    expect(nearest(ranges, 5n)).toEqual({ before: undefined, after: 10n });
+    expect(nearestRestorable(ranges, 67n)).toEqual({ before: 65n, after: 70n });
+    expect(nearestRestorable(ranges, 20n)).toEqual({ before: 20n, after: 21n });
+    expect(nearestRestorable(ranges, 95n)).toEqual({ before: 90n, after: undefined });
+    expect(nearestRestorable(ranges, 5n)).toEqual({ before: undefined, after: 10n });
   });
 
   test('changes without a backup before them are useless', () => {

@@ -52,7 +52,7 @@ export function restorableRanges(bases: readonly Base[], segments: readonly Revi
 }
 
 /** Returns the nearest revisions that can be restored: one at or before `revision`, and one after it. */
-export function nearest(
+export function nearestRestorable(
   ranges: readonly RevisionRange[],
   revision: bigint,
 ): { readonly before: bigint | undefined; readonly after: bigint | undefined } {

@@ -5,7 +5,7 @@
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
-export interface RecoveryPoint {
+export interface TimedRevision {
   readonly lineage: string;
   readonly revision: bigint;
   /** The cluster had reached this revision by this time, in milliseconds since the epoch. */
@@ -20,14 +20,14 @@ export type GapReason = 'other-history' | 'compacted';
 
 /** Nothing between these two points in time can be restored. */
 export interface RecoveryGap {
-  readonly after: RecoveryPoint;
-  readonly before: RecoveryPoint;
+  readonly after: TimedRevision;
+  readonly before: TimedRevision;
   readonly reason: GapReason;
 }
 
 export interface RecoveryWindow {
-  readonly first: RecoveryPoint;
-  readonly last: RecoveryPoint;
+  readonly first: TimedRevision;
+  readonly last: TimedRevision;
   /** Oldest first. */
   readonly gaps: readonly RecoveryGap[];
 }
@@ -67,10 +67,10 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
 
 /** A range in which every point from `first` to `last` can be restored. */
 interface RestorableRange {
-  readonly first: RecoveryPoint;
+  readonly first: TimedRevision;
   /** The oldest backup. Revisions before it are in its history, but their times are not known. */
-  readonly dated: RecoveryPoint;
-  readonly last: RecoveryPoint;
+  readonly dated: TimedRevision;
+  readonly last: TimedRevision;
   /** Whether the range includes part of the change log. */
   readonly recorded: boolean;
 }
@@ -89,7 +89,7 @@ function restorableRangesOf(lineage: string, backups: readonly Backup[], segment
   return coverage(reaches).map((range: RevisionRange) => {
     const inside = reaches.filter(({ revision }) => revision >= range.first && revision <= range.last);
     const oldest = inside.reduce((least, { revision }) => (revision < least ? revision : least), range.last);
-    const point = (revision: bigint, timeMs: number): RecoveryPoint => ({ lineage, revision, timeMs });
+    const point = (revision: bigint, timeMs: number): TimedRevision => ({ lineage, revision, timeMs });
     return {
       first: point(range.first, clock.reachedMs(range.first)),
       dated: point(oldest, clock.reachedMs(oldest)),
@@ -167,6 +167,6 @@ export function windowJson({ first, last, gaps }: RecoveryWindow) {
 
 export type RecoveryWindowJson = ReturnType<typeof windowJson>;
 
-function recoveryPointJson({ lineage, revision, timeMs }: RecoveryPoint) {
+function recoveryPointJson({ lineage, revision, timeMs }: TimedRevision) {
   return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage };
 }

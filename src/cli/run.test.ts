@@ -124,8 +124,8 @@ describe('invalid command lines', () => {
     ['--bogus member list', 'etcd-warden member --help'],
     ['membr list', 'etcd-warden --help'],
   ])('`%s` suggests `%s`', async (line, hint) => {
-    const { code, errLines: said } = await call(line.split(' '));
-    expect([code, said.join('\n')]).toEqual([2, expect.stringContaining(`hint: ${hint}`)]);
+    const { code, errLines } = await call(line.split(' '));
+    expect([code, errLines.join('\n')]).toEqual([2, expect.stringContaining(`hint: ${hint}`)]);
   });
 
   test.each([
@@ -191,9 +191,9 @@ describe('invalid command lines', () => {
   });
 
   test('without a command, prints the help and exits with code 2', async () => {
-    const { code, errLines: said, printed } = await call([]);
+    const { code, errLines, printed } = await call([]);
     expect({ code, printed }).toEqual({ code: 2, printed: [] });
-    expect(said.join('\n')).toContain('Usage: etcd-warden');
+    expect(errLines.join('\n')).toContain('Usage: etcd-warden');
   });
 
   test.each([['--password=hunter2'], ['--s3-secret-access-key=hunter2'], ['--token=hunter2\nhunter2']])(
@@ -204,9 +204,9 @@ describe('invalid command lines', () => {
         ['backup', flag, '--json'],
         [flag, 'backup'],
       ]) {
-        const { code, errLines: said, printed } = await call(args);
+        const { code, errLines, printed } = await call(args);
         expect(code).toBe(2);
-        expect([...said, ...printed].join('\n')).not.toContain('hunter2');
+        expect([...errLines, ...printed].join('\n')).not.toContain('hunter2');
       }
     },
   );
@@ -253,9 +253,9 @@ describe('the configuration', () => {
 
   test('reports all errors at once, with path, value, expectation and suggestion', async () => {
     const path = file('broken.yaml', broken);
-    const { code, errLines: said, printed } = await call(['config', 'check', '--config', path]);
+    const { code, errLines, printed } = await call(['config', 'check', '--config', path]);
     expect({ code, printed }).toEqual({ code: 2, printed: [] });
-    const text = said.join('\n');
+    const text = errLines.join('\n');
     expect(text).toContain('did you mean endpoints?');
     expect(text).toContain('got "1D"; did you mean 1d?');
     expect(text).toContain('stores.disk');
@@ -291,9 +291,9 @@ describe('the configuration', () => {
   test('`changes --summary` does not announce a scan of live keys for a cluster without endpoints', async () => {
     seedDirectory(join(directory, 'watched'), (stores) => void seedBackup(stores, { cluster: 'shop' }));
     const text = `watch: true\nstateDir: ${directory}/state\nstores: {disk: {type: local, path: ${directory}/watched}}\n`;
-    const { code, errLines: said } = await call(['changes', '--summary', '--cluster', 'shop', '--config', file('watch.yaml', text)]);
+    const { code, errLines } = await call(['changes', '--summary', '--cluster', 'shop', '--config', file('watch.yaml', text)]);
     expect(code).toBe(2);
-    expect(said[0]).toContain('shop is only watched');
+    expect(errLines[0]).toContain('shop is only watched');
   });
 
   test('prevents commands from starting if it has errors', async () => {
@@ -304,8 +304,8 @@ describe('the configuration', () => {
 
   test('is not read by `config docs`', async () => {
     for (const args of [['--config', file('broken.yaml', broken)], ['--config', '/nonexistent/x.yaml'], []]) {
-      const { code, printed, errLines: said } = await call(['config', 'docs', ...args], { ETCD_WARDEN_CONFIG: '/nonexistent/y.yaml' });
-      expect({ code, said }).toEqual({ code: 0, said: [] });
+      const { code, printed, errLines } = await call(['config', 'docs', ...args], { ETCD_WARDEN_CONFIG: '/nonexistent/y.yaml' });
+      expect({ code, errLines }).toEqual({ code: 0, errLines: [] });
       expect(printed[0]).toContain('## Top level');
     }
     expect((await call(['config', 'docs', '--json'])).json()).toEqual({ markdown: expect.stringContaining('# ') });
@@ -350,9 +350,9 @@ describe('the configuration', () => {
       ['Etc/GMT+8', 'is UTC-8,', '2026-12-19T10:00:00.000Z'],
     ])('%s works, but every command warns', async (zone, warning, time) => {
       const path = zoned(zone);
-      const { code, json, errLines: said } = await call(['config', 'check', '--config', path, '--json']);
+      const { code, json, errLines } = await call(['config', 'check', '--config', path, '--json']);
       expect(code).toBe(0);
-      expect(said).toEqual([expect.stringContaining(`clusters.main.backup.timeZone: ${zone} ${warning}`)]);
+      expect(errLines).toEqual([expect.stringContaining(`clusters.main.backup.timeZone: ${zone} ${warning}`)]);
       expect(json()).toMatchObject({ schedules: [{ cluster: 'main', timeZone: zone, next: [{ time }, {}] }] });
       for (const args of [
         ['status', '--config', path],
@@ -366,38 +366,38 @@ describe('the configuration', () => {
     });
 
     test('Asia/Beijing is unknown, and the error suggests Asia/Shanghai', async () => {
-      const { code, errLines: said } = await call(['config', 'check', '--config', zoned('Asia/Beijing')]);
+      const { code, errLines } = await call(['config', 'check', '--config', zoned('Asia/Beijing')]);
       expect(code).toBe(2);
-      expect(said[0]).toContain('got "Asia/Beijing"; did you mean Asia/Shanghai?');
+      expect(errLines[0]).toContain('got "Asia/Beijing"; did you mean Asia/Shanghai?');
     });
   });
 
   test('--endpoints does not work with a file', async () => {
-    const { code, errLines: said } = await call(['status', '--config', two(), '--endpoints', '127.0.0.1:2379', '--cluster', 'a']);
+    const { code, errLines } = await call(['status', '--config', two(), '--endpoints', '127.0.0.1:2379', '--cluster', 'a']);
     expect(code).toBe(2);
-    expect(said.join('\n')).toMatch(/--endpoints.*with a configuration file/);
+    expect(errLines.join('\n')).toMatch(/--endpoints.*with a configuration file/);
   });
 
   test('with a file, maintenance flags apply only to maintenance commands and to the selected cluster', async () => {
     for (const commandName of ['compact', 'defrag', 'disarm']) {
       const flags = ['--no-coordinate', '--quota', '12 parsecs', '--config', two(), '--cluster', 'b'];
-      const { code, errLines: said } = await call([commandName, ...flags]);
+      const { code, errLines } = await call([commandName, ...flags]);
       expect(code).toBe(2);
-      expect(said.join('\n')).toMatch(/--quota: expected a size/);
-      expect(said.join('\n')).not.toMatch(/with a configuration file|coordinate/);
+      expect(errLines.join('\n')).toMatch(/--quota: expected a size/);
+      expect(errLines.join('\n')).not.toMatch(/with a configuration file|coordinate/);
       expect((await call([commandName, '--user', 'x', '--config', two()])).errLines.join('\n')).toMatch(
         /--user.*with a configuration file/,
       );
     }
-    const { errLines: said } = await call(['status', '--no-coordinate', '--config', two(), '--cluster', 'b']);
-    expect(said.join('\n')).toMatch(/no --coordinate with a configuration file/);
+    const { errLines } = await call(['status', '--no-coordinate', '--config', two(), '--cluster', 'b']);
+    expect(errLines.join('\n')).toMatch(/no --coordinate with a configuration file/);
   });
 
   test('with several clusters, requires --cluster', async () => {
     for (const commandName of ['backup', 'list', 'status', 'prune', 'accept-cluster']) {
-      const { code, errLines: said } = await call([commandName, '--config', two()]);
+      const { code, errLines } = await call([commandName, '--config', two()]);
       expect(code).toBe(2);
-      expect(said.join('\n')).toMatch(/several clusters.*a, b\nhint: choose one with --cluster/);
+      expect(errLines.join('\n')).toMatch(/several clusters.*a, b\nhint: choose one with --cluster/);
     }
   });
 
@@ -424,9 +424,9 @@ describe('the configuration', () => {
   });
 
   test('rejects a backup without a store before querying any member', async () => {
-    const { code, errLines: said } = await call(['backup', '--endpoints', 'http://127.0.0.1:1']);
+    const { code, errLines } = await call(['backup', '--endpoints', 'http://127.0.0.1:1']);
     expect(code).toBe(2);
-    expect(said.join('\n')).toMatch(/no store was specified\nhint: add --to/);
+    expect(errLines.join('\n')).toMatch(/no store was specified\nhint: add --to/);
   });
 });
 
@@ -454,10 +454,10 @@ describe('commands that read backups', () => {
       seedBackup(store, { time: at(1) });
       seedBackup(store, { time: at(1), cluster: 'test' });
     });
-    const { code, errLines: said } = await call(['list', '--from', both]);
-    expect({ code, said }).toEqual({
+    const { code, errLines } = await call(['list', '--from', both]);
+    expect({ code, errLines }).toEqual({
       code: 2,
-      said: ['error: there are backups of several clusters: prod, test\nhint: choose one with --cluster'],
+      errLines: ['error: there are backups of several clusters: prod, test\nhint: choose one with --cluster'],
     });
     expect((await call(['list', '--from', both, '--cluster', 'test', '--json'])).json()['cluster']).toBe('test');
   });
@@ -545,9 +545,9 @@ describe('commands that change stores', () => {
 
   test('delete refuses the last verified backup with exit code 14', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
-    const { code, errLines: said } = await call(['delete', 'latest', '--from', path]);
+    const { code, errLines } = await call(['delete', 'latest', '--from', path]);
     expect(code).toBe(14);
-    expect(said[0]).toMatch(/cannot delete \S+ from local: .*\nhint: `prune` would keep it for the same reason/);
+    expect(errLines[0]).toMatch(/cannot delete \S+ from local: .*\nhint: `prune` would keep it for the same reason/);
     expect(manifests(path)).toHaveLength(1);
   });
 
@@ -559,9 +559,9 @@ describe('commands that change stores', () => {
     const cluster = 'endpoints: ["127.0.0.1:1"], retention: {keepLast: 1}, backup: {stores: [disk]}, changes: {keep: 7d, stores: [nas]}';
     const storeEntries = `disk: {type: local, path: ${path}}, nas: {type: local, path: ${nas}}`;
     writeFileSync(config, `stateDir: ${directory}/state\nclusters: {prod: {${cluster}}}\nstores: {${storeEntries}}\n`);
-    const { code, errLines: said } = await call(['delete', '20261120T01', '--config', config]);
+    const { code, errLines } = await call(['delete', '20261120T01', '--config', config]);
     expect(code).toBe(14);
-    expect(said[0]).toContain('cannot list the change log on nas');
+    expect(errLines[0]).toContain('cannot list the change log on nas');
     expect(manifests(path)).toHaveLength(3);
   });
 
@@ -688,8 +688,8 @@ describe('status and healthcheck', () => {
   });
 
   test('healthcheck reports that the daemon does not respond', async () => {
-    const { code, errLines: said } = await call(['healthcheck', '--http-listen', '127.0.0.1:1']);
+    const { code, errLines } = await call(['healthcheck', '--http-listen', '127.0.0.1:1']);
     expect(code).toBe(1);
-    expect(said[0]).toMatch(/the daemon does not respond at http:\/\/127\.0\.0\.1:1\/healthz \(.*\)\nhint: /);
+    expect(errLines[0]).toMatch(/the daemon does not respond at http:\/\/127\.0\.0\.1:1\/healthz \(.*\)\nhint: /);
   });
 });

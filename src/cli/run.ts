@@ -163,7 +163,7 @@ async function runCommand(
   const stop = stopOnSignals((name) => {
     if (!isDaemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to exit immediately`);
   });
-  const ask = environment.prompt ?? terminalPrompt(stop.signal);
+  const prompt = environment.prompt ?? terminalPrompt(stop.signal);
   const { flagsOf, withFlags } = await import('./suggested-commands.ts');
   const flagsFor = flagsOf({ options, config: loaded.config, cluster: loaded.selected.cluster, directory: process.cwd() });
   const completeCommands = (text: string): string => withFlags(text, flagsFor);
@@ -183,10 +183,10 @@ async function runCommand(
       },
       json,
       prompt:
-        ask &&
+        prompt &&
         ((question) => {
           const resume = progress.pause();
-          return ask(question).finally(resume);
+          return prompt(question).finally(resume);
         }),
       context: {
         config: loaded.config,

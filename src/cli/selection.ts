@@ -42,7 +42,10 @@ export interface BackupSource {
   readonly settings: ClusterConfig | undefined;
 }
 
-export async function withBackups(invocation: Invocation, work: (read: BackupSource) => Promise<CommandResult>): Promise<CommandResult> {
+export async function withBackups(
+  invocation: Invocation,
+  work: (backupSource: BackupSource) => Promise<CommandResult>,
+): Promise<CommandResult> {
   const { loaded, context } = invocation;
   const { from } = loaded.selected;
   return withStores(loaded.config, from.length > 0 ? from : requiredStores(configuredStores(loaded)), context.logger, async (stores) => {
@@ -61,15 +64,15 @@ export interface CatalogOptions {
 /** Like {@link withBackups}, but also loads the catalog. */
 export async function withCatalog(
   invocation: Invocation,
-  work: (read: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
+  work: (backupSource: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
   { quick = false, signed = false }: CatalogOptions = {},
 ): Promise<CommandResult> {
-  return withBackups(invocation, async (read) => {
+  return withBackups(invocation, async (backupSource) => {
     const { loadCatalog, SLOW_STORE_TIMEOUT_MS } = await import('../catalog/load.ts');
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
     const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
-    return work({ ...read, catalog: await loadCatalog(read.stores, read.cluster, invocation.context, options) });
+    return work({ ...backupSource, catalog: await loadCatalog(backupSource.stores, backupSource.cluster, invocation.context, options) });
   });
 }
 

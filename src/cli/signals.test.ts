@@ -8,25 +8,25 @@ function watchSignals() {
     (name) => announced.push(name),
     (code) => exits.push(code),
   );
-  return { said: announced, exits, ...stop };
+  return { announced, exits, ...stop };
 }
 
 // The tests use `emit` instead of `kill`, because a real signal would arrive at an unpredictable time.
 describe('signals', () => {
   test.each(['SIGINT', 'SIGTERM'] as const)('the first %s is announced and starts a graceful shutdown', (name) => {
-    const { said: announced, exits, signal, remove } = watchSignals();
+    const { announced, exits, signal, remove } = watchSignals();
     process.emit(name, name);
     remove();
-    expect({ said: announced, exits, aborted: signal.aborted }).toEqual({ said: [name], exits: [], aborted: true });
+    expect({ announced, exits, aborted: signal.aborted }).toEqual({ announced: [name], exits: [], aborted: true });
     expect(signal.reason).toMatchObject({ code: 'interrupted', exitCode: 130 });
   });
 
   test('the second signal exits immediately with code 130', () => {
-    const { said: announced, exits, remove } = watchSignals();
+    const { announced, exits, remove } = watchSignals();
     process.emit('SIGINT', 'SIGINT');
     process.emit('SIGTERM', 'SIGTERM');
     remove();
-    expect({ said: announced, exits }).toEqual({ said: ['SIGINT'], exits: [130] });
+    expect({ announced, exits }).toEqual({ announced: ['SIGINT'], exits: [130] });
   });
 
   test('removes its handlers', () => {

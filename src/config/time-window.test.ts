@@ -8,11 +8,11 @@ test('a window is open from its start until its end, in its time zone', () => {
   expect(at('2026-11-22T01:59:59.999Z').open).toBe(false);
   expect(at('2026-11-22T02:00:00.000Z')).toEqual({
     open: true,
-    beganMs: Date.parse('2026-11-22T02:00:00Z'),
+    startedMs: Date.parse('2026-11-22T02:00:00Z'),
     nextMs: Date.parse('2026-11-23T02:00:00Z'),
   });
   expect(at('2026-11-22T02:59:59.999Z').open).toBe(true);
   expect(at('2026-11-22T03:00:00.000Z').open).toBe(false);
   expect(at('2026-11-22T01:59:59.999Z').nextMs).toBe(Date.parse('2026-11-22T02:00:00Z'));
-  expect(windowAt(undefined, 0)).toEqual({ open: false, beganMs: undefined, nextMs: undefined });
+  expect(windowAt(undefined, 0)).toEqual({ open: false, startedMs: undefined, nextMs: undefined });
 });

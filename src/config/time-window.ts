@@ -4,16 +4,16 @@ import type { TimeWindow } from './values.ts';
 export interface WindowState {
   readonly open: boolean;
   /** The latest start. */
-  readonly beganMs: number | undefined;
+  readonly startedMs: number | undefined;
   /** The next start. */
   readonly nextMs: number | undefined;
 }
 
 /** Determines whether a proof or maintenance window is open. */
 export function windowAt(window: TimeWindow | undefined, nowMs: number): WindowState {
-  if (window === undefined) return { open: false, beganMs: undefined, nextMs: undefined };
+  if (window === undefined) return { open: false, startedMs: undefined, nextMs: undefined };
   const runs = runsOf(window.cron, window.timeZone);
-  const beganMs = runs.latest(nowMs);
+  const startedMs = runs.latest(nowMs);
   const nextMs = runs.next(nowMs);
-  return { open: beganMs !== undefined && nowMs < beganMs + window.lengthMs, beganMs, nextMs };
+  return { open: startedMs !== undefined && nowMs < startedMs + window.lengthMs, startedMs, nextMs };
 }

@@ -114,7 +114,7 @@ describe('the daemon', () => {
       clock,
       jobs,
       lines,
-      said: logged,
+      logged,
       notices,
       campaigns,
       url,
@@ -242,7 +242,7 @@ describe('the daemon', () => {
   });
 
   test('reloads new, changed and removed clusters without touching running jobs', async () => {
-    const { clock, jobs, campaigns, reload, url, said, notices } = await start({
+    const { clock, jobs, campaigns, reload, url, logged, notices } = await start({
       config: daemonConfig(directory, [clusterConfig({ name: 'goes' }), clusterConfig({ name: 'stays' })]),
     });
     await clock.advance(MINUTE);
@@ -253,7 +253,7 @@ describe('the daemon', () => {
         clusterConfig({ name: 'comes' }),
       ]),
     );
-    expect(said('the configuration was reloaded')).toBe(true);
+    expect(logged('the configuration was reloaded')).toBe(true);
     expect(notices).toContain('RELOADING=1');
     expect(campaigns).toEqual(['+goes', '+stays', '-goes', '+comes']);
     expect(running.signal.aborted).toBe(false);
@@ -306,22 +306,22 @@ describe('the daemon', () => {
   });
 
   test('reports a failed reload that was requested during startup', async () => {
-    const { said, url } = await start({
+    const { logged, url } = await start({
       early: () => {
         throw new WardenError('config-invalid', 'bad');
       },
     });
-    while (!said('the new configuration is refused; the old one stays in effect')) await settle();
+    while (!logged('the new configuration is refused; the old one stays in effect')) await settle();
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 1$/m);
   });
 
   test('refuses a reload that would open the API to the network without TLS', async () => {
-    const { reload, said, url } = await start();
+    const { reload, logged, url } = await start();
     const token = { origin: 'test', read: () => 'x' };
     await reload(() =>
       daemonConfig(directory, undefined, { api: { listen: '0.0.0.0:0', token, certFile: undefined, keyFile: undefined, hosts: [] } }),
     );
-    expect(said('refused')).toBe(true);
+    expect(logged('refused')).toBe(true);
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
   });
 
@@ -342,9 +342,9 @@ describe('the daemon', () => {
   });
 
   test('warns that a different log level needs a restart', async () => {
-    const { reload, said } = await start();
+    const { reload, logged } = await start();
     await reload(() => daemonConfig(directory, undefined, { log: { level: 'debug', format: 'json' } }));
-    expect(said('changes to log.level and log.format require a restart')).toBe(true);
+    expect(logged('changes to log.level and log.format require a restart')).toBe(true);
   });
 
   test("is not ready while a store's disk hangs, reports what is stuck, and lists the stores again when it responds", async () => {
@@ -357,11 +357,11 @@ describe('the daemon', () => {
       reasons: [{ code: 'store-hangs', message: measured }],
     });
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_store_hangs\{store="local"\} 1$/m);
-    const surveys = (): number => jobs.started.filter(({ job }) => job.verb === 'survey').length;
-    const before = surveys();
+    const inventories = (): number => jobs.started.filter(({ job }) => job.verb === 'survey').length;
+    const before = inventories();
     hungDisk.resolve();
     await settle();
-    expect(surveys()).toBe(before + 1);
+    expect(inventories()).toBe(before + 1);
     expect(await (await fetch(`${url}/readyz`)).json()).toMatchObject({ reasons: [] });
   });
 

@@ -59,14 +59,12 @@ describe('without quorum, only the steps that restore it are shown', () => {
   });
 
   test('the restore plan for etcd in pods reads their StatefulSet', () => {
-    const machine = { platform: 'statefulset', reason: '', unit: 'prod/etcd' } as const;
-    expect(stepLines({ view, host: machine }).at(-1)).toContain(
+    const host = { platform: 'statefulset', reason: '', unit: 'prod/etcd' } as const;
+    expect(stepLines({ view, host }).at(-1)).toContain(
       `\n  kubectl -n prod get statefulset etcd -o yaml | etcd-warden restore --latest --plan --manifest - ${FLAGS}`,
     );
     // The image is unknown here.
-    expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host: machine })).at(-1)?.notes).toEqual([
-      expect.stringContaining('--image'),
-    ]);
+    expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
   });
 
   test('the newest data that was found is named', () => {

@@ -80,8 +80,8 @@ export interface CheckContext {
   readonly probedAtMs: number;
   /** Two metrics samples taken some time apart, by hex member ID. Members without readable metrics are omitted. */
   readonly samples: ReadonlyMap<string, readonly [before: MetricsSample, after: MetricsSample]>;
-  /** `hand` is a manual run. In a run that the daemon schedules, checks write no objects and read no snapshot from a member. */
-  readonly by: 'hand' | 'schedule';
+  /** `operator` is a manual run. In a run that the daemon schedules, checks write no objects and read no snapshot from a member. */
+  readonly by: 'operator' | 'schedule';
   /** The target version of `doctor --upgrade`, such as `3.6` or `3.6.4`. */
   readonly upgradeTo: string | undefined;
   /** The ID of the newest backup, if the daemon knows it. It saves listing the stores when the cached state is for the same backup. */

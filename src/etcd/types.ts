@@ -142,7 +142,7 @@ export interface ClusterView {
 export interface Candidate {
   readonly status: MemberStatus;
   /** The drawbacks of this member, for the manifest. Empty if it is the preferred member and has none. */
-  readonly secondRate: readonly string[];
+  readonly drawbacks: readonly string[];
   /** Why its data may be wrong, for example CORRUPT. The backup is kept, and marked as suspect. */
   readonly suspect?: string | undefined;
 }

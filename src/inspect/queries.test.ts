@@ -8,7 +8,7 @@ import { differences, noDifferences, snapshotSide, type DiffCounts } from './dif
 import { mergeHistory } from './history.ts';
 import { afterPrefix, prefixRange } from './range.ts';
 import { scanDirectory } from './scan.ts';
-import { similarKeys } from './similar-keys.ts';
+import { findSimilarKeys } from './similar-keys.ts';
 import { changeAt, chooseRevision, readRevisionRange, liveAt } from './revisions.ts';
 import { prefixOf, summarize } from './summary.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, OpenedSnapshot } from './types.ts';
@@ -351,7 +351,7 @@ describe('ranges and similar keys', () => {
     const records = keys.map((key, i) => record(BigInt(i + 2), key));
     const directory = directoryOf({ ...randomHistory({ random: seeded(1), steps: 1 }), records });
     const suggestions = async (text: string): Promise<string[]> =>
-      (await similarKeys(directory, Buffer.from(text), 9n, signal)).map(String);
+      (await findSimilarKeys(directory, Buffer.from(text), 9n, signal)).map(String);
     expect(await suggestions('app/settings')).toEqual(['/app/settings']);
     expect(await suggestions('pods/a')).toEqual(['/registry/pods/a']);
     expect(await suggestions('/pods/a')).toEqual(['/registry/pods/a']);

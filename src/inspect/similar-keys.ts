@@ -13,7 +13,7 @@ const MAX_LENGTH = 200;
 const PREFIXES = ['/', '/registry/', '/registry', '/kubernetes.io/', '/openshift.io/'] as const;
 
 /** @returns existing keys, most similar first */
-export async function similarKeys(directory: KeyDirectory, key: Buffer, revision: bigint, signal: AbortSignal): Promise<Buffer[]> {
+export async function findSimilarKeys(directory: KeyDirectory, key: Buffer, revision: bigint, signal: AbortSignal): Promise<Buffer[]> {
   for (const prefix of PREFIXES) {
     const candidate = Buffer.concat([Buffer.from(prefix), key]);
     const entry = await directory.find(candidate, signal);

@@ -16,7 +16,7 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
   let at = 0;
   if (file.compressed) {
     try {
-      for await (const bytes of decoded(snapshot, options)) {
+      for await (const bytes of streamDecoded(snapshot, options)) {
         yield bytes;
         at += bytes.length;
         sweep(bytes.length);
@@ -37,7 +37,7 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
   }
 }
 
-function decoded({ backup, store, name }: OpenedSnapshot, options: OpenOptions): AsyncIterable<Buffer> {
+function streamDecoded({ backup, store, name }: OpenedSnapshot, options: OpenOptions): AsyncIterable<Buffer> {
   if (backup === undefined || store === undefined) return decodeBytes(createReadStream(name, { signal: options.signal }), name, options);
   return decodeStream(store, dataKey(backup.cluster, backup.id, backup.manifest.stored.encryption), options);
 }

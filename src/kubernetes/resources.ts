@@ -141,7 +141,7 @@ export function resourceOfKey(
 }
 
 /** Like {@link resourceOfKey}, under any of the default prefixes. */
-export function resourceOfUsualKey(key: Buffer): ReturnType<typeof resourceOfKey> {
+export function resourceOfDefaultKey(key: Buffer): ReturnType<typeof resourceOfKey> {
   return (
     resourceOfKey(key, RESOURCES) ??
     resourceOfKey(key, RESOURCES, OPENSHIFT_KUBERNETES) ??
@@ -162,7 +162,7 @@ export interface ObjectLocation {
  * @param registry the API server's prefix. Default: any of the default prefixes
  */
 export function locationOfKey(key: Buffer, registry?: string): ObjectLocation | undefined {
-  const found = registry === undefined ? resourceOfUsualKey(key) : resourceOfKey(key, RESOURCES, registry);
+  const found = registry === undefined ? resourceOfDefaultKey(key) : resourceOfKey(key, RESOURCES, registry);
   if (found !== undefined) {
     const { plural, group } = found.resource;
     return { kind: group === '' ? plural : `${plural}.${group}`, namespace: found.namespace };

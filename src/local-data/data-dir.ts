@@ -11,7 +11,7 @@ import { findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { findProcessUsing } from './in-use.ts';
 import { mountIn, readMounts } from './mounts.ts';
-import { changeOwner, ownerLike } from './owner.ts';
+import { changeOwner, replacementOwner } from './owner.ts';
 import { Renames } from './renames.ts';
 import { type Identity, identityIn, WAL_HEAD_BYTES } from './wal.ts';
 
@@ -236,7 +236,7 @@ async function createDirectoryLike(directory: string, next: string, signal: Abor
   if (await exists(next)) await rmdir(next);
   await mkdir(next);
   try {
-    await changeOwner(next, ownerLike(stats), stats);
+    await changeOwner(next, replacementOwner(stats), stats);
     await copySelinuxLabel(directory, next, { signal, hint: LABEL_HINT });
   } catch (error) {
     await rmdir(next);

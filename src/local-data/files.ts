@@ -3,7 +3,7 @@ import { access, constants, copyFile, lstat, open, rename, rm, stat, writeFile }
 import { basename, dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
-import { changeOwner, ownerLike } from './owner.ts';
+import { changeOwner, replacementOwner } from './owner.ts';
 
 /** The hint for a missing permission to set the SELinux label of the replaced file. */
 export const LABEL_HINT = 'nothing was moved or changed; run the command as root in an SELinux domain that may relabel files';
@@ -78,7 +78,7 @@ async function writeAtomically(path: string, template: string, write: (next: str
   const next = join(dirname(path), `.${basename(path)}.${process.pid}.next`);
   try {
     await write(next);
-    await changeOwner(next, ownerLike(before), before);
+    await changeOwner(next, replacementOwner(before), before);
     await syncFile(next);
     await rename(next, path);
   } catch (error) {

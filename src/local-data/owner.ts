@@ -23,7 +23,7 @@ export function mayChownTo({ uid, gid }: Owner): boolean {
 }
 
 /** The owner for a replacement file: the old owner if this user may assign it, otherwise this user. */
-export function ownerLike(old: Owner): Owner {
+export function replacementOwner(old: Owner): Owner {
   return mayChownTo(old) ? old : currentOwner();
 }
 

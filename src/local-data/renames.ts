@@ -9,7 +9,7 @@ import { diskError } from '../archive/disk-errors.ts';
 import { asError, WardenError } from '../errors.ts';
 import { syncDirectory } from '../store/local/directories.ts';
 import { findUnusedName } from './files.ts';
-import { changeOwner, ownerLike } from './owner.ts';
+import { changeOwner, replacementOwner } from './owner.ts';
 
 /** Error codes of file systems that do not support hard links. */
 const NO_HARD_LINK_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
@@ -55,7 +55,7 @@ export class Renames {
       throw await diskError(error, 'create', to, 0);
     }
     const stats = await stat(directory);
-    await changeOwner(to, ownerLike(stats), stats);
+    await changeOwner(to, replacementOwner(stats), stats);
     for (const name of names) {
       const [from, next] = [join(directory, name), join(to, name)];
       await this.#moveByLink(from, next);

@@ -219,9 +219,9 @@ async function withLock<T>(
 }
 
 function roundRequestOf(work: Work, state: ClusterState, since: number): RoundRequest {
-  const unarmed = !state.alarms.some(({ type }) => type === 'NOSPACE');
-  if (work.kind !== 'defrag' || work.members === 'all') return { ...work, since, unarmed };
-  return { ...work, since, unarmed, members: work.members.map((given) => memberId(given, state)) };
+  const startedWithoutNoSpace = !state.alarms.some(({ type }) => type === 'NOSPACE');
+  if (work.kind !== 'defrag' || work.members === 'all') return { ...work, since, startedWithoutNoSpace };
+  return { ...work, since, startedWithoutNoSpace, members: work.members.map((given) => memberId(given, state)) };
 }
 
 function memberId(given: string, { members }: ClusterState): string {

@@ -56,7 +56,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const { context, policy, request, cluster, record } = options;
   const { signal, events, timings } = context;
   const actions: ActionResult[] = [];
-  let last: Plan | undefined;
+  let lastPlan: Plan | undefined;
   let stale = 0;
   let elsewhere = 0;
   /** Both deadlines are performance.now() timestamps. */
@@ -67,33 +67,33 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     for (;;) {
       signal.throwIfAborted();
       const observation = await probe(options);
-      const now = plan(observation.state, policy, request);
+      const currentPlan = plan(observation.state, policy, request);
       // Before the first step, only NOSPACE recovery waits for obstacles to clear.
-      if (last === undefined && now.noSpace) waitUntil = performance.now() + timings.obstacleTimeoutMs;
-      const isRecoveredElsewhere = last?.noSpace === true && !now.noSpace && !actions.some((done) => done.action === 'disarm');
-      last = now;
+      if (lastPlan === undefined && currentPlan.noSpace) waitUntil = performance.now() + timings.obstacleTimeoutMs;
+      const isRecoveredElsewhere = lastPlan?.noSpace === true && !currentPlan.noSpace && !actions.some((done) => done.action === 'disarm');
+      lastPlan = currentPlan;
       if (isRecoveredElsewhere) {
         // Record the disarm, so that this round does not repeat the other process's defragmentations.
         await record.note({ kind: 'disarmed', atMs: context.now().getTime() }, signal);
         continue;
       }
-      const { action, noSpace, refusals } = now;
-      if (now.frozenElsewhere === true) {
+      const { action, noSpace, refusals } = currentPlan;
+      if (currentPlan.frozenElsewhere === true) {
         const longestPauseMs = Math.max(0, ...observation.state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
         foreignDefragDeadline ??= performance.now() + Math.max(timings.overdueMs, OVERDUE_FACTOR * longestPauseMs);
         if (performance.now() < foreignDefragDeadline) waitUntil = Math.max(waitUntil, performance.now() + timings.obstacleTimeoutMs);
       } else foreignDefragDeadline = undefined;
       if (action === undefined) {
-        if (performance.now() < waitUntil && hasTransientObstacle(now)) {
+        if (performance.now() < waitUntil && hasTransientObstacle(currentPlan)) {
           events.progress({ step: 'look', message: refusals[0]?.message ?? 'waiting' });
           await pause(timings.pollMs, signal);
           continue;
         }
-        const outcome = !now.complete ? 'refused' : actions.length > 0 ? 'done' : 'nothing';
+        const outcome = !currentPlan.complete ? 'refused' : actions.length > 0 ? 'done' : 'nothing';
         if (outcome === 'done' && record.current().failure !== undefined)
           await record.note({ kind: 'recovered', atMs: context.now().getTime() }, signal);
         events.logger.info({ outcome, actions: actions.length, why: refusals[0]?.message }, 'the maintenance round finished');
-        return { cluster, outcome, actions, plan: now, failure: undefined };
+        return { cluster, outcome, actions, plan: currentPlan, failure: undefined };
       }
       if (actions.length >= MAX_ACTIONS)
         throw unexpectedResult(
@@ -125,9 +125,9 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   } catch (error) {
     const failure = errorDetails(error);
     // The error of an interrupted step explains what is still running in the cluster.
-    if (failure.code === 'interrupted' || last === undefined) throw error;
+    if (failure.code === 'interrupted' || lastPlan === undefined) throw error;
     signal.throwIfAborted();
-    return await recordFailure(options, last, actions, failure);
+    return await recordFailure(options, lastPlan, actions, failure);
   }
 }
 
@@ -148,11 +148,11 @@ async function runAction(action: Action, observation: Observation, options: Roun
     case 'defrag': {
       // Replan immediately before the pause: the plan must still choose this member.
       const { state } = await probe(options);
-      const { action: replanned, frozenElsewhere } = plan(state, policy, request);
+      const { action: replanned, frozenElsewhere: defragmentingElsewhere } = plan(state, policy, request);
       if (replanned?.kind === 'defrag' && replanned.member === action.member && replanned.leads === action.leads)
         return defragment(replanned, state, context);
       const sizeIn = ({ members }: ClusterState): number => members.find(({ id }) => id === action.member)?.dbSize ?? 0;
-      const elsewhere = frozenElsewhere === true || sizeIn(state) < sizeIn(observation.state);
+      const elsewhere = defragmentingElsewhere === true || sizeIn(state) < sizeIn(observation.state);
       return { stale: `the plan no longer starts with ${nameOf(state, action.member)}`, elsewhere };
     }
     case 'disarm':
@@ -165,8 +165,8 @@ async function probe({ context }: RoundOptions): Promise<Observation> {
   return context.probe(context.signal);
 }
 
-function hasTransientObstacle({ complete, refusals, frozenElsewhere }: Plan): boolean {
-  return !complete && (frozenElsewhere === true || refusals.some(({ rule }) => TRANSIENT_RULES.has(rule)));
+function hasTransientObstacle({ complete, refusals, frozenElsewhere: defragmentingElsewhere }: Plan): boolean {
+  return !complete && (defragmentingElsewhere === true || refusals.some(({ rule }) => TRANSIENT_RULES.has(rule)));
 }
 
 /** Returns the settle time before the next member. While the cluster rejects writes, only an explicitly configured settle time applies. */

@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { findDataDirsInUse, type WantedEtcd } from './data-dirs-in-use.ts';
 
-export async function sharedDeviceWarning(
+export async function findSharedDeviceWarning(
   directory: string,
   configured: string | undefined,
   wanted: WantedEtcd,

@@ -144,7 +144,7 @@ describe('choosing by time', () => {
     const { choose, backups } = await createFixture(eight, nine, ten);
     const chosen = choose({ at: '2026-11-22T09:40' });
     expect(chosen.backup.id).toBe(backups[1]!.id);
-    expect(chosen.asked).toEqual({ time: '2026-11-22T09:40:00.000Z', gapMs: 39 * 60_000 + 58_000 });
+    expect(chosen.requested).toEqual({ time: '2026-11-22T09:40:00.000Z', gapMs: 39 * 60_000 + 58_000 });
     expect(chosen.notes[0]).toContain(`${backups[1]!.id} was started 39m58s before 2026-11-22T09:40:00.000Z`);
     expect(choose({ reference: '2026-11-22T09:40' })).toEqual(chosen);
   });
@@ -160,7 +160,7 @@ describe('choosing by time', () => {
     const { choose, backups } = await createFixture(eight, nine);
     expect(choose({ reference: '2026-11-22T09:00' })).toMatchObject({
       backup: { id: backups[1]!.id },
-      asked: { gapMs: 0 },
+      requested: { gapMs: 0 },
       notes: [`${backups[1]!.id} was started 2s after 2026-11-22T09:00:00.000Z, and contains the changes up to its start`],
     });
   });
@@ -188,7 +188,7 @@ describe('choosing by time', () => {
   test('a day that is not over means now', async () => {
     const { choose } = await createFixture(eight);
     expect(choose({ at: '2026-11-22' })).toMatchObject({
-      asked: { time: NOW.toISOString() },
+      requested: { time: NOW.toISOString() },
       notes: [expect.stringContaining('was started')],
     });
   });

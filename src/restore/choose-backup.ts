@@ -25,7 +25,7 @@ export interface ChosenBackup {
   /** Backups to try if this backup is damaged, newest first. */
   readonly older: readonly Backup[];
   /** The requested time (RFC 3339), and how much earlier the backup was taken. */
-  readonly asked: { readonly time: string; readonly gapMs: number } | undefined;
+  readonly requested: { readonly time: string; readonly gapMs: number } | undefined;
 }
 
 const HOUR_MS = 3_600_000;
@@ -159,7 +159,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
       ...newerUnsignedNotes(catalog, backup, untilMs),
       ...chosen.notes,
     ],
-    asked: { time: requested, gapMs },
+    requested: { time: requested, gapMs },
   };
 }
 
@@ -263,7 +263,7 @@ export function explainChoice(
       ...catalog.unreachable.map(({ store, error }) => `store ${store} may contain newer backups, but cannot be read: ${error.message}`),
     ],
     older: own.filter((each) => each.asOfMs < backup.asOfMs && isEligible(each)).toReversed(),
-    asked: undefined,
+    requested: undefined,
   };
 }
 

@@ -152,7 +152,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const targets = resolveTargets(names, dataDir, walDir, options.directory);
     requireKnownSchema(summary?.head ?? source.backup?.manifest ?? {}, 'a data directory');
     const minor = chooseMinor({
-      asked: options.etcdVersion,
+      requested: options.etcdVersion,
       backup: source.backup?.manifest.etcdVersion,
       head: summary?.head,
       installed: await installedVersion,
@@ -357,13 +357,13 @@ async function openSource(options: RestoreOptions, inputs: RestoreInputs, contex
     command: commandFor,
     ask: inputs.ask,
   });
-  const { backup, moment } = chosen;
+  const { backup, recoveryPoint } = chosen;
   const { summary, notes } = await summarizeBackup(chosen, { store, planOnly: options.members.planOnly }, inputs, context);
   const kubernetes = summary?.kubernetes;
   const source =
-    moment === undefined
+    recoveryPoint === undefined
       ? sourceOfBackup(backup, stores, identities, context, { store, kubernetes })
-      : sourceOfRecoveryPoint(moment, { stores, changeStores, identities, store }, context, kubernetes);
+      : sourceOfRecoveryPoint(recoveryPoint, { stores, changeStores, identities, store }, context, kubernetes);
   return { source, chosen, summary, revision: chosen.revision, notes: [...warnings, ...notes] };
 }
 

@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { chooseMinor, type VersionFacts } from './versions.ts';
 
 const minor = (facts: Partial<VersionFacts>): ReturnType<typeof chooseMinor> =>
-  chooseMinor({ asked: undefined, backup: undefined, head: undefined, installed: undefined, ...facts });
+  chooseMinor({ requested: undefined, backup: undefined, head: undefined, installed: undefined, ...facts });
 
 describe('the release that a data directory is built for', () => {
   test('is the release of the backup, unless a different release is requested', () => {
     expect(minor({ backup: '3.5.9' })).toMatchObject({ minor: '3.5', notes: [] });
-    expect(minor({ backup: '3.5.9', asked: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
-    expect(minor({ backup: '3.6.0-rc.1', asked: 'v3.6.4' })).toMatchObject({ minor: '3.6' });
+    expect(minor({ backup: '3.5.9', requested: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
+    expect(minor({ backup: '3.6.0-rc.1', requested: 'v3.6.4' })).toMatchObject({ minor: '3.6' });
   });
 
   test('a different etcd release on this host gets a note', () => {
@@ -32,22 +32,22 @@ describe('the release that a data directory is built for', () => {
   });
 
   test('a release accepts data from the previous release, including 3.4 from 3.3', () => {
-    expect(minor({ backup: '3.4.23', asked: '3.5' }).minor).toBe('3.5');
+    expect(minor({ backup: '3.4.23', requested: '3.5' }).minor).toBe('3.5');
     expect(minor({ backup: '3.3.27' }).minor).toBe('3.4');
   });
 
   test('data from 3.4 or later can be restored directly for any later release', () => {
-    expect(minor({ backup: '3.4.23', asked: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
-    expect(minor({ backup: '3.4.23', asked: '3.7' }).minor).toBe('3.7');
+    expect(minor({ backup: '3.4.23', requested: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
+    expect(minor({ backup: '3.4.23', requested: '3.7' }).minor).toBe('3.7');
     const head = { etcdSchema: '3.4', storageVersion: undefined } as const;
     expect(minor({ head, installed: '3.6.16' })).toMatchObject({ minor: '3.6', notes: [expect.stringContaining('written by etcd 3.4')] });
-    expect(() => minor({ backup: '3.2.0', asked: '3.5' })).toThrow(
+    expect(() => minor({ backup: '3.2.0', requested: '3.5' })).toThrow(
       expect.objectContaining({ code: 'refused', hint: expect.stringContaining('with the tools of etcd 3.2') as string }),
     );
   });
 
   test('restoring for an older release is refused', () => {
-    expect(() => minor({ backup: '3.6.4', asked: '3.5' })).toThrow(
+    expect(() => minor({ backup: '3.6.4', requested: '3.5' })).toThrow(
       expect.objectContaining({ code: 'refused', message: expect.stringContaining('etcd 3.5 is older') as string }),
     );
   });
@@ -56,12 +56,12 @@ describe('the release that a data directory is built for', () => {
     expect(() => minor({ backup: '3.8.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     expect(() => minor({ backup: '3.2.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     for (const asked of ['3.8', '4.0', 'latest'])
-      expect(() => minor({ backup: '3.6.4', asked })).toThrow(expect.objectContaining({ code: 'usage' }));
+      expect(() => minor({ backup: '3.6.4', requested: asked })).toThrow(expect.objectContaining({ code: 'usage' }));
     expect(() => minor({})).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 
   test('a backup from an unknown release gets a note', () => {
-    expect(minor({ backup: 'unknown', asked: '3.6' })).toMatchObject({
+    expect(minor({ backup: 'unknown', requested: '3.6' })).toMatchObject({
       minor: '3.6',
       notes: ['the etcd release that wrote the data is unknown'],
     });

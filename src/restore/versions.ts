@@ -4,7 +4,7 @@ import { refused, usageError } from './errors.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
 export interface VersionFacts {
-  readonly asked: string | undefined;
+  readonly requested: string | undefined;
   /** The release of the member that sent the backup; undefined for a file. */
   readonly backup: string | undefined;
   readonly head: Pick<Head, 'etcdSchema' | 'storageVersion' | 'clusterVersion'> | undefined;
@@ -25,14 +25,14 @@ const OLDEST_SUPPORTED = ETCD_MINORS[0];
  * release of its schema, so for a file the etcd on this host is preferred if it can start from the data.
  * @throws WardenError `usage` for an unknown release, `refused` for a release that cannot start from the data
  */
-export function chooseMinor({ asked, backup, head, installed }: VersionFacts): ChosenMinor {
+export function chooseMinor({ requested, backup, head, installed }: VersionFacts): ChosenMinor {
   const from = minorOf(backup ?? (head === undefined ? '' : releaseOf(head)));
   const installedMinor = installed === undefined ? undefined : minorOf(installed);
   const unknown = 'the etcd release that wrote the data is unknown';
-  if (asked !== undefined) {
-    const wanted = minorOf(asked);
+  if (requested !== undefined) {
+    const wanted = minorOf(requested);
     if (wanted === undefined || !isKnown(wanted))
-      throw usageError(`--etcd-version ${JSON.stringify(asked)} is not supported`, `give one of ${ETCD_MINORS.join(', ')}`);
+      throw usageError(`--etcd-version ${JSON.stringify(requested)} is not supported`, `give one of ${ETCD_MINORS.join(', ')}`);
     if (from !== undefined) requireCompatible(from, wanted);
     return { minor: wanted, reason: 'as requested', notes: from === undefined ? [unknown] : [] };
   }

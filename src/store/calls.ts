@@ -54,7 +54,7 @@ export interface Calls<Settings extends CallSettings = CallSettings> extends Tar
   /** Waits for the backoff after this number of failures, or longer if the server requested it. */
   backOff(failures: number, diagnosis: Diagnosis, signal: AbortSignal): Promise<void>;
   /** Returns the last fault that is being retried, or undefined after a success. */
-  trouble(): string | undefined;
+  retryReason(): string | undefined;
   errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError;
   /** Returns a timeout that is long enough for a slow link. */
   deadlineFor(bytes: number): number;
@@ -62,7 +62,7 @@ export interface Calls<Settings extends CallSettings = CallSettings> extends Tar
 
 export function createCalls<Settings extends CallSettings>(target: Target, service: Service<Settings>): Calls<Settings> {
   const { requestTimeoutMs, retries, location, logger, tuning } = target;
-  let trouble: string | undefined;
+  let retryReason: string | undefined;
 
   async function call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T> {
     const { signal, deadlineMs = requestTimeoutMs, expects = [] } = settings;
@@ -70,7 +70,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     for (let failures = 0; ;) {
       try {
         const result = await withDeadline(signal, deadlineMs, attempt);
-        trouble = undefined;
+        retryReason = undefined;
         return result;
       } catch (error) {
         signal.throwIfAborted();
@@ -82,7 +82,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
           if (!(await correct(diagnosis))) {
             failures++;
             if (fault !== 'transient' || failures > retries) throw errorOf(diagnosis, what, failures, error);
-            trouble = diagnosis.message || diagnosis.code;
+            retryReason = diagnosis.message || diagnosis.code;
             await pause(failures, diagnosis, signal);
           }
         }
@@ -109,7 +109,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     ...target,
     call,
     backOff: pause,
-    trouble: () => trouble,
+    retryReason: () => retryReason,
     errorOf,
     deadlineFor: (bytes) => requestTimeoutMs + (bytes / tuning.minRate) * 1000,
   };

@@ -36,7 +36,7 @@ export function withLocalResults(store: Store, directory: string): Store {
       return store.remarks ?? [];
     },
     ...(store.retryReason === undefined ? {} : { retryReason: store.retryReason.bind(store) }),
-    ...(store.requireSettled === undefined ? {} : { requireSettled: store.requireSettled.bind(store) }),
+    ...(store.requireModifiable === undefined ? {} : { requireModifiable: store.requireModifiable.bind(store) }),
     async put(key, body, options) {
       const path = localPathOf(key);
       try {

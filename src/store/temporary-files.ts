@@ -92,7 +92,7 @@ let pidScope: string | undefined;
 function currentPidScope(): string {
   pidScope ??= createHash('sha256')
     .update(readBootIdentity((path) => readFileSync(path, 'latin1').trim(), Date.now() / 1000 - uptime()))
-    .update(pidNamespace())
+    .update(readPidNamespace())
     .digest('hex')
     .slice(0, 8);
   return pidScope;
@@ -117,7 +117,7 @@ export function readBootIdentity(read: (path: string) => string, bootedAtS: numb
   }
 }
 
-function pidNamespace(): string {
+function readPidNamespace(): string {
   try {
     return readlinkSync('/proc/self/ns/pid');
   } catch {

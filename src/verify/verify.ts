@@ -1,5 +1,5 @@
 /** Verifies stored backups, and records the results next to them. */
-import { datedAfter, writeCheck } from '../catalog/facts.ts';
+import { dateAfterStoredChecks, writeCheck } from '../catalog/facts.ts';
 import { wasRemoved } from '../catalog/removal/removal-guard.ts';
 import { factContext } from '../catalog/signing/settings.ts';
 import type { Backup } from '../catalog/types.ts';
@@ -117,7 +117,7 @@ async function record({ id, level, outcome, reason, code }: VerifyLine, cluster:
   try {
     const why = { ...(reason === undefined ? {} : { reason }), ...(code === undefined || outcome === 'ok' ? {} : { code }) };
     const check = { kind: 'verify', id, store: store.name, level, outcome, ...why } as const;
-    const dated = await datedAfter(['verify'], [store], { cluster, id }, factContext(context, cluster));
+    const dated = await dateAfterStoredChecks(['verify'], [store], { cluster, id }, factContext(context, cluster));
     await writeCheck([store], cluster, check, dated);
   } catch (error) {
     // A read-only store can be verified too.

@@ -127,7 +127,7 @@ export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: Fak
     queue,
     metrics,
     lines,
-    said: logged,
+    logged,
     lead: (state: LeadershipState | undefined) => (leadership = state),
     stop: () => stopping.abort(),
     wakes: () => wakes,
@@ -160,15 +160,7 @@ export async function runCluster(
     startMs: number;
   },
 ) {
-  const {
-    context,
-    clock,
-    jobs,
-    queue,
-    metrics,
-    lines,
-    said: logged,
-  } = fakeContext(options.startMs, (job, now) => {
+  const { context, clock, jobs, queue, metrics, lines, logged } = fakeContext(options.startMs, (job, now) => {
     const result = options.answer?.(job, now);
     if (result !== undefined) return result;
     if (job.verb === 'survey') return inventoryResult(options.newestMs ?? options.startMs - 30 * 60_000);
@@ -206,10 +198,10 @@ export async function runCluster(
     clock,
     jobs,
     lines,
-    said: logged,
+    logged,
     lead: (state: ElectionState) => lead(state),
     /** Returns how often the runner probed the members. */
-    looks: () => probes,
+    scans: () => probes,
     metric: async (name: string, labels = ''): Promise<number | undefined> => {
       const line = (await metrics.text()).split('\n').find((one) => one.startsWith(`${name}{`) && one.includes(labels));
       return line === undefined ? undefined : Number(line.split(' ').at(-1));

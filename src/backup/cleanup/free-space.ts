@@ -13,7 +13,7 @@ import { isEmptyPolicy } from '../../retention/rules.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
-import { verdictsOn } from './prune.ts';
+import { retentionVerdictsOn } from './prune.ts';
 
 export interface FreeSpaceRequest {
   /** All open stores of the cluster. */
@@ -38,7 +38,7 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
   if (unlisted !== undefined) throw storeFullError(store, full, `nothing was removed, because ${unlisted.store} could not be listed`);
   let latest = full;
   const verified = new Set<string>();
-  for (const { id, action, newer, reasons } of verdictsOn(catalog, store.name, cluster.retention, now(), changes)) {
+  for (const { id, action, newer, reasons } of retentionVerdictsOn(catalog, store.name, cluster.retention, now(), changes)) {
     if (action === 'keep' || newer === undefined) continue;
     if (!verified.has(newer)) {
       await requireIntact(newer, store, full, request);

@@ -63,7 +63,7 @@ export async function pruneCluster(
   crashPoint('before-retention');
   for (const store of stores) {
     if (skipped.some((entry) => entry.store === store.name)) continue;
-    for (const { newer, ...verdict } of verdictsOn(catalog, store.name, policy, at, changes)) {
+    for (const { newer, ...verdict } of retentionVerdictsOn(catalog, store.name, policy, at, changes)) {
       const line = { ...verdict, store: store.name };
       if (verdict.action === 'keep') lines.push({ ...line, outcome: 'kept' });
       else if (dryRun || skipped.length > 0) lines.push({ ...line, outcome: 'would-remove' });
@@ -87,7 +87,13 @@ export async function pruneCluster(
 }
 
 /** @param changes the change log, if there is one, because it needs base backups too */
-export function verdictsOn(catalog: Catalog, store: string, policy: RetentionConfig, now: Date, changes?: KeptChanges): RetentionVerdict[] {
+export function retentionVerdictsOn(
+  catalog: Catalog,
+  store: string,
+  policy: RetentionConfig,
+  now: Date,
+  changes?: KeptChanges,
+): RetentionVerdict[] {
   const nowMs = now.getTime();
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
   return applyRetention({ ...retentionView(catalog, store, needed), policy, nowMs });

@@ -10,7 +10,7 @@ import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 import { READ_LIMITS } from './read.ts';
-import { unpackFiles, type FileEntry, type Unpacked, type UnpackOptions } from './unpack.ts';
+import { unpackFiles, type FileEntry, type UnpackResult, type UnpackOptions } from './unpack.ts';
 
 export interface FilesArchive {
   readonly store: string;
@@ -63,7 +63,7 @@ export async function openFiles(
   });
 }
 
-export function unpackArchive({ stream }: FilesArchive, directory: string, options: UnpackOptions): Promise<Unpacked> {
+export function unpackArchive({ stream }: FilesArchive, directory: string, options: UnpackOptions): Promise<UnpackResult> {
   return unpackFiles((): AsyncIterable<FileEntry> => readTar(stream(), READ_LIMITS.bytes), directory, options);
 }
 

@@ -2,7 +2,7 @@ import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync,
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { unpackFiles, type FileEntry, type Unpacked } from './unpack.ts';
+import { unpackFiles, type FileEntry, type UnpackResult } from './unpack.ts';
 
 const { signal } = new AbortController();
 const [uid, gid] = [process.getuid!(), process.getgid!()];
@@ -18,7 +18,7 @@ function entry(name: string, fields: Partial<FileEntry> = {}): FileEntry {
   return { name, type: 'file', mode: 0o600, uid, gid, modifiedNs: 1_700_000_000_500_000_000n, content: Buffer.from(name), ...fields };
 }
 
-function unpack(entries: readonly FileEntry[], force = false, keepSetuid = false): Promise<Unpacked> {
+function unpack(entries: readonly FileEntry[], force = false, keepSetuid = false): Promise<UnpackResult> {
   return unpackFiles(
     async function* () {
       yield* entries;

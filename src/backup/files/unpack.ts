@@ -20,7 +20,7 @@ export interface UnpackOptions {
   readonly signal: AbortSignal;
 }
 
-export interface Unpacked {
+export interface UnpackResult {
   readonly files: number;
   /** The number of directories. The name `folders` is part of the JSON output. */
   readonly folders: number;
@@ -43,7 +43,7 @@ export async function unpackFiles(
   entries: () => AsyncIterable<FileEntry>,
   directory: string,
   { force, keepSetuid, signal }: UnpackOptions,
-): Promise<Unpacked> {
+): Promise<UnpackResult> {
   const root = await guard('create', directory, async () => {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     return realpath(directory);

@@ -5,7 +5,7 @@
 import type { Config } from '../../config/types.ts';
 import type { BackupInventory } from './inventory.ts';
 
-export interface OtherCluster {
+export interface ScannedCluster {
   readonly name: string;
   /** A digest that stays the same as long as a new inventory would give the same result. */
   readonly mark: string;
@@ -15,14 +15,14 @@ export interface OtherCluster {
   readonly dismissed?: boolean;
 }
 
-export type InventoriedCluster = OtherCluster & { readonly survey: BackupInventory };
+export type InventoriedCluster = ScannedCluster & { readonly survey: BackupInventory };
 
-export function hasInventory(cluster: OtherCluster): cluster is InventoriedCluster {
+export function hasInventory(cluster: ScannedCluster): cluster is InventoriedCluster {
   return cluster.survey !== undefined;
 }
 
-export interface OtherClustersResult {
-  readonly clusters: readonly OtherCluster[];
+export interface DiscoveryResult {
+  readonly clusters: readonly ScannedCluster[];
   /** Why a store could not be listed completely. */
   readonly failed: Readonly<Record<string, string>>;
   /** Stores without any backup. Their addresses may be mistyped. */
@@ -32,7 +32,7 @@ export interface OtherClustersResult {
 }
 
 /** Returns the reasons why a scan of the stores may have missed clusters. */
-export function gapsOf({ clusters, failed, empty, isCut }: OtherClustersResult, stores: Config['stores']): string[] {
+export function discoveryGapsOf({ clusters, failed, empty, isCut }: DiscoveryResult, stores: Config['stores']): string[] {
   const gaps = Object.entries(failed).map(([store, reason]) => `store ${store} cannot be listed: ${reason}`);
   for (const store of empty) {
     const cause = stores[store]?.type === 'local' ? 'its disk is not mounted, or its path is mistyped' : 'its address is mistyped';
@@ -43,6 +43,6 @@ export function gapsOf({ clusters, failed, empty, isCut }: OtherClustersResult, 
 }
 
 /** A truncated scan can be resumed only if it has read something. */
-export function madeProgress(clusters: OtherClustersResult['clusters']): boolean {
+export function madeProgress(clusters: DiscoveryResult['clusters']): boolean {
   return clusters.some(hasInventory);
 }

@@ -6,8 +6,8 @@ import { keyOfManifest, seedBackup, seedCheck } from '../../../test/support/back
 import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import type { OtherClustersResult } from './found-clusters.ts';
-import { scanStores, type OtherClustersRequest } from './other-clusters.ts';
+import type { DiscoveryResult } from './found-clusters.ts';
+import { scanStores, type DiscoveryOptions } from './other-clusters.ts';
 
 const NOW = '2026-11-22T12:00:00.000Z';
 const LOCAL = { type: 'local', name: 'local', path: '/x' } as const;
@@ -17,7 +17,7 @@ describe('clusters that are not configured', () => {
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'others-'))));
   afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  const scan = (stores: readonly MemoryStore[], part: Partial<OtherClustersRequest & { watched: ClusterConfig }> = {}, at = NOW) => {
+  const scan = (stores: readonly MemoryStore[], part: Partial<DiscoveryOptions & { watched: ClusterConfig }> = {}, at = NOW) => {
     const { configured = [], known = {}, watched } = part;
     return scanStores(
       stores,
@@ -56,7 +56,7 @@ describe('clusters that are not configured', () => {
   test('cost one listing and no other request while nothing changes, however many there are', async () => {
     const bucket = memoryStore('bucket');
     for (let index = 0; index < 120; index += 1) seedBackup([bucket], { cluster: `team-${index}` });
-    const marksOf = ({ clusters }: OtherClustersResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
+    const marksOf = ({ clusters }: DiscoveryResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
     const known = marksOf(await scan([bucket]));
     expect(Object.keys(known)).toHaveLength(120);
     bucket.calls.length = 0;

@@ -17,9 +17,9 @@ import { parseKey } from '../../format/object-keys.ts';
 import { openStores } from '../../store/stores.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
 import { inventoryOf, verificationPolicy } from './inventory.ts';
-import { madeProgress, type OtherCluster, type OtherClustersResult } from './found-clusters.ts';
+import { madeProgress, type ScannedCluster, type DiscoveryResult } from './found-clusters.ts';
 
-export interface OtherClustersRequest {
+export interface DiscoveryOptions {
   /** The configured clusters, which have their own inventories. */
   readonly configured: readonly string[];
   /** The `mark` of each cluster that an earlier scan found. */
@@ -48,7 +48,7 @@ const KEEP_ALL: RetentionConfig = {
 };
 
 /** @throws only when the signal aborts */
-export async function scanOtherClusters(request: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
+export async function discoverClusters(request: DiscoveryOptions, context: JobContext): Promise<DiscoveryResult> {
   const { config, logger } = context;
   const failed: Record<string, string> = {};
   const opened = Object.keys(config.stores).map((name) =>
@@ -70,11 +70,11 @@ export async function scanOtherClusters(request: OtherClustersRequest, context: 
  * Scans all clusters, for callers that need no limit on the result size. `isCut` then means that even the names could
  * not be listed in time.
  */
-export async function scanAllOtherClusters({ configured, known }: OtherClustersRequest, context: JobContext): Promise<OtherClustersResult> {
-  const all = new Map<string, OtherCluster>();
+export async function discoverAllClusters({ configured, known }: DiscoveryOptions, context: JobContext): Promise<DiscoveryResult> {
+  const all = new Map<string, ScannedCluster>();
   for (;;) {
     const marks = Object.fromEntries(Array.from(all, ([name, { mark }]) => [name, mark]));
-    const { clusters, ...rest } = await scanOtherClusters({ configured, known: { ...known, ...marks } }, context);
+    const { clusters, ...rest } = await discoverClusters({ configured, known: { ...known, ...marks } }, context);
     // An unchanged cluster keeps its inventory from the previous scan.
     for (const cluster of clusters) all.set(cluster.name, { ...all.get(cluster.name), ...cluster });
     if (!rest.isCut || !madeProgress(clusters)) return { ...rest, clusters: [...all.values()] };
@@ -83,13 +83,13 @@ export async function scanAllOtherClusters({ configured, known }: OtherClustersR
 
 export async function scanStores(
   stores: readonly Store[],
-  { configured, known }: OtherClustersRequest,
+  { configured, known }: DiscoveryOptions,
   context: JobContext,
-): Promise<OtherClustersResult> {
+): Promise<DiscoveryResult> {
   const { config, signal, progress, now } = context;
   const deadline = AbortSignal.any([signal, AbortSignal.timeout(SCAN_TIMEOUT_MS)]);
   const own = new Set(configured);
-  const clusters: OtherCluster[] = [];
+  const clusters: ScannedCluster[] = [];
   const failed: Record<string, string> = {};
   const seen = new Set<string>();
   const used = new Set<string>();
@@ -123,7 +123,7 @@ export async function scanStores(
       // The first backup of a cluster may still be in progress.
       if (catalog.backups.length === 0 && known[name] === undefined) continue;
       inventoryCount += 1;
-      clusters.push({ name, mark, ...otherClusterInventoryOf(catalog, clusterStores, context) });
+      clusters.push({ name, mark, ...discoveredInventoryOf(catalog, clusterStores, context) });
     }
   }
 
@@ -142,7 +142,7 @@ export async function scanStores(
   const isComplete = !isCut && stores.length === Object.keys(config.stores).length && Object.keys(failed).length === 0;
   for (const name of isComplete ? Object.keys(known) : [])
     if (!seen.has(name) && !own.has(name))
-      clusters.push({ name, mark: '', ...otherClusterInventoryOf(assembleCatalog(name, [], []), [], context) });
+      clusters.push({ name, mark: '', ...discoveredInventoryOf(assembleCatalog(name, [], []), [], context) });
   const empty = stores.map(({ name }) => name).filter((name) => !isCut && !used.has(name) && !Object.hasOwn(failed, name));
   return { clusters, failed, empty, isCut };
 }
@@ -173,11 +173,11 @@ async function discardOrphanedResults(stores: readonly Store[], { leftovers }: C
   for (const { store: name, key } of leftovers) await stores.find((store) => store.name === name)?.forget?.(key);
 }
 
-function otherClusterInventoryOf(
+function discoveredInventoryOf(
   catalog: Catalog,
   stores: readonly Store[],
   { config: { watched }, now }: JobContext,
-): Omit<OtherCluster, 'name' | 'mark'> {
+): Omit<ScannedCluster, 'name' | 'mark'> {
   const names = stores.map(({ name }) => name);
   const inventory = inventoryOf(catalog, names, {
     policy: KEEP_ALL,

@@ -87,7 +87,7 @@ const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
 };
 
 async function checkRequirements(
-  examined: IntegrityScanResult,
+  scanResult: IntegrityScanResult,
   file: AttemptResult['file'],
   options: RequirementsOptions,
 ): Promise<KubernetesNeeds | undefined> {
@@ -97,7 +97,7 @@ async function checkRequirements(
   // A problem with a file that the user configured explicitly is always reported.
   const unread = untried === undefined || cluster.kubernetes.encryptionConfig === undefined ? undefined : { untried };
   const hasFiles = files !== undefined && files.caCertificates.length + files.accountKeys.length > 0;
-  if (!examined.encryptedAtRest && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
+  if (!scanResult.encryptedAtRest && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
   context.progress({ step: 'check', message: "testing the API server's encryption keys" });
   const trial = new KeyTrial(configuration);
   const comparison = new FileComparison(files);
@@ -110,7 +110,7 @@ async function checkRequirements(
   };
   collectGarbage();
   await visitLiveKeys(
-    examined,
+    scanResult,
     await openBolt(file, signal),
     {
       read: async (offset, length) => Buffer.from(await file.read(offset, length, signal)),

@@ -145,8 +145,8 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
   for (const store of options.stores) void uploadTo(store);
   try {
     const intake = await readStream(options, writer, signal);
-    const sealed = { ...(await writer.finish()), databaseSha256: intake.databaseSha256 };
-    storedBytes = sealed.storedBytes;
+    const encoded = { ...(await writer.finish()), databaseSha256: intake.databaseSha256 };
+    storedBytes = encoded.storedBytes;
     const streamMs = performance.now() - started;
     options.progress({ step: 'check', message: 'checking the snapshot' });
     const file = (archive = await openFinishedSpool(writer.finishedSpool()));
@@ -154,10 +154,10 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
     // The revision in a response header is older: it was current when the member sent it.
     const head = await readHead(db, signal);
     const received = {
-      encoded: sealed,
+      encoded,
       db,
       head,
-      keys: { since: scan.keysSince, bytes: sealed.plainBytes },
+      keys: { since: scan.keysSince, bytes: encoded.plainBytes },
       file,
       storageVersion: intake.storageVersion ?? head.storageVersion,
       uploads: [...uploads],
@@ -165,10 +165,10 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
       streamMs,
       dispose,
     };
-    const examine = async (lastResort: boolean): Promise<AttemptResult> => {
+    const finishScan = async (lastResort: boolean): Promise<AttemptResult> => {
       const result: { -readonly [Field in keyof AttemptResult]: AttemptResult[Field] } = {
         ...received,
-        scan: examine,
+        scan: finishScan,
         scanResult: await checkContent(lastResort, scan!, file, signal),
         async releaseHashData() {
           await scan?.close();
@@ -180,7 +180,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
       accepted.resolve();
       return result;
     };
-    return { ...received, scan: examine };
+    return { ...received, scan: finishScan };
   } catch (error) {
     await dispose(asError(error));
     throw error;

@@ -116,7 +116,7 @@ async function backUp(etcd: Etcd, store: MemoryStore, catalog: Catalog, at: numb
     const check = new HistoryCheck({ catalog, view, assignment, request, identityRevision: undefined, random, signal });
     const [member] = view.members;
     const file = await fileOf(etcd);
-    await check.evaluate(file, headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
+    await check.evaluate(file, headOf(etcd), { status: (member as { status: MemberStatus }).status, drawbacks: [] }, false);
     await check.recordFingerprints(file, headOf(etcd));
     const { lineage, parent } = check.assignment;
     return seedBackup([store], {
@@ -227,7 +227,7 @@ test('if the records of one member differ from the last backup, a second member 
   const damaged = { ...now, changes: now.changes.map((change) => ({ ...change, value: Buffer.from('damaged') })) };
   const catalog = await readCatalog([store], 'prod', { signal });
   const view = viewOf(now);
-  const candidate = { status: (view.members[0] as { status: MemberStatus }).status, secondRate: [] };
+  const candidate = { status: (view.members[0] as { status: MemberStatus }).status, drawbacks: [] };
   const request = { cluster: 'prod', onNewGeneration: 'refuse', acceptCluster: false } as const;
   const checked = async (second: Etcd) => {
     const assignment = assignLineage(catalog, view, request, seededBytes(1));
@@ -261,7 +261,7 @@ test('a backup does not continue a history if the cluster has lost changes that 
     const options = { catalog, view, assignment, request, identityRevision: undefined, random: seededBytes(1), signal, recorded: last };
     const check = new HistoryCheck(options);
     const [member] = view.members;
-    await check.evaluate(await fileOf(etcd), headOf(etcd), { status: (member as { status: MemberStatus }).status, secondRate: [] }, false);
+    await check.evaluate(await fileOf(etcd), headOf(etcd), { status: (member as { status: MemberStatus }).status, drawbacks: [] }, false);
     return check.history.relation;
   };
   expect(await relationOf(now, [], false)).toBe('same');

@@ -14,7 +14,7 @@ import { refineAssignment, type LineageAssignment, type HistoryRequest, observed
 const MAX_COMPARED_BACKUPS = 8;
 
 /** etcd 3.4, and 3.5 before 3.5.3, may store the index of an entry one commit late. */
-const INDEX_AHEAD = 1n;
+const RAFT_INDEX_TOLERANCE = 1n;
 
 export interface HistoryCheckOptions {
   readonly catalog: Catalog;
@@ -105,7 +105,7 @@ export class HistoryCheck {
     if (ended !== undefined) return ended;
     let comparison: Comparison | undefined;
     for (const { id, manifest } of comparableBackups(catalog, assignment.lineage)) {
-      if (hasYoungerLog(head, manifest)) {
+      if (hasRestartedRaftLog(head, manifest)) {
         const before = `at backup ${id} it was ${manifest.history?.raftIndex} for revision ${manifest.revision}`;
         const reason = `the raft index ${head.consistentIndex} is too low for revision ${head.revision}: ${before}`;
         return { kind: 'other', reason };
@@ -142,10 +142,10 @@ function isDamage(error: unknown): boolean {
  * Every revision takes at least one raft entry. The raft index can grow less than the revision only after a restore,
  * which restarts the log.
  */
-function hasYoungerLog({ revision, consistentIndex }: Head, before: Manifest): boolean {
+function hasRestartedRaftLog({ revision, consistentIndex }: Head, before: Manifest): boolean {
   const beforeRevision = BigInt(before.revision);
   if (consistentIndex === undefined || before.history === undefined || revision <= beforeRevision) return false;
-  return consistentIndex - BigInt(before.history.raftIndex) + INDEX_AHEAD < revision - beforeRevision;
+  return consistentIndex - BigInt(before.history.raftIndex) + RAFT_INDEX_TOLERANCE < revision - beforeRevision;
 }
 
 /** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import type { Backup } from '../../catalog/types.ts';
-import { type OnlyMember, lagWarning } from './lag.ts';
+import { type LagInput, lagWarning } from './lag.ts';
 
 const status = { memberId: 2n, name: 'm2', leader: 1n, raftIndex: 900n, raftAppliedIndex: 900n };
 const member = (responds: boolean) => ({ status: responds ? status : undefined });
 const view = (...responding: readonly boolean[]) =>
-  ({ members: responding.map(member), voters: responding.length }) as unknown as OnlyMember['view'];
-const only: OnlyMember = { revision: 1_000n, status, view: view(false, true, false), parent: undefined, recorded: undefined };
+  ({ members: responding.map(member), voters: responding.length }) as unknown as LagInput['view'];
+const only: LagInput = { revision: 1_000n, status, view: view(false, true, false), parent: undefined, recorded: undefined };
 
 test('a backup from the only responding member warns about the data that it may lack', () => {
   expect(lagWarning(only)).toBe(

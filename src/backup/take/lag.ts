@@ -3,7 +3,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
 import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 
-export interface OnlyMember {
+export interface LagInput {
   /** The revision of the member's snapshot. */
   readonly revision: bigint;
   readonly status: Pick<MemberStatus, 'memberId' | 'name' | 'leader' | 'raftIndex' | 'raftAppliedIndex' | 'balanced'>;
@@ -14,7 +14,7 @@ export interface OnlyMember {
 }
 
 /** @returns a warning for the user, or undefined if the member could be compared with another member or is the only voter */
-export function lagWarning({ revision, status, view, parent, recorded }: OnlyMember): string | undefined {
+export function lagWarning({ revision, status, view, parent, recorded }: LagInput): string | undefined {
   // Behind a load balancer, several members respond at one address.
   if (view.voters < 2 || statusesOf(view).length > 1 || status.balanced === true) return undefined;
   const name = labelOf({ id: status.memberId, name: status.name });

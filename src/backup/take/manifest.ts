@@ -9,7 +9,7 @@ import { toolName } from '../../version.ts';
 import type { AttemptResult, EncodedSnapshot, StoreResult } from './attempt.ts';
 import type { FilesResult } from '../files/files.ts';
 import type { LineageAssignment } from './generation.ts';
-import type { Streamed } from './member-snapshot.ts';
+import type { StreamedSnapshot } from './member-snapshot.ts';
 import type { BackupVerdict } from './proof.ts';
 
 export interface BackupResult extends BackupVerdict {
@@ -38,7 +38,7 @@ type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
 
 /** A checked snapshot that is not yet visible in any store. */
 export interface CheckedSnapshot {
-  readonly streamed: Streamed;
+  readonly streamed: StreamedSnapshot;
   readonly assignment: LineageAssignment;
   readonly follows: readonly string[];
   readonly history: NonNullable<Manifest['history']>;
@@ -95,13 +95,13 @@ export function composeManifest(
 
 export function contentFields(
   { revision, compactRevision }: Head,
-  sealed: EncodedSnapshot,
+  encoded: EncodedSnapshot,
 ): Pick<Manifest, 'revision' | 'compactRevision' | 'plain' | 'stored'> {
   return {
     revision: String(revision),
     compactRevision: String(compactRevision),
-    plain: { bytes: sealed.plainBytes, sha256: sealed.plainSha256, databaseSha256: sealed.databaseSha256 },
-    stored: storedFields(sealed),
+    plain: { bytes: encoded.plainBytes, sha256: encoded.plainSha256, databaseSha256: encoded.databaseSha256 },
+    stored: storedFields(encoded),
   };
 }
 

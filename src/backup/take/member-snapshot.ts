@@ -15,7 +15,7 @@ interface StreamEnd {
   readonly clusterIdAtEnd: bigint;
 }
 
-export interface Streamed extends StreamEnd {
+export interface StreamedSnapshot extends StreamEnd {
   readonly candidate: Candidate;
   readonly attempt: AttemptResult;
 }
@@ -31,12 +31,12 @@ export interface SnapshotTarget extends Pick<
 
 /** @returns the snapshot, and `end`, which never rejects. Await `end` before closing the cluster client */
 export async function receiveFrom(
-  { status, secondRate }: Candidate,
+  { status, drawbacks }: Candidate,
   target: SnapshotTarget,
   { signal, logger, now, progress }: JobContext,
 ): Promise<{ readonly received: SpooledSnapshot; readonly end: Promise<StreamEnd> }> {
   const { name, endpoint, role, clusterId, revision } = status;
-  for (const reason of secondRate) target.warn('second-rate-member', reason);
+  for (const reason of drawbacks) target.warn('second-rate-member', reason);
   if (status.alarms.some((alarm) => alarm.type === 'NOSPACE'))
     target.warn('nospace-armed', 'the NOSPACE alarm is active: the cluster rejects writes');
   const markOf = (seen: bigint): RevisionMark => ({ time: now().toISOString(), revision: String(seen) });

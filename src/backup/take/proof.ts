@@ -38,7 +38,7 @@ export interface BackupVerdict extends Verdict {
 
 interface HashRequests {
   readonly plan: ProofPlan;
-  readonly asked: HashResults;
+  readonly results: HashResults;
 }
 
 export class BackupProof {
@@ -89,16 +89,16 @@ export class BackupProof {
     if (!cluster.proof.enabled) return { unproved: { code: 'disabled', reason: 'proof.enabled is false' }, warnings: [] };
     if (unproved !== undefined) return withWarning({ unproved, warnings: [] });
     if (requests === undefined || subject === undefined) throw new Error('`finish` was called before `begin`');
-    const { plan, asked } = requests;
+    const { plan, results } = requests;
     if (plan.kind === 'refused') {
       const { code, reason, predictedMs } = plan;
       return withWarning({ unproved: { code, reason }, warnings: [], stall: { predictedMs } });
     }
     const { timeoutMs } = cluster.proof;
-    const times = asked.responses.map(({ hash }) => hash.tookMs);
+    const times = results.responses.map(({ hash }) => hash.tookMs);
     const stall = { predictedMs: plan.predictedMs, ...(times.length === 0 ? {} : { longestMs: Math.round(Math.max(...times)) }) };
     try {
-      const verdict = await evaluateProof(subject, plan, asked, { access, timeoutMs, context });
+      const verdict = await evaluateProof(subject, plan, results, { access, timeoutMs, context });
       return withWarning({ ...verdict, ...this.#remainingDisagreement(verdict), stall });
     } catch (error) {
       context.signal.throwIfAborted();
@@ -108,9 +108,15 @@ export class BackupProof {
     }
   }
 
-  #subject(examined: IntegrityScanResult, file: RandomAccess): ProofSubject {
+  #subject(scanResult: IntegrityScanResult, file: RandomAccess): ProofSubject {
     const { cluster, directory, view } = this.#proofContext;
-    return subjectOf(examined, file, createScratch(directory, { encrypted: cluster.encryption.recipients.length > 0 }), view, this.#source);
+    return subjectOf(
+      scanResult,
+      file,
+      createScratch(directory, { encrypted: cluster.encryption.recipients.length > 0 }),
+      view,
+      this.#source,
+    );
   }
 
   /** An earlier disagreement persists until its members agree or leave the cluster. */
@@ -133,14 +139,14 @@ export class BackupProof {
 
   async #requestHashes(keys: KeyEstimate, head: Head, before: Promise<HashRequests> | undefined): Promise<HashRequests> {
     const { cluster, access, context } = this.#proofContext;
-    const earlier = (await before)?.asked ?? NO_HASH_RESULTS;
+    const earlier = (await before)?.results ?? NO_HASH_RESULTS;
     const plan = await prepareProofPlan({ ...this.#proofContext, keys, source: this.#source });
     // A member that did not respond in time may still be hashing.
-    if (earlier.stopped) return { plan, asked: { ...earlier, responses: [] } };
-    if (plan.kind === 'refused') return { plan, asked: NO_HASH_RESULTS };
+    if (earlier.stopped) return { plan, results: { ...earlier, responses: [] } };
+    if (plan.kind === 'refused') return { plan, results: NO_HASH_RESULTS };
     const members = plan.order.map(({ label }) => label);
     context.logger.info({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'requesting hashes for a proof');
-    return { plan, asked: await requestHashesByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
+    return { plan, results: await requestHashesByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
   }
 }
 

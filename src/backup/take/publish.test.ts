@@ -49,9 +49,9 @@ describe('publishing', () => {
   test('abandons a hung store when other jobs are waiting, and never writes its manifest later', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const slow = Promise.withResolvers<UploadResult>();
-    const hurry = new AbortController();
+    const yielding = new AbortController();
     const first = vi.fn<() => Promise<void>>().mockResolvedValue();
-    const limits = { yieldSignal: hurry.signal, deadlineMs: Date.now() + 50 };
+    const limits = { yieldSignal: yielding.signal, deadlineMs: Date.now() + 50 };
     const results = await publishEach([slow.promise, stored('a')], { ...publishOptions([a, b]), first, ...limits });
     expect(results).toEqual([{ store: 'a', outcome: 'stored' }]);
     expect(first).toHaveBeenCalledTimes(1);

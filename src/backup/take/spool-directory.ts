@@ -12,7 +12,7 @@ import type { Store } from '../../store/types.ts';
  * instead of a copy.
  * @throws WardenError `refused` when the directory cannot be created
  */
-export async function spoolDirectory(stores: readonly Store[], stateDir: string): Promise<string> {
+export async function prepareSpoolDirectory(stores: readonly Store[], stateDir: string): Promise<string> {
   const local = stores.find((store) => store.spoolDirectory !== undefined)?.spoolDirectory;
   const directory = local ?? join(stateDir, 'spool');
   try {

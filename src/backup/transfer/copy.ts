@@ -26,7 +26,7 @@ import { temporaryName } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
-import { spoolDirectory } from '../take/spool-directory.ts';
+import { prepareSpoolDirectory } from '../take/spool-directory.ts';
 
 export interface CopyLine {
   readonly id: string;
@@ -90,7 +90,7 @@ export async function copyMissing({ name, backup: { stores: names }, retention }
 /** @throws WardenError when no store could deliver an intact copy, or the upload to `to` failed */
 export async function copyBackup(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
   const { id, manifest } = backup;
-  await to.requireSettled?.();
+  await to.requireModifiable?.();
   const isDamaged = hasDamagedBytes(backup, to.name);
   if (hasCompleteCopy(backup, to.name) && !isDamaged && lacksFiles(backup, to.name)) {
     const from = backup.copies.find(({ files }) => files === 'present')!.store;
@@ -175,7 +175,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
     await discardDamaged(manifest, from, to, context);
   }
   await to.check(stored.bytes, { signal: context.signal });
-  const directory = await spoolDirectory([to], context.config.stateDir);
+  const directory = await prepareSpoolDirectory([to], context.config.stateDir);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const spool = await createSpool(join(directory, temporaryName()), stored.bytes);

@@ -9,13 +9,13 @@ import type { ExportResult, ExportSink } from './export.ts';
 
 /** @throws WardenError the errors of {@link buildRecoveryPoint} and of the sink */
 export async function exportPointInTime(
-  moment: RecoveryPoint,
+  point: RecoveryPoint,
   inputs: RecoveryPointInputs,
   sink: ExportSink,
   context: JobContext,
 ): Promise<ExportResult> {
-  const name = `${moment.backup.id} at revision ${moment.revision}`;
-  return exportSource(sourceOfRecoveryPoint(moment, inputs, context, undefined), name, sink, context.signal);
+  const name = `${point.backup.id} at revision ${point.revision}`;
+  return exportSource(sourceOfRecoveryPoint(point, inputs, context, undefined), name, sink, context.signal);
 }
 
 /** Exports the data that a restore would read. Closes the source. */

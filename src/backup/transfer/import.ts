@@ -38,7 +38,7 @@ import { Destinations } from '../take/destinations.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/publish.ts';
-import { checkSpool, neededBytes, spoolDirectory } from '../take/spool-directory.ts';
+import { checkSpool, neededBytes, prepareSpoolDirectory } from '../take/spool-directory.ts';
 
 export interface ImportRequest {
   readonly cluster: string;
@@ -95,7 +95,7 @@ export async function importSnapshot(
     requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
     const requiredBytes = neededBytes(file.size, undefined);
     await destinations.check(requiredBytes, signal);
-    const directory = await spoolDirectory(destinations.ready, config.stateDir);
+    const directory = await prepareSpoolDirectory(destinations.ready, config.stateDir);
     await checkSpool(directory, requiredBytes);
     const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
     let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) });

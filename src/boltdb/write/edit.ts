@@ -11,7 +11,7 @@ import { readBatches } from '../tree.ts';
 import { Blocks } from './blocks.ts';
 import { writeMetaPages } from './page-encoding.ts';
 import type { NewEntry, PageSink } from './sink.ts';
-import { bucketValue, type Pages, type StoredBucket, writeBuckets } from './tree-writer.ts';
+import { writeSmallBucket, type Pages, type StoredBucket, writeBuckets } from './tree-writer.ts';
 
 export interface BucketEdit {
   readonly name: BucketName;
@@ -62,7 +62,7 @@ export async function editBuckets(
   }
   try {
     for (const { name, entries } of edits)
-      if (entries !== undefined) buckets.push({ key: Buffer.from(name), value: await bucketValue(pages, entries) });
+      if (entries !== undefined) buckets.push({ key: Buffer.from(name), value: await writeSmallBucket(pages, entries) });
     const root = await writeBuckets(pages, buckets);
     await sink.barrier?.();
     signal?.throwIfAborted();

@@ -281,7 +281,7 @@ export async function writeBuckets(pages: Pages, buckets: readonly StoredBucket[
  * `inlineable`).
  * @returns the value for the parent
  */
-export async function bucketValue(pages: Pages, entries: readonly NewEntry[]): Promise<Buffer> {
+export async function writeSmallBucket(pages: Pages, entries: readonly NewEntry[]): Promise<Buffer> {
   const { order, pageSize } = pages;
   if (leafLength(entries) <= pageSize / 4) return inlineBucket(entries, order);
   return bucketHeader(await writeTree(pages, entries, 0), order);

@@ -7,7 +7,7 @@ import { BIG_ENDIAN, type ByteOrder, LITTLE_ENDIAN } from '../byte-order.ts';
 import { Blocks } from './blocks.ts';
 import { bucketHeader, writeMetaPages } from './page-encoding.ts';
 import type { NewEntry, PageSink } from './sink.ts';
-import { bucketValue, type Pages, type StoredBucket, TreeWriter, writeBuckets, writeError } from './tree-writer.ts';
+import { writeSmallBucket, type Pages, type StoredBucket, TreeWriter, writeBuckets, writeError } from './tree-writer.ts';
 
 export interface BoltWriterOptions {
   /** A power of two from 1 KiB to 64 KiB. bbolt accepts any of them on every host. */
@@ -77,7 +77,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
     },
     async smallBucket(name, entries) {
       const key = startBucket(name);
-      buckets.push({ key, value: await bucketValue(pages, entries) });
+      buckets.push({ key, value: await writeSmallBucket(pages, entries) });
     },
     async finish() {
       if (open !== undefined) throw writeError(`bucket ${open} is still open`);

@@ -6,7 +6,7 @@ import { encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import { packManifest } from '../../format/packed-manifest.ts';
 import { queryStores } from '../../store/grace-period.ts';
 import type { Store } from '../../store/types.ts';
-import { datedAfter, type FactContext, type FactOutcome, writeCheck } from '../facts.ts';
+import { dateAfterStoredChecks, type FactContext, type FactOutcome, writeCheck } from '../facts.ts';
 import { isPublished } from './removal-guard.ts';
 import type { Backup } from '../types.ts';
 
@@ -29,7 +29,7 @@ export async function holdBackup(
   context: FactContext,
 ): Promise<readonly FactOutcome[]> {
   const { cluster, id } = subject;
-  const later = await datedAfter(['hold', 'release'], stores, subject, context);
+  const later = await dateAfterStoredChecks(['hold', 'release'], stores, subject, context);
   const manifest = await readPackedManifest(stores, subject, context.signal);
   const fields = { ...(reason === '' ? {} : { reason }), ...(manifest === undefined ? {} : { manifest }) };
   const outcomes = await writeCheck(stores, cluster, { kind: 'hold', id, ...fields }, later);

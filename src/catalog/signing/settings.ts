@@ -39,7 +39,7 @@ export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, ex
 }
 
 /** Like {@link loadSigner}, but for objects that are also useful without a signature. */
-export function signerIfReadable(settings: Pick<ClusterConfig, 'signing'> | undefined, logger: Logger): Signer | undefined {
+export function loadSignerIfReadable(settings: Pick<ClusterConfig, 'signing'> | undefined, logger: Logger): Signer | undefined {
   try {
     return loadSigner(settings);
   } catch (error) {
@@ -51,6 +51,6 @@ export function signerIfReadable(settings: Pick<ClusterConfig, 'signing'> | unde
 
 /** A fact may end up unsigned. It then counts only if it makes a backup less trusted. */
 export function factContext({ config, now, signal, logger }: Omit<JobContext, 'progress'>, cluster: string): FactContext {
-  const signer = signerIfReadable(settingsOf(config, cluster), logger);
+  const signer = loadSignerIfReadable(settingsOf(config, cluster), logger);
   return { tool: toolName, now: now(), random: randomBytes, signal, signer };
 }

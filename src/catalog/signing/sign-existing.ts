@@ -10,7 +10,7 @@ import { scanStore, type StoreScan } from '../scan.ts';
 import { digestOf, trustedScans } from './trust.ts';
 import type { Backup, Catalog, Generation, Trust } from '../types.ts';
 
-export interface Unsigned {
+export interface UnsignedObjects {
   /** The cluster has no backup at all. */
   readonly isEmpty: boolean;
   readonly backups: readonly UnsignedBackup[];
@@ -38,7 +38,7 @@ export async function findUnsigned(
   { publicKey }: Pick<Signer, 'publicKey'>,
   trust: Trust | undefined,
   signal: AbortSignal,
-): Promise<Unsigned> {
+): Promise<UnsignedObjects> {
   const scans = await Promise.all(stores.map((store) => scanStore(store, cluster, { cached: new Map(), signal })));
   const all = assembleCatalog(cluster, scans, []);
   const signedBy = (keys: ReadonlySet<string>): Catalog => assembleCatalog(cluster, trustedScans(scans, cluster, { keys, except: [] }), []);
@@ -95,7 +95,7 @@ export async function signObjects(
 export async function signGenerations(
   stores: readonly Store[],
   cluster: string,
-  { accepted, released, backups }: Unsigned,
+  { accepted, released, backups }: UnsignedObjects,
   context: FactContext & { readonly signer: Signer },
 ): Promise<void> {
   const reason = 'accepted before signatures were checked';

@@ -51,7 +51,7 @@ export function trustedScans(
     const isTrustedKey = (key: string): boolean => isSigned(scan, key, trust) || isAccepted(scan, key);
     const manifests = Array.from(scan.manifests, ([id, found]): [string, FoundManifest] => {
       const { info, status } = found;
-      if (status === 'unreadable') return [id, onlyTrusted(scan, id, isTrustedKey) ?? found];
+      if (status === 'unreadable') return [id, findTrustedManifest(scan, id, isTrustedKey) ?? found];
       const isExcepted = trust.except.some((prefix) => id.startsWith(prefix));
       if (status !== 'present' || isTrustedKey(info.key)) return [id, found];
       const detail = scan.cacheable.get(info.key)?.body.includes('"signature": ') === true ? UNTRUSTED_DETAIL : UNSIGNED_DETAIL;
@@ -65,7 +65,7 @@ export function trustedScans(
       manifests: new Map(manifests),
       checks: scan.checks.filter(isTrusted),
       acceptances: signedAcceptances(scan, cluster, trust),
-      oddities: [...scan.oddities, ...anomalies],
+      anomalies: [...scan.anomalies, ...anomalies],
     };
   });
 }
@@ -74,7 +74,7 @@ const UNSIGNED_DETAIL = 'it has no signature';
 const UNTRUSTED_DETAIL = 'its signature is invalid, or the signing key is not in signing.trusted';
 
 /** A second manifest with the ID of a signed backup must not make that backup unreadable. */
-function onlyTrusted({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {
+function findTrustedManifest({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {
   for (const [key, { body, size, modifiedMs }] of cacheable) {
     const parsed = parseKey(key);
     if (parsed?.type !== 'manifest' || parsed.id !== id || !isTrusted(key)) continue;

@@ -9,7 +9,7 @@ type RecordEntry = Extract<SegmentEntry, { readonly kind: 'record' }>;
  * @param common the revisions that both sides should contain
  * @returns the first revision whose changes differ
  */
-export async function firstDifference(
+export async function findFirstDifference(
   some: AsyncIterable<SegmentEntry>,
   others: AsyncIterable<SegmentEntry>,
   common: RevisionRange,

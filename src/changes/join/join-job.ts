@@ -1,6 +1,6 @@
 /** The job that joins the change log segments of a cluster in each of its stores. */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { signerIfReadable, trustOf } from '../../catalog/signing/settings.ts';
+import { loadSignerIfReadable, trustOf } from '../../catalog/signing/settings.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -29,7 +29,7 @@ export async function joinChanges(
   if (changes.keepMs === undefined) return [];
   const directory = changesDirectory(config, cluster);
   const identities = await loadIdentities(cluster);
-  const signing = { signer: signerIfReadable(cluster, logger), trust: trustOf(cluster) };
+  const signing = { signer: loadSignerIfReadable(cluster, logger), trust: trustOf(cluster) };
   const options = { directory, identities, recipients: encryption.recipients, ...signing, logger, signal, now: now() };
   const results = await withStores(config, changes.stores, logger, async (stores) => {
     const done: JoinedStore[] = [];

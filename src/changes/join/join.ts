@@ -13,7 +13,7 @@ import type { Signer } from '../../format/sshsig.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { toolName } from '../../version.ts';
-import { firstDifference } from './compare.ts';
+import { findFirstDifference } from './compare.ts';
 import { readEntries, type SegmentEntry } from '../segments/frames.ts';
 import { planJoins } from './join-plan.ts';
 import { JOINING_DIRECTORY, hasPlainCopy, readPlainCopy } from './plaintext-copies.ts';
@@ -228,7 +228,7 @@ async function findDuplicates(store: Store, by: Segment, segments: readonly Segm
   for (const group of contiguousGroups(segments)) {
     const read = (some: readonly Segment[]): AsyncGenerator<SegmentEntry> => readSegmentEntries(store, some, undefined, options);
     const common = { first: group[0]!.first, last: group.at(-1)!.last };
-    const revision = await firstDifference(read([by]), read(group), common).catch((error: unknown) => {
+    const revision = await findFirstDifference(read([by]), read(group), common).catch((error: unknown) => {
       options.signal.throwIfAborted();
       options.logger.error({ store: store.name, first: group[0]!.key, error: asError(error) }, 'cannot read a change log segment');
       return common.first;

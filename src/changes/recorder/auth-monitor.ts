@@ -12,15 +12,15 @@ const POLL_INTERVAL_MS = 60_000;
 
 export class AuthMonitor {
   readonly #access: ClusterAccess;
-  readonly #tools: { readonly logger: Logger; readonly now: () => Date };
+  readonly #context: { readonly logger: Logger; readonly now: () => Date };
   #polledMs = -Infinity;
   /** The last auth revision, and when it was first observed. */
   #observed: { readonly revision: bigint; readonly sinceMs: number } | undefined;
   #isUnsupported = false;
 
-  constructor(access: ClusterAccess, tools: { readonly logger: Logger; readonly now: () => Date }) {
+  constructor(access: ClusterAccess, context: { readonly logger: Logger; readonly now: () => Date }) {
     this.#access = access;
-    this.#tools = tools;
+    this.#context = context;
   }
 
   /**
@@ -38,7 +38,7 @@ export class AuthMonitor {
   }
 
   async #fetchAuthRevision(signal: AbortSignal): Promise<void> {
-    const { logger, now } = this.#tools;
+    const { logger, now } = this.#context;
     this.#polledMs = performance.now();
     for (const endpoint of this.#access.endpoints) {
       try {

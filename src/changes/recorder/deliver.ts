@@ -3,7 +3,7 @@
  * other daemon may have recorded only what etcd still had.
  */
 import { readdir } from 'node:fs/promises';
-import { signerIfReadable } from '../../catalog/signing/settings.ts';
+import { loadSignerIfReadable } from '../../catalog/signing/settings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
@@ -44,7 +44,7 @@ export function openUploads(
     directory: changesDirectory(config, cluster),
     stores,
     recipients: encryption.recipients,
-    signer: signerIfReadable(cluster, logger),
+    signer: loadSignerIfReadable(cluster, logger),
     logger,
     signal,
     // Without an identity, this host cannot read its own segments to join them.

@@ -48,7 +48,7 @@ export class LeaseEntries {
 
 interface LeaseQuery {
   readonly id: bigint;
-  readonly notes: LeaseEntries;
+  readonly leaseEntries: LeaseEntries;
 }
 
 export class Leases {
@@ -72,14 +72,14 @@ export class Leases {
     this.#signal = signal;
   }
 
-  track(ids: readonly bigint[], notes: LeaseEntries): void {
+  track(ids: readonly bigint[], leaseEntries: LeaseEntries): void {
     const late = this.#late;
     this.#late = [];
     for (const id of late.length === 0 ? ids : [...late, ...ids]) {
       if (this.#queued.has(id) || (this.#untilMs.get(id) ?? -Infinity) > this.#nowMs()) continue;
       this.#queued.add(id);
-      notes.queryStarted();
-      this.#waiting.push({ id, notes });
+      leaseEntries.queryStarted();
+      this.#waiting.push({ id, leaseEntries });
     }
     while (this.#running < MAX_CONCURRENT_QUERIES && this.#waiting.length > 0) void this.#work();
   }
@@ -89,7 +89,7 @@ export class Leases {
     for (let next = this.#waiting.pop(); next !== undefined; next = this.#waiting.pop()) {
       const entry = await this.#fetchEntry(next.id);
       this.#queued.delete(next.id);
-      next.notes.queryFinished(entry);
+      next.leaseEntries.queryFinished(entry);
     }
     this.#running -= 1;
   }

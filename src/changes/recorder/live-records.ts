@@ -3,7 +3,7 @@ import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { Manifest } from '../../format/types.ts';
-import { Chain } from './revision-chain.ts';
+import { RevisionChain } from './revision-chain.ts';
 import { Tail } from '../segments/tail.ts';
 
 const PROGRESS_INTERVAL_MS = 500;
@@ -20,7 +20,7 @@ export async function findLiveDifference(
   signal: AbortSignal,
 ): Promise<bigint | undefined> {
   const tail = new Tail(saltOf(manifest), manifest.history?.records);
-  const chain = new Chain(BigInt(`0x${manifest.clusterId}`), BigInt(manifest.revision), tail);
+  const chain = new RevisionChain(BigInt(`0x${manifest.clusterId}`), BigInt(manifest.revision), tail);
   let found: bigint | undefined;
   let isDone = false;
   while (!isDone && chain.from <= chain.last) {

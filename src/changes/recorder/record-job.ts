@@ -107,7 +107,7 @@ class RecordJob {
   readonly #stop: AbortSignal;
   readonly #limit = new AbortController();
   readonly #uploads: Uploads;
-  readonly #users: AuthMonitor;
+  readonly #authMonitor: AuthMonitor;
   readonly #checkpoints: Checkpoints;
   #recorder: Recorder | undefined;
   #state: RecordingState | undefined;
@@ -130,7 +130,7 @@ class RecordJob {
     this.#listingSlots = listingSlots([...stores.backups, ...stores.changes].map(({ location }) => location).join(' '));
     this.#stop = AbortSignal.any([signal, AbortSignal.timeout(MAX_RUN_MS)]);
     this.#checkpoints = new Checkpoints(cluster, predictStall, context);
-    this.#users = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
+    this.#authMonitor = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
     this.#uploads = openUploads(cluster, stores.changes, { config, logger, signal: this.#limit.signal });
   }
 
@@ -303,7 +303,7 @@ class RecordJob {
   async #watch(ended: AbortController): Promise<void> {
     let polledMs = performance.now();
     for (; !ended.signal.aborted && !this.#stop.aborted; await this.#sleep(BACKUP_POLL_MS, ended.signal)) {
-      const need = await this.#users.poll(this.#state?.authRevision, this.#backup, this.#stop);
+      const need = await this.#authMonitor.poll(this.#state?.authRevision, this.#backup, this.#stop);
       if (typeof need === 'bigint') this.#save({ authRevision: need });
       else if (need !== undefined && this.#state?.need === undefined) {
         this.#save({ need });
@@ -321,7 +321,7 @@ class RecordJob {
       await this.#sleep(waitMs, ended);
       if (signal.aborted) return;
       const entry = await hashSlots.run(() => this.#checkpoints.fetchHashEntry(spool.taken, signal), signal).catch(() => undefined);
-      if (entry !== undefined) spool.note(entry);
+      if (entry !== undefined) spool.queueEntry(entry);
     }
   }
 

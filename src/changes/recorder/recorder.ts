@@ -12,7 +12,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { Store } from '../../store/types.ts';
-import { type Break, Chain } from './revision-chain.ts';
+import { type Break, RevisionChain } from './revision-chain.ts';
 import { Leases } from './leases.ts';
 import { connectToCluster } from './recorder-probe.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
@@ -54,7 +54,7 @@ export async function record(request: RecordRequest): Promise<Break | undefined>
 
 export class Recorder {
   readonly #request: RecordRequest;
-  readonly #chain: Chain;
+  readonly #chain: RevisionChain;
   readonly #tail: Tail;
   readonly #leases: Leases;
   readonly spool: SegmentSpool;
@@ -72,7 +72,7 @@ export class Recorder {
     this.#request = request;
     this.#raft = request.raft ?? { term: 0n, index: 0n };
     this.#tail = new Tail(saltOf({ cluster: request.access.name, clusterId: request.clusterId }), request.records);
-    this.#chain = new Chain(BigInt(`0x${request.clusterId}`), request.last, this.#tail);
+    this.#chain = new RevisionChain(BigInt(`0x${request.clusterId}`), request.last, this.#tail);
     const nowMs = (): number => request.now().getTime();
     this.#leases = new Leases((id) => this.#fetchLeaseTtl(id), nowMs, request.limit, request.uploads.takeLeases());
     this.spool = new SegmentSpool({

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
-import { Chain, type ChainBatch } from './revision-chain.ts';
+import { RevisionChain, type ChainBatch } from './revision-chain.ts';
 import { readEntries, type SegmentEntry } from '../segments/frames.ts';
 import { Tail } from '../segments/tail.ts';
 
@@ -36,12 +36,12 @@ function response(revisions: readonly number[], value: string, part: Partial<Wat
 }
 
 /** Returns a change log up to revision 20 that another process resumes. */
-function resumed(): { readonly chain: Chain; readonly tail: Tail } {
+function resumed(): { readonly chain: RevisionChain; readonly tail: Tail } {
   const before = new Tail(salt);
-  const recorded = new Chain(1n, 10n, before);
+  const recorded = new RevisionChain(1n, 10n, before);
   recorded.take(response([11, 12, 13, 14, 15, 16, 17, 18, 19, 20], 'first'));
   const tail = new Tail(salt, before.records);
-  return { chain: new Chain(1n, 20n, tail), tail };
+  return { chain: new RevisionChain(1n, 20n, tail), tail };
 }
 
 async function entriesOf({ entries }: ChainBatch): Promise<SegmentEntry[]> {
@@ -99,7 +99,7 @@ describe('a resumed recording', () => {
   });
 
   test('without fingerprints, records those of the cluster so that readers can compare', async () => {
-    const chain = new Chain(1n, 20n, new Tail(salt));
+    const chain = new RevisionChain(1n, 20n, new Tail(salt));
     expect(chain.from).toBe(13n);
     const batch = chain.take(response([13, 14, 15, 16, 17, 18, 19, 20, 21], 'any'));
     expect((await entriesOf(batch))[0]).toMatchObject({ kind: 'earlier', records: { length: 8 } });

@@ -37,7 +37,7 @@ export interface ChainBatch {
   readonly restartWatch?: boolean;
 }
 
-export class Chain {
+export class RevisionChain {
   readonly #clusterId: bigint;
   #last: bigint;
   /** The revision being received. This and the following fields track the response that is still incomplete. */

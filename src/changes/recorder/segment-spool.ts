@@ -51,7 +51,7 @@ const LINK_FINGERPRINTS = 2;
 
 interface OpenSegment {
   readonly localSegment: LocalSegment;
-  readonly notes: LeaseEntries;
+  readonly leaseEntries: LeaseEntries;
 }
 
 export class SegmentSpool {
@@ -122,17 +122,21 @@ export class SegmentSpool {
     if (this.failure !== undefined) return undefined;
     const { now, sizeBytes } = this.#options;
     this.#open ??= this.#openSegment();
-    const { localSegment, notes } = this.#open;
-    this.#options.leases.track(leases, notes);
+    const { localSegment, leaseEntries } = this.#open;
+    this.#options.leases.track(leases, leaseEntries);
     this.#taken = last;
-    const full = localSegment.append([...this.#linked(), ...this.#extra.splice(0), ...notes.drain(), ...entries], last, now().getTime());
+    const full = localSegment.append(
+      [...this.#linked(), ...this.#extra.splice(0), ...leaseEntries.drain(), ...entries],
+      last,
+      now().getTime(),
+    );
     if (localSegment.bytes >= sizeBytes) this.#rotate();
     this.#warn();
     return full;
   }
 
   /** Queues an entry about changes that were already appended. It is written with the next change. */
-  note(entry: Buffer): void {
+  queueEntry(entry: Buffer): void {
     this.#extra.push(entry);
   }
 
@@ -166,7 +170,7 @@ export class SegmentSpool {
     const name = `${first.padStart(19, '0')}-${newSuffix(randomBytes)}${LOCAL_SEGMENT_SUFFIX}`;
     const path = lineage === undefined ? join(directory, PENDING, name) : join(directory, name);
     const header = { schema: SEGMENT_SCHEMA, tool: toolName, cluster, clusterId, lineage: lineage ?? PENDING, first };
-    return { localSegment: new LocalSegment(path, header), notes: new LeaseEntries() };
+    return { localSegment: new LocalSegment(path, header), leaseEntries: new LeaseEntries() };
   }
 
   /** Closes the local segment and uploads it while the next one starts. */
@@ -188,14 +192,14 @@ export class SegmentSpool {
     });
   }
 
-  async #finish({ localSegment, notes }: OpenSegment, records: readonly string[]): Promise<void> {
+  async #finish({ localSegment, leaseEntries }: OpenSegment, records: readonly string[]): Promise<void> {
     const { lineage, logger, now, uploads } = this.#options;
     try {
       // A key without its lease would never expire after a restore.
-      await notes.settled();
+      await leaseEntries.settled();
       // After a failure, later segments would leave a gap.
       if (this.#failure !== undefined) return;
-      void localSegment.append(notes.drain(), localSegment.last, now().getTime());
+      void localSegment.append(leaseEntries.drain(), localSegment.last, now().getTime());
       await localSegment.close();
       this.#saved = localSegment.last;
       this.#savedRecords = records;

@@ -26,12 +26,12 @@ export interface ReadSegmentOptions {
  * @throws WardenError `key-missing`; `changes-damaged` if no copy of a segment is readable
  */
 export function readSegments(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<SegmentEntry> {
-  return readCopies(segments, options, (blocks, name) => readEntries(swept(blocks), name));
+  return readCopies(segments, options, (blocks, name) => readEntries(sweepAfterUse(blocks), name));
 }
 
 /** Like {@link readSegments}, but yields whole blocks and frees their memory after use. This is much faster. */
 export function readSegmentBlocks(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<Buffer> {
-  return readCopies(segments, options, (blocks, name) => completeEntries(freed(blocks), name));
+  return readCopies(segments, options, (blocks, name) => completeEntries(releaseAfterUse(blocks), name));
 }
 
 async function* readCopies<Part>(
@@ -98,7 +98,7 @@ async function readTrustedDigest(store: Store, segment: StoredSegment, trust: Tr
 }
 
 /** Readers copy parts of the entries, and those copies are outside the V8 heap too. */
-async function* swept(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* sweepAfterUse(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const sweep = createSweeper();
   for await (const block of blocks) {
     yield block;
@@ -108,7 +108,7 @@ async function* swept(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
 
 const COPIES = 4;
 
-async function* freed(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* releaseAfterUse(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const sweep = createSweeper();
   for await (const block of blocks) {
     yield block;

@@ -18,7 +18,7 @@ export async function doctor(invocation: Invocation): Promise<CommandResult> {
   const upgradeTo = textOption(invocation, 'upgrade');
   // Validates the version first, so that a typo does not cost a full doctor run.
   if (upgradeTo !== undefined) parseTarget(upgradeTo);
-  const doctorRun = await runDoctor(cluster, { by: 'hand', checks: CHECKS, upgradeTo }, context);
+  const doctorRun = await runDoctor(cluster, { by: 'operator', checks: CHECKS, upgradeTo }, context);
   const verdict = worst(doctorRun.checks.map((check) => check.verdict));
   const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
   return { exitCode: fails ? ERRORS.sick.exit : 0, json: doctorRunJson(doctorRun), text: doctorRunText(doctorRun) };

@@ -64,8 +64,8 @@ export async function explainLog(file: string, { context, options }: Pick<Invoca
 function withCompletedCommands(finding: Finding, { flagsFor = () => [] }: Pick<JobContext, 'flagsFor'>): Finding {
   const steps = (finding.steps ?? []).map((step): Step => {
     const commands = step.commands.map((line) => completeCommand(line, flagsFor));
-    const isReached = commands.some((line) => /\s--(?:config|endpoints)\b/.test(line));
-    return { ...step, commands, notes: (step.notes ?? []).filter((note) => note !== NO_ENDPOINTS_NOTE || !isReached) };
+    const hasConnectionFlags = commands.some((line) => /\s--(?:config|endpoints)\b/.test(line));
+    return { ...step, commands, notes: (step.notes ?? []).filter((note) => note !== NO_ENDPOINTS_NOTE || !hasConnectionFlags) };
   });
   return { ...finding, steps };
 }

@@ -46,9 +46,9 @@ export async function withChangeLog(
   const { output, context } = invocation;
   const { signal } = context;
   const { key: prefix = Buffer.alloc(0) } = target;
-  return withCatalog(invocation, async (read) =>
-    withChangeStores(invocation, read, async (all) => {
-      const { cluster, catalog, settings } = read;
+  return withCatalog(invocation, async (backupSource) =>
+    withChangeStores(invocation, backupSource, async (all) => {
+      const { cluster, catalog, settings } = backupSource;
       const stores = storesNamed(invocation, all);
       const { segments, unreachable } = await readStoredChanges(stores, cluster, signal);
       for (const { store, error } of unreachable) printNote(output, `store ${store} could not be listed: ${error.message}`);
@@ -58,7 +58,7 @@ export async function withChangeLog(
         });
       const note = (sentence: string): void => printNote(output, sentence);
       const identities = await loadIdentities(settings);
-      const sources = { cluster, catalog, stores: read.stores, changeStores: all, identities };
+      const sources = { cluster, catalog, stores: backupSource.stores, changeStores: all, identities };
       const gaps: Gap[] = [];
       return work(async () => {
         const ranges = target.certain ? await resolveObjectRanges(invocation, sources, target) : [prefixRange(prefix)];

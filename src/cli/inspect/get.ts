@@ -8,7 +8,7 @@ import { isSecret, showValue } from '../../inspect/display/value.ts';
 import type { ObjectSelection } from '../../inspect/objects/selection.ts';
 import { onlyKey } from '../../inspect/range.ts';
 import { liveSide } from '../../inspect/live.ts';
-import { similarKeys } from '../../inspect/similar-keys.ts';
+import { findSimilarKeys } from '../../inspect/similar-keys.ts';
 import { changeAt, chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -168,10 +168,10 @@ async function printObjects(invocation: Invocation, selection: ObjectSelection, 
     import('../../inspect/objects/resource-ranges.ts'),
     import('../../inspect/objects/manifests.ts'),
   ]);
-  const directories = await findResourceRanges(selection, side, source, signal);
+  const resourceRanges = await findResourceRanges(selection, side, source, signal);
   const wanted = { asStored, showSecrets: options['showSecrets'] === true, onlyNeeded: selection.kinds.length === 0 };
   let printed = 0;
-  for await (const text of streamManifests(directories, side, wanted, signal)) {
+  for await (const text of streamManifests(resourceRanges, side, wanted, signal)) {
     printed += text.length;
     await output.write(text);
   }
@@ -269,7 +269,7 @@ export async function notFound(
       hint: `it was created at revision ${first.createRevision}`,
     });
   // Without an index, the search would re-read the entire file.
-  const similar = indexed ? await similarKeys(directory, key, at, signal) : [];
+  const similar = indexed ? await findSimilarKeys(directory, key, at, signal) : [];
   return new WardenError('nothing-found', `${snapshot.name} has no key ${name}`, {
     hint:
       similar.length === 0

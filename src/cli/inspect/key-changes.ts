@@ -1,5 +1,5 @@
 /** Finds the changes of one key in the change log. */
-import { datedChanges } from '../../changes/dated-changes.ts';
+import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
@@ -18,13 +18,13 @@ export interface KeyChanges {
 export async function readKeyChanges(
   key: Buffer,
   segments: readonly StoredSegment[],
-  reading: ReadSegmentOptions,
+  readOptions: ReadSegmentOptions,
   preview: (value: Buffer) => string | undefined,
 ): Promise<KeyChanges> {
   const revisions: KeyRevision[] = [];
   const marks: RevisionMark[] = [];
   const previews = new Map<string, string>();
-  const found = datedChanges(segments, reading, ({ main, sub, tombstone }, record) => {
+  const found = readDatedChanges(segments, readOptions, ({ main, sub, tombstone }, record) => {
     if (!record.key.equals(key)) return undefined;
     const { createRevision, version, lease, value } = record;
     const text = tombstone ? undefined : preview(value);

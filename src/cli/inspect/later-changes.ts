@@ -2,7 +2,7 @@
  * Uses the change log to supplement a backup: the value in the newest backup can be older than the lost value, and etcd
  * discards old deletions when it compacts.
  */
-import { datedChanges } from '../../changes/dated-changes.ts';
+import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { periodOf } from '../../catalog/find.ts';
@@ -121,7 +121,7 @@ export async function recordedDeletionError(
   if ((options['at'] === undefined && options['revision'] === undefined) || backup === undefined) return undefined;
   const { segments } = await readStoredChanges(stores, cluster, signal);
   const earlier = segments.filter(({ lineage, first }) => lineage === backup.manifest.lineage && first <= at);
-  const found = datedChanges(
+  const found = readDatedChanges(
     earlier,
     { stores, identities, signal, note: (sentence) => printNote(output, sentence) },
     ({ main, tombstone }, record) => (main <= at && record.key.equals(key) ? { main, tombstone } : undefined),
@@ -154,11 +154,11 @@ interface LastValueQuery {
 async function findLastValueRevision(
   { key, prefix, after, untilMs }: LastValueQuery,
   segments: readonly StoredSegment[],
-  reading: ReadSegmentOptions,
+  readOptions: ReadSegmentOptions,
   deletions: DeletionSearch,
 ): Promise<bigint | undefined> {
   let newest: bigint | undefined;
-  const found = datedChanges(segments, reading, ({ main, tombstone }, record) => {
+  const found = readDatedChanges(segments, readOptions, ({ main, tombstone }, record) => {
     const matches = prefix ? record.key.subarray(0, key.length).equals(key) : record.key.equals(key);
     if (!matches || main <= after) return undefined;
     if (prefix) deletions.add({ main, tombstone, version: record.version });

@@ -40,19 +40,19 @@ export async function withRecoveryPoint<Result>(
   const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
   const note = (sentence: string): void => printNote(output, sentence);
   const store = textOption(invocation, 'store');
-  const reading = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
+  const readOptions = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
   const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
   const named = selector ?? { reference: findBackup(catalog, reference).id };
-  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, { ...reading, now: context.now(), command: commandFor });
+  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, { ...readOptions, now: context.now(), command: commandFor });
   for (const each of chosen.notes) note(each);
   const { backup, revision } = chosen;
   const entireBackup = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };
-  const point = chosen.moment ?? entireBackup;
+  const point = chosen.recoveryPoint ?? entireBackup;
   if (point === undefined)
     return withSnapshot(invocation, sources, backup.id, (opened) =>
       work(revision === undefined ? opened : { ...opened, held: { ...opened.held, last: revision } }),
     );
-  const inputs = { stores, changeStores: reading.stores, identities, store, note };
+  const inputs = { stores, changeStores: readOptions.stores, identities, store, note };
   const opened = await openRecoveryPoint(point, inputs, context);
   try {
     const compacted = BigInt(point.backup.manifest.compactRevision);

@@ -66,10 +66,10 @@ export async function withSources(
   }
   return withCatalog(
     invocation,
-    async (read) => {
-      const { stores, cluster, settings, catalog } = read;
+    async (backupSource) => {
+      const { stores, cluster, settings, catalog } = backupSource;
       storesNamed(invocation, stores);
-      return withChangeStores(invocation, read, async (changeStores) =>
+      return withChangeStores(invocation, backupSource, async (changeStores) =>
         work({ cluster, catalog, stores, changeStores, identities: await loadIdentities(settings) }),
       );
     },

@@ -37,14 +37,14 @@ export async function change(invocation: Invocation): Promise<CommandResult> {
   context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const plan = await planMemberChange(request, context);
   const dryRun = options['dryRun'] === true;
-  if (dryRun) return planAnswer(request, plan, dryRun);
-  if (refusedBy(plan.gates).length > 0) return withNextSteps(planAnswer(request, plan, dryRun), invocation, plan.view);
+  if (dryRun) return planCommandResult(request, plan, dryRun);
+  if (refusedBy(plan.gates).length > 0) return withNextSteps(planCommandResult(request, plan, dryRun), invocation, plan.view);
   await confirmPlan(invocation, request, plan);
   const result = await changeMembers(request, context, (start) => {
     // This is printed even with --json, because the command waits until the user has started the new etcd.
     if (options['quiet'] !== true) output.err(render(verbatim(joinInstructions(start)), output.errWidth));
   });
-  return resultAnswer(request, result, plan);
+  return changeCommandResult(request, result, plan);
 }
 
 function requestOf(invocation: Invocation): MemberRequest {
@@ -74,14 +74,14 @@ function changeText(request: MemberRequest, { change: wanted, stage, member }: M
   return `add ${wanted.name} (${wanted.peerUrls.join(', ')}) as a ${wanted.learner ? 'learner' : 'voter'}${then}`;
 }
 
-function planAnswer(request: MemberRequest, plan: MemberPlan, dryRun: boolean): CommandResult {
+function planCommandResult(request: MemberRequest, plan: MemberPlan, dryRun: boolean): CommandResult {
   const outcome = refusedBy(plan.gates).length > 0 ? 'refused' : plan.stage === 'nothing' ? 'nothing' : 'planned';
   const start = outcome === 'refused' && !dryRun ? undefined : plan.start;
   const what = changeText(request, plan);
   const sentence = { refused: `REFUSED: ${what}`, nothing: 'nothing to do', planned: `this command would ${what}` }[outcome];
   return {
     exitCode: outcome === 'refused' ? ERRORS.refused.exit : 0,
-    json: answerJson(request, plan, outcome, dryRun, { ...plan, start }),
+    json: resultJson(request, plan, outcome, dryRun, { ...plan, start }),
     text: [
       `cluster ${request.cluster} (${hex(plan.view.clusterId)}): ${sentence}`,
       dryRun ? gatesText(plan.gates, 'refused', 'overridden', 'warned') : gatesText(plan.gates, 'refused'),
@@ -92,7 +92,7 @@ function planAnswer(request: MemberRequest, plan: MemberPlan, dryRun: boolean): 
   };
 }
 
-function answerJson(
+function resultJson(
   { cluster, action }: MemberRequest,
   plan: MemberPlan,
   outcome: string,
@@ -140,7 +140,7 @@ async function confirmPlan(invocation: Invocation, request: MemberRequest, plan:
   await confirm(invocation, [what, ...dangers].join('; '), `${what}? ${reason}`);
 }
 
-function resultAnswer(request: MemberRequest, result: MemberResult, plan: MemberPlan): CommandResult {
+function changeCommandResult(request: MemberRequest, result: MemberResult, plan: MemberPlan): CommandResult {
   const { outcome, member, start, hashes, view } = result;
   const { action, cluster } = request;
   const name = member.name === '' ? hex(member.id) : `${member.name} (${hex(member.id)})`;
@@ -154,7 +154,7 @@ function resultAnswer(request: MemberRequest, result: MemberResult, plan: Member
         : `${name} is a voter`;
   return {
     exitCode: differ ? ERRORS['verification-failed'].exit : 0,
-    json: answerJson(request, plan, outcome, false, result, hashes),
+    json: resultJson(request, plan, outcome, false, result, hashes),
     text: [
       outcome === 'added' && start !== undefined && [verbatim(joinInstructions(start)), ''],
       `cluster ${cluster}: ${outcome === 'nothing' ? 'nothing to do, ' : ''}${sentence}`,

@@ -26,11 +26,11 @@ export async function replace(invocation: Invocation): Promise<CommandResult> {
   const task = await openReplace(request, context);
   try {
     const { preview } = task;
-    if (preview.managedBy !== undefined) return procedureAnswer(invocation, request, preview.managedBy, preview);
+    if (preview.managedBy !== undefined) return procedureCommandResult(invocation, request, preview.managedBy, preview);
     const refused = refusedBy(preview.gates).length > 0;
     const dryRun = options['dryRun'] === true;
-    if (dryRun) return planAnswer(request, preview, dryRun);
-    if (refused) return await withNextSteps(planAnswer(request, preview, dryRun), invocation);
+    if (dryRun) return planCommandResult(request, preview, dryRun);
+    if (refused) return await withNextSteps(planCommandResult(request, preview, dryRun), invocation);
     if (!json && !(options['yes'] === true && options['quiet'] === true)) output.err(render(planText(request, preview), output.errWidth));
     const what = `${preview.underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`;
     await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new ID. No data is deleted.`);
@@ -47,7 +47,7 @@ export async function replace(invocation: Invocation): Promise<CommandResult> {
         if (!json && !output.live) for (const { message } of done) output.err(render(message, output.errWidth));
         throw error;
       });
-    return resultAnswer(request, preview, result);
+    return replaceCommandResult(request, preview, result);
   } finally {
     await task.close();
   }
@@ -100,12 +100,12 @@ function planText({ cluster }: ReplaceRequest, preview: ReplacePreview): Text {
   ];
 }
 
-function answerJson(
+function resultJson(
   { cluster }: ReplaceRequest,
   preview: ReplacePreview,
   outcome: 'planned' | 'refused' | 'by-hand' | 'done',
   dryRun: boolean,
-  result: Pick<ReplaceOutcome, 'steps' | 'remarks'> = { steps: [], remarks: [] },
+  result: Pick<ReplaceOutcome, 'steps' | 'warnings'> = { steps: [], warnings: [] },
 ): Record<string, unknown> {
   const { clusterId, member, memberId, symptoms, gates, steps, managedBy, underWay } = preview;
   const plan = steps.map((step) => pick(step, 'step', 'by', 'what', 'command'));
@@ -122,21 +122,21 @@ function answerJson(
     platform: managedBy?.platform ?? null,
     plan: outcome === 'refused' || outcome === 'by-hand' ? [] : plan,
     steps: result.steps,
-    remarks: result.remarks,
+    remarks: result.warnings,
   };
 }
 
-function planAnswer(request: ReplaceRequest, preview: ReplacePreview, dryRun: boolean): CommandResult {
+function planCommandResult(request: ReplaceRequest, preview: ReplacePreview, dryRun: boolean): CommandResult {
   const refused = refusedBy(preview.gates).length > 0;
   return {
     exitCode: refused ? ERRORS.refused.exit : 0,
-    json: answerJson(request, preview, refused ? 'refused' : 'planned', dryRun),
+    json: resultJson(request, preview, refused ? 'refused' : 'planned', dryRun),
     text: [planText(request, preview), refused && 'REFUSED: nothing was changed', dryRun && rulesTable(preview.gates)],
   };
 }
 
 /** RKE2 and k3s replace members themselves. The command only prints their procedure, and exits as refused. */
-function procedureAnswer(
+function procedureCommandResult(
   { context: { flagsFor = () => [] } }: Invocation,
   request: ReplaceRequest,
   { platform, reason, procedure }: NonNullable<ReplacePreview['managedBy']>,
@@ -145,19 +145,19 @@ function procedureAnswer(
   const steps = stepsText(procedure.map((step) => withCommands(step, (line) => completeCommand(line, flagsFor))));
   return {
     exitCode: ERRORS.refused.exit,
-    json: { ...answerJson(request, preview, 'by-hand', false), procedure: render(steps, 100) },
+    json: { ...resultJson(request, preview, 'by-hand', false), procedure: render(steps, 100) },
     text: [`${reason}: this host runs ${platform}`, '', steps],
   };
 }
 
-function resultAnswer(request: ReplaceRequest, preview: ReplacePreview, result: ReplaceOutcome): CommandResult {
+function replaceCommandResult(request: ReplaceRequest, preview: ReplacePreview, result: ReplaceOutcome): CommandResult {
   const messages = result.steps.map(({ message }) => message);
   return {
-    json: answerJson(request, preview, 'done', false, result),
+    json: resultJson(request, preview, 'done', false, result),
     text: [
       messages,
       `cluster ${request.cluster}: ${preview.member} was replaced`,
-      result.remarks.filter((note) => !messages.some((message) => message.includes(note))),
+      result.warnings.filter((note) => !messages.some((message) => message.includes(note))),
     ],
   };
 }

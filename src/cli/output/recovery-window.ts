@@ -1,6 +1,6 @@
 /** Formats the point-in-time recovery window. */
 import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
-import type { RecoveryGap, RecoveryWindow, RecoveryPoint } from '../../changes/recovery-window.ts';
+import type { RecoveryGap, RecoveryWindow, TimedRevision } from '../../changes/recovery-window.ts';
 import type { Text } from './text.ts';
 
 const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
@@ -25,6 +25,6 @@ export function changeLogNotes(changes: Pick<StoredChanges, 'unreachable'> | und
   return changes?.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`) ?? [];
 }
 
-function pointInTimeText({ timeMs, revision }: RecoveryPoint): string {
+function pointInTimeText({ timeMs, revision }: TimedRevision): string {
   return `${new Date(timeMs).toISOString().slice(0, 19)}Z (revision ${revision})`;
 }

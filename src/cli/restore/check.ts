@@ -32,7 +32,7 @@ export async function check(invocation: Invocation): Promise<CommandResult> {
       ? await findRestoreRecord({ records: await loadRecords(invocation, cluster.restore.dataDir), access, signal, progress, timeoutMs })
       : await readRecord(path);
   const remainingMs = Math.max(0, timeoutMs - (performance.now() - started));
-  return checkAnswer(record, await checkRestored({ record, access, signal, progress, timeoutMs: remainingMs }));
+  return checkCommandResult(record, await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs: remainingMs }));
 }
 
 /** Loads the restore records from the file next to the data directory and from the stores. */
@@ -89,7 +89,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
   }
 }
 
-function checkAnswer(record: RestoreRecord, result: RestoredCheck): CommandResult {
+function checkCommandResult(record: RestoreRecord, result: RestoredCheck): CommandResult {
   const { outcome, members, reasons, notes } = result;
   return {
     exitCode: EXIT_CODES[outcome],

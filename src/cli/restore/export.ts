@@ -18,30 +18,30 @@ import { selectorFor, type RecoveryPointSelector } from './recovery-point-select
 
 type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>) => Promise<CommandResult>;
 
-export async function chooseForExport(
+export async function exportRecoveryPoint(
   invocation: Invocation,
-  read: BackupSource & { readonly catalog: Catalog },
+  backupSource: BackupSource & { readonly catalog: Catalog },
   reference: string,
   selection: RecoveryPointSelector,
   save: Save,
 ): Promise<CommandResult> {
   const { context, output } = invocation;
-  const { stores, settings, catalog } = read;
-  return withChangeStores(invocation, read, async (changeStores) => {
+  const { stores, settings, catalog } = backupSource;
+  return withChangeStores(invocation, backupSource, async (changeStores) => {
     const identities = await loadIdentities(settings);
     const note = (sentence: string): void => printNote(output, sentence);
     const selector = selectorFor(reference, selection, catalog) ?? { reference, revision: selection.revision };
     const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'export', ...args);
-    const reading = { identities, signal: context.signal, note };
+    const readOptions = { identities, signal: context.signal, note };
     const chosen = await chooseRecoveryPoint(catalog, selector, {
-      ...reading,
+      ...readOptions,
       stores: changeStores,
       now: context.now(),
       command: commandFor,
     });
     for (const each of chosen.notes) note(each);
     const { backup, revision } = chosen;
-    const point = chosen.moment ?? (revision === undefined ? undefined : { backup, segments: [], revision, trust: undefined });
+    const point = chosen.recoveryPoint ?? (revision === undefined ? undefined : { backup, segments: [], revision, trust: undefined });
     return save(backup.manifest.plain.bytes, (sink) =>
       point === undefined
         ? exportBackup(backup, stores, sink, identities, context)

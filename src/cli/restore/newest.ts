@@ -22,15 +22,15 @@ import { planBackupFirst, planOnOtherHost } from './candidates-report.ts';
 export interface NewestChoice {
   readonly ranked?: RankedSources | undefined;
   /** Set if the source is something other than the newest backup. */
-  readonly order?: RestoreOptions | undefined;
+  readonly restoreOptions?: RestoreOptions | undefined;
   /** Set if the newest data is on another host. */
   readonly elsewhere?: CommandResult | undefined;
 }
 
 /** Warns if the data directory is newer than the backup. The old directory is kept, but the cluster would be rolled back. */
-export async function noteNewer(invocation: Invocation, order: RestoreOptions, inputs: RestoreInputs): Promise<void> {
-  if (!isForNewest(order)) return;
-  const ranked = await findNewest(invocation, order, { ...inputs, access: undefined });
+export async function noteNewer(invocation: Invocation, restoreOptions: RestoreOptions, inputs: RestoreInputs): Promise<void> {
+  if (!isForNewest(restoreOptions)) return;
+  const ranked = await findNewest(invocation, restoreOptions, { ...inputs, access: undefined });
   if (ranked?.best?.kind !== 'disk') return;
   const line = command('etcd-warden', 'restore', '--from-data-dir', ranked.best.place, '--plan');
   printNote(invocation.output, `NEWER DATA EXISTS: ${ranked.why}. To restore that instead: ${line}`);
@@ -44,34 +44,35 @@ function isForNewest({ source }: RestoreOptions): boolean {
 /** Only `--latest` lets the plan choose the data. */
 export async function chooseNewest(
   invocation: Invocation,
-  order: RestoreOptions,
+  restoreOptions: RestoreOptions,
   settings: ClusterConfig | undefined,
   inputs: RestoreInputs,
 ): Promise<NewestChoice> {
-  if ('member' in order.source) return { order: plannedOptions(order, order.source.member) };
-  if (!isForNewest(order)) return {};
-  const ranked = await findNewest(invocation, order, inputs);
-  const used = ranked && sourceToUse(ranked, order, { settings, stateDir: invocation.context.config.stateDir });
+  if ('member' in restoreOptions.source) return { restoreOptions: plannedOptions(restoreOptions, restoreOptions.source.member) };
+  if (!isForNewest(restoreOptions)) return {};
+  const ranked = await findNewest(invocation, restoreOptions, inputs);
+  const used = ranked && sourceToUse(ranked, restoreOptions, { settings, stateDir: invocation.context.config.stateDir });
   if (ranked === undefined || used === undefined) return { ranked };
-  if (used.order === undefined) return { ranked, elsewhere: planOnOtherHost(ranked, used.source, commandBuilderFor(invocation, inputs)) };
-  return { ranked, order: used.order };
+  if (used.restoreOptions === undefined)
+    return { ranked, elsewhere: planOnOtherHost(ranked, used.source, commandBuilderFor(invocation, inputs)) };
+  return { ranked, restoreOptions: used.restoreOptions };
 }
 
 /** The restore Jobs of a StatefulSet read backups, not disks. For the last parameter, see {@link planCommand}. */
 export async function chooseNewestForPods(
   invocation: Invocation,
-  order: RestoreOptions,
+  restoreOptions: RestoreOptions,
   inputs: RestoreInputs,
   { unit, beside }: { readonly unit: string; readonly beside: string | undefined },
 ): Promise<NewestChoice> {
-  if (!isForNewest(order)) return {};
+  if (!isForNewest(restoreOptions)) return {};
   const found = await findNewest(invocation, { dataDir: undefined, walDir: undefined }, inputs);
   if (found === undefined) return {};
   const ranked = rankSourcesForPods(found.sources);
   const { best } = ranked;
   if (best === undefined || best.kind === 'backup') return { ranked };
   if (best.kind === 'changes')
-    return { ranked, order: { ...order, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
+    return { ranked, restoreOptions: { ...restoreOptions, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
   const warden = commandBuilderFor(invocation, inputs);
   const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));
   const replanCommand = planCommand(unit, planner, undefined, beside);
@@ -121,20 +122,20 @@ async function findNewest(
 interface NewestSource {
   readonly source: DataSource;
   /** Undefined if the disk is on another host. */
-  readonly order: RestoreOptions | undefined;
+  readonly restoreOptions: RestoreOptions | undefined;
 }
 
 /** @returns undefined if the newest backup is the newest data */
 function sourceToUse(
   { best }: RankedSources,
-  order: RestoreOptions,
+  restoreOptions: RestoreOptions,
   { settings, stateDir }: { readonly settings: ClusterConfig | undefined; readonly stateDir: string },
 ): NewestSource | undefined {
   if (best === undefined || best.kind === 'backup') return undefined;
   if (best.kind === 'changes')
-    return { source: best, order: { ...order, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
+    return { source: best, restoreOptions: { ...restoreOptions, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
   const { disk } = best;
-  if (disk === undefined) return { source: best, order: undefined };
+  if (disk === undefined) return { source: best, restoreOptions: undefined };
   const member: DataDirOptions = {
     path: disk.dataDir,
     walDir: disk.walDir,
@@ -143,18 +144,18 @@ function sourceToUse(
   };
   // The new members reuse the paths of the old members, even if no option specifies them.
   const paths = {
-    dataDir: order.dataDir ?? patternOf(disk.dataDir, best.name),
-    walDir: order.walDir ?? (disk.walDir === undefined ? undefined : patternOf(disk.walDir, best.name)),
+    dataDir: restoreOptions.dataDir ?? patternOf(disk.dataDir, best.name),
+    walDir: restoreOptions.walDir ?? (disk.walDir === undefined ? undefined : patternOf(disk.walDir, best.name)),
   };
-  return { source: best, order: plannedOptions({ ...order, ...paths }, member) };
+  return { source: best, restoreOptions: plannedOptions({ ...restoreOptions, ...paths }, member) };
 }
 
 /** All hosts in a plan must use the same token, and the file from which it could be derived does not exist yet. */
-function plannedOptions(order: RestoreOptions, member: DataDirOptions): RestoreOptions {
+function plannedOptions(restoreOptions: RestoreOptions, member: DataDirOptions): RestoreOptions {
   return {
-    ...order,
+    ...restoreOptions,
     source: { member, revision: undefined },
     attempt: 1,
-    token: order.token ?? `restore-${randomBytes(12).toString('hex')}`,
+    token: restoreOptions.token ?? `restore-${randomBytes(12).toString('hex')}`,
   };
 }

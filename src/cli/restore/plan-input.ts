@@ -14,27 +14,27 @@ export const ETCD_ACCESS_FLAGS = ['cacert', 'cert', 'key', 'tls-server-name', 'i
 
 export function planInput(
   { options, context }: Pick<Invocation, 'options' | 'context'>,
-  order: RestoreOptions,
+  restoreOptions: RestoreOptions,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
 ): PlanInput {
   const { request, minor, builder, platform, everyTarget } = prepared;
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
-    givenFlags(options, scope, names, { directory: order.directory, stores: inputs.stores });
+    givenFlags(options, scope, names, { directory: restoreOptions.directory, stores: inputs.stores });
   // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
   const hasLocalMember = everyTarget.some(({ here }) => here);
   return {
     time: context.now().toISOString(),
-    source: planSource(order, prepared, inputs),
+    source: planSource(restoreOptions, prepared, inputs),
     cluster: request.cluster,
-    tokenGiven: order.token !== undefined,
-    attempt: order.attempt,
+    tokenGiven: restoreOptions.token !== undefined,
+    attempt: restoreOptions.attempt,
     // Every host must apply the same changes.
-    content: { ...request.content, revision: prepared.chosen?.moment?.revision ?? request.content.revision },
+    content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
     minor: minor.minor,
     minorReason: minor.reason,
     builder: { name: builder.name, reason: builder.reason },
-    requestedBuilder: order.builder,
+    requestedBuilder: restoreOptions.builder,
     platform: platform.platform,
     platformReason: platform.reason,
     unit: platform.unit,
@@ -42,9 +42,9 @@ export function planInput(
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.foreign.includes(endpoint)),
-    owner: order.owner,
-    acceptSuspect: order.acceptSuspect,
-    skipHashCheck: order.skipHashCheck && request.source.backup === undefined,
+    owner: restoreOptions.owner,
+    acceptSuspect: restoreOptions.acceptSuspect,
+    skipHashCheck: restoreOptions.skipHashCheck && request.source.backup === undefined,
     sourceFlags: [
       ...given('call'),
       ...given('store'),
@@ -56,15 +56,15 @@ export function planInput(
   };
 }
 
-function planSource(order: RestoreOptions, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
+function planSource(restoreOptions: RestoreOptions, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
   const { backup, name, databaseBytes, kubernetes, encrypted } = request.source;
   const manifest = backup?.manifest;
   const storesWithCopy = backup?.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present').map(({ store }) => store);
   return {
     kind: backup === undefined ? 'file' : 'backup',
-    name: backup?.id ?? resolve(order.directory, name),
+    name: backup?.id ?? resolve(restoreOptions.directory, name),
     time: manifest?.time,
-    askedTime: chosen?.asked?.time,
+    askedTime: chosen?.requested?.time,
     cluster: backup?.cluster,
     revision: manifest?.revision ?? (summary && String(summary.head.revision)),
     compactRevision: manifest?.compactRevision ?? (summary && String(summary.head.compactRevision)),
@@ -84,7 +84,7 @@ function planSource(order: RestoreOptions, { request, chosen, summary }: Prepare
         name: store.name,
         address: store.location,
         local: store.kind === 'local',
-        objects: [...objectsOf(chosen?.moment?.backup ?? backup!), ...segmentsOn(store.name, chosen)],
+        objects: [...objectsOf(chosen?.recoveryPoint?.backup ?? backup!), ...segmentsOn(store.name, chosen)],
       })),
   };
 }
@@ -94,7 +94,7 @@ function objectsOf({ cluster, id, manifest }: Backup): string[] {
 }
 
 function segmentsOn(store: string, chosen: PreparedRestore['chosen']): string[] {
-  const { segments = [], others = [] } = chosen?.moment ?? {};
+  const { segments = [], others = [] } = chosen?.recoveryPoint ?? {};
   return [...segments, ...others].filter(({ stores }) => stores.includes(store)).map(({ key }) => key);
 }
 

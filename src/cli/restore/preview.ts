@@ -95,10 +95,10 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
     return `${why} ${other}. If the cluster runs at a different address, set it in the configuration file or with --endpoints.`;
   }
   const undone = compared.groups.reduce((sum, group) => sum + total(group), 0);
-  return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${presentText(compared.with)}.`;
+  return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${currentDataText(compared.with)}.`;
 }
 
-function presentText({ kind, name, revision, quorum, sameHistory, refusal }: CurrentData): string {
+function currentDataText({ kind, name, revision, quorum, sameHistory, refusal }: CurrentData): string {
   const notes = [
     ...(refusal === undefined ? [] : [refusal]),
     ...(kind === 'cluster' && !quorum ? ['it has no quorum, so its newest changes may be missing'] : []),
@@ -129,7 +129,7 @@ function groupsText(groups: readonly Group[], detail: Detail): Text {
         '',
         titleOf(group),
         indented(
-          RESTORE_EFFECTS.map((fate) => namesText(group, fate)),
+          RESTORE_EFFECTS.map((effect) => namesText(group, effect)),
           2,
         ),
       ]),
@@ -153,12 +153,12 @@ function titleOf(group: Group): string {
   return `${kindText(group)}${group.namespace === undefined ? '' : ` in ${group.namespace}`}`;
 }
 
-function namesText({ names, ...counts }: Group, fate: RestoreEffect): Text {
-  const shown = names[fate];
-  const omitted = counts[fate] - shown.length;
+function namesText({ names, ...counts }: Group, effect: RestoreEffect): Text {
+  const shown = names[effect];
+  const omitted = counts[effect] - shown.length;
   return [
-    shown.map((name) => `${fate.padEnd(9)}${displayKey(name)}`),
-    omitted > 0 && `${fate.padEnd(9)}(${omitted} more: use --limit or --full)`,
+    shown.map((name) => `${effect.padEnd(9)}${displayKey(name)}`),
+    omitted > 0 && `${effect.padEnd(9)}(${omitted} more: use --limit or --full)`,
   ];
 }
 
@@ -182,14 +182,14 @@ function previewJson({ compared, newer, error, ...age }: Preview, command: Comma
 }
 
 function comparedJson({
-  with: { refusal: _refusal, ...present },
+  with: { refusal: _refusal, ...currentData },
   groups,
   restless: volatile,
   counts,
   part,
 }: NonNullable<Preview['compared']>): Record<string, unknown> {
   return {
-    with: present,
+    with: currentData,
     complete: part === undefined,
     same: counts.same,
     groups: groups.map(({ kind, resource, namespace, prefix, gone, back, changed, names }) => ({
@@ -197,7 +197,7 @@ function comparedJson({
       gone,
       back,
       changed,
-      names: Object.fromEntries(RESTORE_EFFECTS.map((fate) => [fate, names[fate].map((name) => displayKey(name))])),
+      names: Object.fromEntries(RESTORE_EFFECTS.map((effect) => [effect, names[effect].map((name) => displayKey(name))])),
     })),
     restless: volatile,
   };

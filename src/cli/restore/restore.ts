@@ -51,11 +51,11 @@ export async function restore(invocation: Invocation): Promise<CommandResult> {
   let isListed = false;
   const fromBackups = withCatalog(
     invocation,
-    async (read) => {
+    async (backupSource) => {
       isListed = true;
-      const { stores, settings, catalog } = read;
+      const { stores, settings, catalog } = backupSource;
       storesNamed(invocation, stores);
-      return withChangeStores(invocation, read, async (changeStores) =>
+      return withChangeStores(invocation, backupSource, async (changeStores) =>
         restoreFrom(invocation, settings, await loadInputs(settings, { stores, catalog, changeStores }), pods),
       );
     },
@@ -79,8 +79,8 @@ async function restoreFrom(
 ): Promise<CommandResult> {
   const { context, output, prompt, options } = invocation;
   const given = parseRestoreOptions(invocation, settings, context.config.stateDir);
-  const inPods = pods?.orderFrom(given);
-  const requested = inPods?.order ?? given;
+  const inPods = pods?.podRestoreFor(given);
+  const requested = inPods?.restoreOptions ?? given;
   if ('member' in requested.source && options['preview'] === true)
     return previewDisk({ dataDir: requested.source.member.path, walDir: requested.source.member.walDir }, context.signal);
   const newest =
@@ -90,20 +90,20 @@ async function restoreFrom(
         ? await chooseNewest(invocation, requested, settings, inputs)
         : await chooseNewestForPods(invocation, requested, inputs, pods);
   if (newest?.elsewhere !== undefined) return newest.elsewhere;
-  if (noBackupError !== undefined && newest?.order === undefined) throw noBackupError;
-  const order = newest?.order ?? requested;
-  const prepared = await prepareRestore(order, inputs, context);
+  if (noBackupError !== undefined && newest?.restoreOptions === undefined) throw noBackupError;
+  const restoreOptions = newest?.restoreOptions ?? requested;
+  const prepared = await prepareRestore(restoreOptions, inputs, context);
   try {
     if (invocation.options['preview'] === true) {
       for (const note of prepared.chosen?.notes ?? []) printNote(output, note);
       const { json, ...result } = await runPreview('names', invocation, settings, prepared, inputs);
       return { ...result, json: { outcome: 'previewed', ...json } };
     }
-    const plan = planOf(invocation, order, prepared, inputs, inPods?.plannerFor(prepared, inputs));
+    const plan = planOf(invocation, restoreOptions, prepared, inputs, inPods?.plannerFor(prepared, inputs));
     const { notes, refusals } = prepared;
-    if (order.members.planOnly) {
+    if (restoreOptions.members.planOnly) {
       // A member's data is the current state, so there is nothing to compare it with.
-      const preview = 'member' in order.source ? undefined : await runPreview('summary', invocation, settings, prepared, inputs);
+      const preview = 'member' in restoreOptions.source ? undefined : await runPreview('summary', invocation, settings, prepared, inputs);
       return {
         json: {
           outcome: 'planned',
@@ -128,7 +128,7 @@ async function restoreFrom(
     for (const note of notes) printNote(output, note);
     // Without a terminal, --replace alone is sufficient.
     const replaced = replacedBy(prepared);
-    if (replaced.length > 0) await noteNewer(invocation, order, inputs);
+    if (replaced.length > 0) await noteNewer(invocation, restoreOptions, inputs);
     if (replaced.length > 0 && prompt !== undefined)
       await confirm(
         invocation,
@@ -145,17 +145,17 @@ async function restoreFrom(
 
 function planOf(
   invocation: Invocation,
-  order: RestoreOptions,
+  restoreOptions: RestoreOptions,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
   planPods: PlanInput['planPods'],
 ): RestorePlan {
   const plan = planRestore({
-    ...planInput(invocation, order, prepared, inputs),
+    ...planInput(invocation, restoreOptions, prepared, inputs),
     ...(planPods === undefined ? {} : { planPods, builder: JOB_BUILDER }),
   });
-  if (!('member' in order.source) || !order.members.planOnly) return plan;
-  const { path, walDir, etcd, onto } = order.source.member;
+  if (!('member' in restoreOptions.source) || !restoreOptions.members.planOnly) return plan;
+  const { path, walDir, etcd, onto } = restoreOptions.source.member;
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
   const warden = commandBuilderFor(invocation, inputs, prepared.platform.platform);
@@ -238,7 +238,7 @@ function restoredText(
 
 function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: PreparedRestore): string {
   if (survivor !== undefined) return `the data of ${survivor.name}, as found on its disk`;
-  const revision = chosen?.moment?.revision;
+  const revision = chosen?.recoveryPoint?.revision;
   if (revision !== undefined)
     return `its SHA-256 matches, and all changes up to revision ${revision} are present${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the data matches the last HashKV recorded from a member before that point`}`;
   if (!source.compared) return `its SHA-256 is ${source.databaseSha256}, but there was no checksum to compare it with`;
@@ -254,10 +254,10 @@ function proofMatchesFile(proof: Proof, manifest: Manifest): boolean {
 }
 
 function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Record<string, unknown> {
-  if (chosen?.moment === undefined) return {};
-  const { moment: point, placed } = chosen;
+  if (chosen?.recoveryPoint === undefined) return {};
+  const { recoveryPoint: point, timeBracket } = chosen;
   const timeOf = (mark: TimeMark | undefined): string | null => (mark === undefined ? null : new Date(mark.timeMs).toISOString());
-  const { before, after } = placed ?? {};
+  const { before, after } = timeBracket ?? {};
   return { changes: { revision: point.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
 }
 

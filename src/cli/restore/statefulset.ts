@@ -40,11 +40,11 @@ export interface GivenStatefulSet {
   /** A separate etcd-warden workload, whose manifest determines how the Jobs read the backup. */
   readonly beside: string | undefined;
   /** @throws WardenError `usage` if the manifest lacks required information, `refused` if the pods could not start afterwards */
-  orderFrom(order: RestoreOptions): PodRestore;
+  podRestoreFor(restoreOptions: RestoreOptions): PodRestore;
 }
 
 interface PodRestore {
-  readonly order: RestoreOptions;
+  readonly restoreOptions: RestoreOptions;
   /** @throws WardenError `refused` if no pod can read the backup */
   plannerFor(prepared: PreparedRestore, inputs: RestoreInputs): PlanInput['planPods'];
 }
@@ -63,10 +63,10 @@ export async function readStatefulSet(invocation: Invocation): Promise<GivenStat
   return {
     unit: unitOf(found.set),
     beside: found.warden?.isSidecar === false ? found.warden.workload : undefined,
-    orderFrom(order) {
-      const members = membersFor(order, found.set);
+    podRestoreFor(restoreOptions) {
+      const members = membersFor(restoreOptions, found.set);
       return {
-        order: optionsForPods(order, found.set, members),
+        restoreOptions: optionsForPods(restoreOptions, found.set, members),
         plannerFor(prepared, inputs) {
           const pods = inputOf(invocation, found, members, prepared, inputs);
           return (input, revisions) => planStatefulSet(input, pods, revisions);
@@ -116,27 +116,27 @@ async function readManifestText(file: string, signal: AbortSignal): Promise<stri
   return toUtf8(Buffer.concat(chunks)).toString();
 }
 
-function membersFor(order: RestoreOptions, set: EtcdStatefulSet): FoundMembers {
-  if ('member' in order.source || 'file' in order.source) {
-    const file = 'file' in order.source ? order.source.file : 'FILE';
+function membersFor(restoreOptions: RestoreOptions, set: EtcdStatefulSet): FoundMembers {
+  if ('member' in restoreOptions.source || 'file' in restoreOptions.source) {
+    const file = 'file' in restoreOptions.source ? restoreOptions.source.file : 'FILE';
     const store = `\`${command('etcd-warden', 'import', file, '--to', 's3://BUCKET/PREFIX')}\``;
     throw refused(
       'the data exists only on this host, where the pods cannot read it',
-      `import it into a store that the pods can read: ${store}${'file' in order.source ? '' : ', after `etcd-warden export DIRECTORY FILE`'}`,
+      `import it into a store that the pods can read: ${store}${'file' in restoreOptions.source ? '' : ', after `etcd-warden export DIRECTORY FILE`'}`,
     );
   }
-  const { members, dataDir, walDir } = order;
+  const { members, dataDir, walDir } = restoreOptions;
   const found = membersOf(set, { initialCluster: members.initialCluster, dataDir, walDir });
   refuseUnstartable(set, found.members.length);
   return found;
 }
 
-function optionsForPods(order: RestoreOptions, set: EtcdStatefulSet, { members, initialCluster }: FoundMembers): RestoreOptions {
+function optionsForPods(restoreOptions: RestoreOptions, set: EtcdStatefulSet, { members, initialCluster }: FoundMembers): RestoreOptions {
   return {
-    ...order,
+    ...restoreOptions,
     platform: 'statefulset',
-    members: { ...order.members, initialCluster },
-    etcdVersion: order.etcdVersion ?? set.release,
+    members: { ...restoreOptions.members, initialCluster },
+    etcdVersion: restoreOptions.etcdVersion ?? set.release,
     inPods: targetsOf(members),
   };
 }
@@ -152,8 +152,8 @@ function inputOf(
   const { options } = invocation;
   const given = { directory: process.cwd(), stores: inputs.stores };
   const files = new Map<string, string>();
-  const reading = [...storesInPods(invocation, inputs, warden), ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
-  const flags = inPod(reading, files);
+  const readFlags = [...storesInPods(invocation, inputs, warden), ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
+  const flags = inPod(readFlags, files);
   const access = inPod(givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given), files);
   return {
     set,

@@ -25,13 +25,13 @@ export async function adviseStatus(
   findings: readonly Finding[],
   { cluster, name, view, context, maintenance, catalog, segments, recorded, unreachable }: StatusFacts,
 ): Promise<{ readonly advised: readonly Finding[]; readonly steps: readonly Step[] }> {
-  const seen = view instanceof Error ? emptyView(name) : view;
-  const known = () => (maintenance instanceof Error ? Promise.reject(maintenance) : Promise.resolve(maintenance));
-  const newest = await collectRecoveryFacts({ cluster, view: seen, context }, findings, {
+  const viewOrEmpty = view instanceof Error ? emptyView(name) : view;
+  const getMaintenance = () => (maintenance instanceof Error ? Promise.reject(maintenance) : Promise.resolve(maintenance));
+  const newest = await collectRecoveryFacts({ cluster, view: viewOrEmpty, context }, findings, {
     catalog,
     segments: () => Promise.resolve(segments),
   });
-  const facts = await collectAdviceFacts({ cluster, view: seen, context, maintenance: known }, findings, {
+  const facts = await collectAdviceFacts({ cluster, view: viewOrEmpty, context, maintenance: getMaintenance }, findings, {
     recorded,
     unreachable,
     ...newest,

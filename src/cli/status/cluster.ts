@@ -49,8 +49,8 @@ const MAX_STATE_AGE_MS = 2 * 60 * 60_000;
 /** Counts recent leader changes, if a daemon on this host has recorded them. Never rejects. */
 export async function readLeaderChanges(stateDir: string, cluster: string, nowMs: number): Promise<LeaderCounts | undefined> {
   const { state } = await leaderHistoryFile(stateDir, cluster).read();
-  const isWatched = state.last !== undefined && nowMs - state.last.seenMs < MAX_STATE_AGE_MS;
-  return isWatched ? countChanges(state, nowMs) : undefined;
+  const isMonitored = state.last !== undefined && nowMs - state.last.seenMs < MAX_STATE_AGE_MS;
+  return isMonitored ? countChanges(state, nowMs) : undefined;
 }
 
 /** @param view must include the results of linearizable reads */

@@ -35,9 +35,9 @@ export function clusterFindings(view: ClusterView): Finding[] {
 export function quotaFindings(
   report: MaintenanceReport,
   maintenance: ClusterConfig['maintenance'],
-  outlook: QuotaForecast | undefined,
+  forecast: QuotaForecast | undefined,
 ): Finding[] {
-  return evaluateQuota(quotaFacts(report, maintenance, { by: 'hand', outlook }))
+  return evaluateQuota(quotaFacts(report, maintenance, { by: 'operator', forecast }))
     .filter(({ code }) => code === 'quota-near')
     .map(({ before = [], change: _change, after: _after, ...finding }) => ({
       ...finding,
@@ -46,7 +46,7 @@ export function quotaFindings(
 }
 
 interface BackupCheckContext {
-  readonly drilled: boolean;
+  readonly drillsEnabled: boolean;
   readonly foreign: string | undefined;
   readonly nowMs: number;
   readonly maxAgeMs: number;
@@ -57,7 +57,7 @@ export function backupFindings(
   catalog: Catalog,
   protection: Protection,
   cluster: ClusterConfig,
-  { drilled, foreign, nowMs, maxAgeMs }: BackupCheckContext,
+  { drillsEnabled, foreign, nowMs, maxAgeMs }: BackupCheckContext,
 ): Finding[] {
   const { backups, generations } = catalog;
   const { latest, disagreement, proved } = protection;
@@ -82,7 +82,7 @@ export function backupFindings(
         wanting: provableBackups(catalog, generation?.lineage).map(({ id, manifest }) => ({ id, code: manifest.unproved?.code ?? '' })),
       },
     },
-    drills: { enabled: drilled, maxAgeMs: cluster.drill.maxAgeMs, stores: stores.map((store) => drillsOn(catalog, store)) },
+    drills: { enabled: drillsEnabled, maxAgeMs: cluster.drill.maxAgeMs, stores: stores.map((store) => drillsOn(catalog, store)) },
   };
   return evaluateBackups(facts, nowMs);
 }

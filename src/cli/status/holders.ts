@@ -36,7 +36,7 @@ export async function readHolders(
   const timeout = AbortSignal.timeout(READ_TIMEOUT_MS);
   const readSignal = AbortSignal.any([signal, timeout]);
   try {
-    return { ...(await coordination.holders(readSignal)), error: undefined };
+    return { ...(await coordination.readHolders(readSignal)), error: undefined };
   } catch (error) {
     signal.throwIfAborted();
     const reason = timeout.aborted ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;

@@ -17,7 +17,7 @@ const BENIGN_RULES: ReadonlySet<Refusal['rule']> = new Set([
   'no-time-known',
 ]);
 
-export function maintenanceText(maintenance: MaintenanceReport | Error, outlook: QuotaForecast | undefined, nowMs: number): Text {
+export function maintenanceText(maintenance: MaintenanceReport | Error, forecast: QuotaForecast | undefined, nowMs: number): Text {
   if (maintenance instanceof Error) return `maintenance: unknown, because the cluster probe failed: ${maintenance.message}`;
   const { observation, plan, enabled } = maintenance;
   const { state } = observation;
@@ -36,7 +36,7 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, outlook:
     ),
     plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
     failure !== undefined && `the last round failed ${duration(nowMs - failure.atMs)} ago (${failure.rule}): ${failure.reason}`,
-    forecastText(outlook, nowMs),
+    forecastText(forecast, nowMs),
   ];
 }
 
@@ -65,16 +65,16 @@ function compactionText({ observation: { state } }: MaintenanceReport, nowMs: nu
   return `compacted: ${[reached, own, kubernetes === true ? 'Kubernetes compacts this cluster' : undefined].filter(Boolean).join('; ')}`;
 }
 
-function forecastText(outlook: QuotaForecast | undefined, nowMs: number): string {
-  if (outlook === undefined) return 'forecast: unknown, because there are too few measurements';
-  const { member, bytesPerDay, reachedMs, from } = outlook;
+function forecastText(forecast: QuotaForecast | undefined, nowMs: number): string {
+  if (forecast === undefined) return 'forecast: unknown, because there are too few measurements';
+  const { member, bytesPerDay, reachedMs, from } = forecast;
   const growth = `growth ${formatBytes(bytesPerDay)} per day${from === 'samples' ? '' : ', based on backup sizes'}`;
   return reachedMs === undefined
     ? `forecast: the quota will not be reached (${growth})`
     : `forecast: ${member} will reach its quota in ${duration(reachedMs - nowMs)} (${growth})`;
 }
 
-export function maintenanceJson(maintenance: MaintenanceReport | Error, outlook: QuotaForecast | undefined): Record<string, unknown> {
+export function maintenanceJson(maintenance: MaintenanceReport | Error, forecast: QuotaForecast | undefined): Record<string, unknown> {
   if (maintenance instanceof Error) return { error: maintenance.message };
   const { observation, plan, enabled } = maintenance;
   const { state, notes } = observation;
@@ -93,11 +93,11 @@ export function maintenanceJson(maintenance: MaintenanceReport | Error, outlook:
     kubernetes: state.kubernetes,
     compaction: compaction && { time: time(compaction.atMs), revision: compaction.revision },
     failure: failure && { ...failure, atMs: undefined, time: time(failure.atMs) },
-    forecast: outlook && {
-      member: outlook.member,
-      bytesPerDay: outlook.bytesPerDay,
-      quotaReached: outlook.reachedMs === undefined ? null : time(outlook.reachedMs),
-      from: outlook.from,
+    forecast: forecast && {
+      member: forecast.member,
+      bytesPerDay: forecast.bytesPerDay,
+      quotaReached: forecast.reachedMs === undefined ? null : time(forecast.reachedMs),
+      from: forecast.from,
     },
     notes,
   });

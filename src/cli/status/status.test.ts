@@ -11,8 +11,8 @@ const clusterText = (report: ClusterReport, maintenance: MaintenanceReport | Err
     clusterPieces({ ...report, members: report.members.map((one) => withMaintenance(one, maintenance)) }, maintenance, 'prod', NOW_MS),
     width,
   );
-const maintenanceText = (maintenance: MaintenanceReport | Error, outlook?: QuotaForecast, width = Infinity): string =>
-  render(maintenancePieces(maintenance, outlook, NOW_MS), width);
+const maintenanceText = (maintenance: MaintenanceReport | Error, quotaForecast?: QuotaForecast, width = Infinity): string =>
+  render(maintenancePieces(maintenance, quotaForecast, NOW_MS), width);
 
 const HOUR = 3_600_000;
 

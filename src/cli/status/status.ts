@@ -59,15 +59,15 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   context.signal.throwIfAborted();
   const now = context.now();
   const nowMs = now.getTime();
-  const changes = await readLeaderChanges(loaded.config.stateDir, cluster.name, nowMs);
-  const report = view instanceof Error ? view : reportCluster(view, maintenance, changes);
+  const leaderChanges = await readLeaderChanges(loaded.config.stateDir, cluster.name, nowMs);
+  const report = view instanceof Error ? view : reportCluster(view, maintenance, leaderChanges);
   const backups = catalog === undefined || catalog instanceof Error ? undefined : catalog;
-  const recorded = listed instanceof Error ? undefined : listed?.changes;
+  const changeLog = listed instanceof Error ? undefined : listed?.changes;
   const maxAgeMs = maxAgeFor(cluster.backup, backups?.backups ?? []);
-  const window = backups && recorded && recoveryWindow(backups, recorded.segments);
+  const window = backups && changeLog && recoveryWindow(backups, changeLog.segments);
   const protection = backups && protectionOf(backups, view instanceof Error ? undefined : view);
   const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistoryReason(backups, view, startedMs);
-  const outlook = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, backups, nowMs);
+  const forecast = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, backups, nowMs);
   const schedule = isScheduled ? nextRuns(cluster, now) : undefined;
   // Without a configuration file, only the backups provide the cluster name.
   const name = backups?.cluster ?? cluster.name;
@@ -78,19 +78,19 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups do not belong to this cluster' }]),
     ...(catalog instanceof Error ? [{ codes: [], otherwise: unreadableText(catalog) }] : []),
   ];
-  const drilled = loaded.config.file !== undefined && cluster.drill.schedule.cron !== undefined;
+  const drillsEnabled = loaded.config.file !== undefined && cluster.drill.schedule.cron !== undefined;
   // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
-  const seen =
+  const memberFindings =
     view instanceof Error
       ? await (await import('../../doctor/unreachable-cluster.ts')).diagnoseProbeError(cluster, view, context)
       : clusterFindings(view);
   const findings = [
     ...evaluateStuckProcesses(await readStuckProcesses(loaded.config.stateDir, nowMs), nowMs),
-    ...seen,
-    ...(maintenance instanceof Error ? [] : quotaFindings(maintenance, cluster.maintenance, outlook)),
+    ...memberFindings,
+    ...(maintenance instanceof Error ? [] : quotaFindings(maintenance, cluster.maintenance, forecast)),
     ...(backups === undefined || protection === undefined
       ? []
-      : backupFindings(backups, protection, cluster, { drilled, foreign, nowMs, maxAgeMs }).filter(
+      : backupFindings(backups, protection, cluster, { drillsEnabled, foreign, nowMs, maxAgeMs }).filter(
           ({ code }) => firstSinceMs === undefined || code !== 'no-backup',
         )),
   ];
@@ -103,16 +103,16 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
           cluster,
           name,
           view,
-          unreachable: view instanceof Error && seen.length === 0 ? view : undefined,
+          unreachable: view instanceof Error && memberFindings.length === 0 ? view : undefined,
           context,
           maintenance,
           catalog: backups,
-          segments: recorded?.segments ?? [],
+          segments: changeLog?.segments ?? [],
           recorded: protection?.disagreement,
         });
-  const isInDanger = !(view instanceof Error) && findings.some(({ code }) => IN_DANGER.has(code));
+  const isQuotaAtRisk = !(view instanceof Error) && findings.some(({ code }) => IN_DANGER.has(code));
   const liveWriter = maintenance instanceof Error ? undefined : maintenance.observation.state.live?.writer;
-  const writer = isInDanger
+  const writer = isQuotaAtRisk
     ? await (
         await import('./largest-writer.ts')
       ).reportLargestWriter({ cluster, view, name: backups?.cluster, fromLiveKeys: liveWriter }, context)
@@ -122,7 +122,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     json: {
       cluster: name,
       etcd: report instanceof Error ? { error: report.message } : { cluster: name, ...report },
-      maintenance: maintenanceJson(maintenance, outlook),
+      maintenance: maintenanceJson(maintenance, forecast),
       ...(writer && { largestWriter: writer.json }),
       schedule: schedule ?? null,
       work: work && nullable(describeWork(work)),
@@ -142,14 +142,14 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     text: [
       report instanceof Error
         ? errorText(`cluster ${name}`, report)
-        : [clusterText(report, maintenance, name, nowMs), report.quorum === true && ['', maintenanceText(maintenance, outlook, nowMs)]],
+        : [clusterText(report, maintenance, name, nowMs), report.quorum === true && ['', maintenanceText(maintenance, forecast, nowMs)]],
       writer?.text,
       '',
       catalog instanceof Error
         ? errorText('backups', catalog)
         : protection && protectionText(protection, backups, { maxAgeMs, nowMs, foreign, firstSinceMs }),
       windowText(window),
-      labelled('note', changeLogNotes(recorded)),
+      labelled('note', changeLogNotes(changeLog)),
       // If there is no backup yet, the daemon does not wait for the scheduled time.
       schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),

@@ -1,7 +1,7 @@
 /** Reports the clusters that are known only through `watch`, evaluated with the same rules as in the daemon. */
-import { scanAllOtherClusters } from '../../backup/inventory/other-clusters.ts';
+import { discoverAllClusters } from '../../backup/inventory/other-clusters.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { gapsOf, type OtherCluster } from '../../backup/inventory/found-clusters.ts';
+import { discoveryGapsOf, type ScannedCluster } from '../../backup/inventory/found-clusters.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Config } from '../../config/types.ts';
@@ -37,9 +37,9 @@ export async function watchedStatus({ loaded, context }: Invocation): Promise<Co
   // The daemon records the known clusters, so that a cluster that has lost all its backups is still reported.
   const { state } = await knownClustersFile(context.config.stateDir).read();
   const known = Object.fromEntries(state.map((name) => [name, '']));
-  const result = await scanAllOtherClusters({ configured: Object.keys(loaded.config.clusters), known }, context);
+  const result = await discoverAllClusters({ configured: Object.keys(loaded.config.clusters), known }, context);
   const { clusters, failed } = result;
-  const [names, gaps] = [clusters.map(({ name }) => name).sort(), gapsOf(result, loaded.config.stores)];
+  const [names, gaps] = [clusters.map(({ name }) => name).sort(), discoveryGapsOf(result, loaded.config.stores)];
   const found = clusters.filter(({ name }) => only === undefined || name === only);
   if (only !== undefined && found.length === 0 && Object.keys(failed).length === 0)
     throw new WardenError('nothing-found', `there is no backup of ${only} in the stores`, {
@@ -96,12 +96,12 @@ function adviceText([first, ...others]: readonly Row[]): Text {
   return steps.length > 0 ? nextText(steps) : ['', remedy];
 }
 
-async function loadRows({ name, survey: inventory }: OtherCluster, nowMs: number, config: Config): Promise<Row[]> {
+async function loadRows({ name, survey: inventory }: ScannedCluster, nowMs: number, config: Config): Promise<Row[]> {
   if (inventory === undefined) return [];
-  const drilled = await readDrillFacts(name, inventory, config, nowMs);
+  const drillFacts = await readDrillFacts(name, inventory, config, nowMs);
   const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;
   const facts = { cluster: name, newest, newestComplete, unaccepted, inventory, disagreement: proof.disagreement, maxAgeMs };
-  const findings = evaluateBackups({ ...facts, drills: drilled }, nowMs).map((each) => forWatchedCluster(each, name, config.file));
+  const findings = evaluateBackups({ ...facts, drills: drillFacts }, nowMs).map((each) => forWatchedCluster(each, name, config.file));
   return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
 }
 

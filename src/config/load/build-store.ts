@@ -28,8 +28,8 @@ function buildS3Store(name: string, section: Section) {
   const store = { ...section.values(S3_STORE_OPTIONS, (path) => path !== 'customerKey' || isSseC), type: 's3' as const, name };
   const { env } = section.context;
   const onAmazon = endpoint === undefined && ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].every((variable) => (env[variable] ?? '') === '');
-  const wrong = onAmazon ? checkAmazonBucket(bucket) : undefined;
-  if (wrong !== undefined) section.problem('bucket', `${wrong}, or the endpoint of a service other than Amazon S3`);
+  const problem = onAmazon ? checkAmazonBucket(bucket) : undefined;
+  if (problem !== undefined) section.problem('bucket', `${problem}, or the endpoint of a service other than Amazon S3`);
   section.allowOnlyIf(store.encryption === 'sse-kms', 'kmsKeyId', 'encryption: sse-kms as well');
   for (const path of ['customerKey', 'customerKeyFile']) section.allowOnlyIf(isSseC, path, 'encryption: sse-c as well');
   if (isSseC && store.customerKey === undefined) section.problem('encryption', 'customerKeyFile as well for sse-c');

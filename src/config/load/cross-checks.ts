@@ -17,7 +17,7 @@ const OBJECT_STORES = ['s3', 'azure'] as const;
 
 interface LoadContext {
   readonly flags: Flags;
-  readonly overFile: readonly Option[];
+  readonly overridableOptions: readonly Option[];
   readonly env: Environment;
   readonly files: FileAccess;
   readonly problems: ConfigProblem[];
@@ -67,7 +67,7 @@ export function checkWithFile(
   // Object store flags apply to a store that --to or --from specifies by address.
   const adHoc = Object.values(stores).filter((store) => !content.stores.has(store.name));
   const scopes = OBJECT_STORES.filter((type) => adHoc.every((store) => store.type !== type));
-  const allowed = loading.overFile.map(flagName);
+  const allowed = loading.overridableOptions.map(flagName);
   for (const scope of ['cluster', ...scopes] as const) {
     const names = givenNames(OPTIONS[scope], env, flags);
     const alternative = file.path === DEFAULT_FILE ? ', or use --endpoints, --to or --from to work without the file' : '';

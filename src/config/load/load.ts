@@ -59,7 +59,7 @@ const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =
 interface LoadContext {
   readonly flags: Flags;
   /** Cluster options whose flags override the file. */
-  readonly overFile: readonly Option[];
+  readonly overridableOptions: readonly Option[];
   readonly env: Environment;
   readonly cwd: string;
   readonly files: FileAccess;
@@ -74,7 +74,7 @@ interface LoadContext {
 export function loadConfig(input: LoadInput = {}): LoadedConfig {
   const loading: LoadContext = {
     flags: input.flags ?? {},
-    overFile: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
+    overridableOptions: input.maintenanceFlags === true ? MAINTENANCE_FLAGS : [],
     env: input.env ?? process.env,
     cwd: input.cwd ?? process.cwd(),
     files: input.files ?? realFiles,
@@ -195,7 +195,8 @@ function loadClusters(
     const given = new Map(section.given);
     if (chosen !== undefined) given.set('backup.stores', chosen);
     const selected = !fileless && (name === named || content.clusters.size === 1);
-    if (selected) for (const [path, value] of mergeGiven(loading.overFile, { env: {}, flags: loading.flags })) given.set(path, value);
+    if (selected)
+      for (const [path, value] of mergeGiven(loading.overridableOptions, { env: {}, flags: loading.flags })) given.set(path, value);
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
     clusters[name] = buildCluster(name, opened);
     loading.entries.push(...opened.entries.values());

@@ -57,20 +57,20 @@ describe('the backup schedule', () => {
   });
 
   test('probes the cluster immediately when a backup finds that etcd is out of space', async () => {
-    const { clock, jobs, looks } = await run();
-    const before = looks();
+    const { clock, jobs, scans } = await run();
+    const before = scans();
     await clock.advance(MINUTE);
     jobs.backups()[0]!.resolve(backupResult({ warnings: [{ code: 'no-lock', message: 'no quorum' }] }));
     await settle();
-    expect(looks()).toBe(before);
+    expect(scans()).toBe(before);
     await clock.advance(HOUR);
     jobs.backups()[1]!.resolve(backupResult({ warnings: [{ code: 'nospace-armed', message: 'refused' }] }));
     await settle();
-    expect(looks()).toBe(before + 1);
+    expect(scans()).toBe(before + 1);
     await clock.advance(HOUR);
     jobs.backups()[2]!.reject(new WardenError('no-space', 'refused'));
     await settle();
-    expect(looks()).toBe(before + 2);
+    expect(scans()).toBe(before + 2);
   });
 
   test('sends the request of a scheduled backup', async () => {
@@ -93,7 +93,7 @@ describe('the backup schedule', () => {
 
   test('retries a failed backup with backoff, and then gives up', async () => {
     const at: number[] = [];
-    const { clock, jobs, metric, said } = await run({
+    const { clock, jobs, metric, logged } = await run({
       answer: (job, clock) => {
         if (job.verb !== 'backup') return undefined;
         at.push(clock.now());
@@ -102,7 +102,7 @@ describe('the backup schedule', () => {
     });
     await clock.advance(30 * MINUTE);
     expect(at.map((ms) => (ms - at[0]!) / MINUTE)).toEqual([0, 1, 3]);
-    expect(said('all attempts failed')).toBe(true);
+    expect(logged('all attempts failed')).toBe(true);
     expect(jobs.verbs()).not.toContain('prune');
     expect(await metric('etcd_warden_backup_consecutive_failures')).toBe(3);
     expect(await metric('etcd_warden_backup_failures_total', 'code="snapshot-cut"')).toBe(3);
@@ -209,10 +209,10 @@ describe('the backup schedule', () => {
   });
 
   test('takes no backup as a standby, and takes an inventory first when it is elected', async () => {
-    const { clock, jobs, said, metric, lead } = await run({ elected: false });
+    const { clock, jobs, logged, metric, lead } = await run({ elected: false });
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(5 * MINUTE);
-    expect(said('standby: another daemon takes the backups')).toBe(true);
+    expect(logged('standby: another daemon takes the backups')).toBe(true);
     expect(jobs.verbs()).toEqual(['survey']);
     expect(await metric('etcd_warden_leader')).toBe(0);
     lead({ role: 'leader' });
@@ -277,7 +277,7 @@ describe('the backup schedule', () => {
 
   test('reports a new generation until an operator accepts it', async () => {
     let unaccepted: { lineage: string; clusterId: string } | undefined;
-    const { clock, metric, said, runner } = await run({
+    const { clock, metric, logged, runner } = await run({
       answer: (job) => {
         if (job.verb === 'survey') return inventoryResult(START, { unaccepted });
         if (job.verb !== 'backup') return undefined;
@@ -286,21 +286,21 @@ describe('the backup schedule', () => {
       },
     });
     await clock.advance(MINUTE);
-    expect(said('accept-cluster')).toBe(true);
+    expect(logged('accept-cluster')).toBe(true);
     expect(runner.status().unaccepted).toEqual(unaccepted);
     expect(await metric('etcd_warden_generation_unaccepted')).toBe(1);
   });
 
   test('accepts a new generation that a restore has announced', async () => {
-    const { clock, metric, said, runner } = await run({
+    const { clock, metric, logged, runner } = await run({
       answer: (job) =>
         job.verb === 'backup'
           ? backupResult({ newGeneration: { lineage: 'abc', reason: 'another cluster id; it was restored', accepted: true } })
           : undefined,
     });
     await clock.advance(MINUTE);
-    expect(said('as announced by a restore')).toBe(true);
-    expect(said('accept-cluster')).toBe(false);
+    expect(logged('as announced by a restore')).toBe(true);
+    expect(logged('accept-cluster')).toBe(false);
     expect(runner.status().unaccepted).toBeUndefined();
     expect(await metric('etcd_warden_generation_unaccepted')).toBe(0);
   });

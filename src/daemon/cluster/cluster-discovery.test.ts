@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { clusterConfig, daemonConfig, fakeContext, NEVER, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
-import type { OtherCluster, OtherClustersResult } from '../../backup/inventory/found-clusters.ts';
+import type { ScannedCluster, DiscoveryResult } from '../../backup/inventory/found-clusters.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -26,7 +26,7 @@ describe('clusters that are known only from the stores', () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const found = (name: string, ageMs: number, part: Partial<OtherCluster> = {}): OtherCluster => ({
+  const found = (name: string, ageMs: number, part: Partial<ScannedCluster> = {}): ScannedCluster => ({
     name,
     mark: String(ageMs),
     survey: inventoryResult(START - ageMs, {
@@ -46,7 +46,7 @@ describe('clusters that are known only from the stores', () => {
    * @param other the result of all other jobs
    */
   async function watch(
-    results: (readonly OtherCluster[] | Partial<OtherClustersResult> | WardenError)[],
+    results: (readonly ScannedCluster[] | Partial<DiscoveryResult> | WardenError)[],
     config = watching(),
     other: unknown = [],
   ) {
@@ -182,7 +182,7 @@ describe('clusters that are known only from the stores', () => {
     const { verify } = clusterConfig();
     const {
       pass,
-      said,
+      logged,
       looks: scans,
       metrics,
     } = await watch(
@@ -190,7 +190,7 @@ describe('clusters that are known only from the stores', () => {
       watching({ verify: { ...verify, schedule: DAILY } }),
     );
     await pass(16 * MINUTE);
-    expect(said('unexpected error in a task for this cluster')).toBe(true);
+    expect(logged('unexpected error in a task for this cluster')).toBe(true);
     expect(scans()).toHaveLength(2);
     expect(await metrics.text()).toMatch(/etcd_warden_backup_max_age_seconds\{cluster="b"\}/);
   });

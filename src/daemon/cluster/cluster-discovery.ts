@@ -2,7 +2,7 @@
  * Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
  * the daemon also evaluates, verifies and drills their backups.
  */
-import { gapsOf, madeProgress, hasInventory, type OtherClustersResult } from '../../backup/inventory/found-clusters.ts';
+import { discoveryGapsOf, madeProgress, hasInventory, type DiscoveryResult } from '../../backup/inventory/found-clusters.ts';
 import type { Config } from '../../config/types.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -148,7 +148,7 @@ export class ClusterDiscovery {
     if (this.#gap !== undefined && config.watched !== undefined) this.#dueMs = Math.min(this.#dueMs, clock.monotonicMs() + RETRY_MS);
   }
 
-  async #applyScan(result: OtherClustersResult, config: Config): Promise<void> {
+  async #applyScan(result: DiscoveryResult, config: Config): Promise<void> {
     const { clusters, failed, isCut } = result;
     const { logger } = this.#ports;
     const { watched } = config;
@@ -170,7 +170,7 @@ export class ClusterDiscovery {
     for (const scanned of clusters) this.#discovered.get(scanned.name)?.update(scanned, Object.keys(failed));
     for (const [name, cluster] of added) this.#discovered.set(name, cluster);
     const names = new Set(clusters.map(({ name }) => name));
-    const problems = gapsOf(result, config.stores);
+    const problems = discoveryGapsOf(result, config.stores);
     // A watched cluster that has lost all its backups is still included in the result.
     if (watched === undefined && !isCut && Object.keys(failed).length === 0)
       for (const name of [...this.#discovered.keys()].filter((name) => !names.has(name))) this.#drop(name);

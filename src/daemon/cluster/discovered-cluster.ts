@@ -2,7 +2,7 @@
  * A cluster that is known only from its backups: it is not configured, and this daemon has no access to its etcd. With
  * `watch`, its backups are evaluated, verified and drilled like those of a configured cluster.
  */
-import type { OtherCluster, InventoriedCluster } from '../../backup/inventory/found-clusters.ts';
+import type { ScannedCluster, InventoriedCluster } from '../../backup/inventory/found-clusters.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { newer } from './post-backup-tasks.ts';
@@ -79,7 +79,7 @@ export class DiscoveredCluster {
    * Applies the result of a scan of the stores.
    * @param failed the names of stores that were not listed completely
    */
-  update({ survey: inventory, ...found }: OtherCluster, failed: readonly string[]): void {
+  update({ survey: inventory, ...found }: ScannedCluster, failed: readonly string[]): void {
     // A store that was not listed may have newer backups.
     if (!this.#scanned.survey.stores.some(({ store }) => failed.includes(store))) this.#scannedMs = this.#context.clock.now();
     if (inventory === undefined) {

@@ -213,11 +213,11 @@ describe('drills', () => {
       write: () => Promise.reject(new Error('full')),
       written: [],
     };
-    const { it, said } = await drills(config(['local']), state);
+    const { it, logged } = await drills(config(['local']), state);
     it.tick(SLOT - HOUR, inventory([known('local', { firstMs: 1 })]));
     await settle();
-    expect(said('the daemon reads earlier drill results from the stores')).toBe(true);
-    expect(said('cannot save the drill results')).toBe(true);
+    expect(logged('the daemon reads earlier drill results from the stores')).toBe(true);
+    expect(logged('cannot save the drill results')).toBe(true);
   });
 
   test('stop with the daemon, and the interrupted drill does not count', async () => {

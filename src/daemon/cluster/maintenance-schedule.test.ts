@@ -325,7 +325,7 @@ describe('the daemon', () => {
 
 describe('NOSPACE', () => {
   test('starts a round immediately, before a waiting backup', async () => {
-    const { it, tick, queue, jobs, said: warnings } = maintenance();
+    const { it, tick, queue, jobs, logged: warnings } = maintenance();
     const backup = (cluster: string) => ({ verb: 'backup', request: { cluster, acceptCluster: false, onNewGeneration: 'open' } }) as const;
     queue.submit(backup('other'));
     queue.submit(backup('prod'));

@@ -32,14 +32,14 @@ describe('post-backup tasks', () => {
   test('build the key index after each backup, and retry until it exists or cannot be built', async () => {
     const failure = (code: string): unknown => [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error: { code, message: 'no' } }];
     const results = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];
-    const { clock, jobs, said } = await run({
+    const { clock, jobs, logged } = await run({
       config: clusterConfig({ index: { enabled: true } }),
       answer: (job) => (job.verb === 'backup' ? backupResult() : job.verb === 'index' ? results.shift() : undefined),
     });
     const tried = (): number => jobs.verbs().filter((verb) => verb === 'index').length;
     await clock.advance(10_000);
     expect(tried()).toBe(1); // Before the first slot, the disk is full.
-    expect(said('a backup has no key index')).toBe(true);
+    expect(logged('a backup has no key index')).toBe(true);
     await clock.advance(MINUTE);
     expect(jobs.verbs().slice(-3)).toEqual(['prune', 'survey', 'index']); // This follows the 12:00 backup.
     await clock.advance(HOUR);
@@ -51,7 +51,7 @@ describe('post-backup tasks', () => {
 
   test('verify a backup once if indexing finds it damaged, and list the stores again', async () => {
     const error = { code: 'bolt-damaged', message: 'page 7 is torn' };
-    const { clock, jobs, said } = await run({
+    const { clock, jobs, logged } = await run({
       config: clusterConfig({ index: { enabled: true } }),
       answer: ({ verb }) => {
         if (verb === 'index') return [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error }];
@@ -62,7 +62,7 @@ describe('post-backup tasks', () => {
     });
     await clock.advance(10_000);
     expect(jobs.verbs().slice(-3)).toEqual(['index', 'verify', 'survey']);
-    expect(said('verification failed')).toBe(true);
+    expect(logged('verification failed')).toBe(true);
     await clock.advance(2 * HOUR);
     expect(jobs.verbs().filter((verb) => verb === 'verify')).toHaveLength(1);
   });
@@ -151,7 +151,7 @@ describe('post-backup tasks', () => {
   test('copy a backup later to a store that was too slow for it', async () => {
     const slow = { code: 'store-slow', message: 'too slow' } as const;
     let missing = 1;
-    const { clock, jobs, metric, said } = await run({
+    const { clock, jobs, metric, logged } = await run({
       answer: ({ verb }) => {
         const stores = [{ store: 's3', newestVerifiedMs: START, missing }];
         if (verb === 'backup') return backupResult({ outcome: 'partial', stores: [{ store: 's3', outcome: 'failed', error: slow }] });
@@ -162,7 +162,7 @@ describe('post-backup tasks', () => {
     });
     await clock.advance(MINUTE);
     expect(await metric('etcd_warden_backup_stores_deferred_total', 'store="s3"')).toBe(1);
-    expect(said('copied there later')).toBe(true);
+    expect(logged('copied there later')).toBe(true);
     expect(jobs.verbs()).toContain('copy');
   });
 

@@ -170,8 +170,8 @@ export class PostBackupTasks {
   #proofWindowHasOpened(nowMs: number): boolean {
     const { window } = this.#config.proof;
     if (window === undefined || (this.#stored.inventory?.proof.wanting.length ?? 0) === 0) return false;
-    const { open, beganMs = 0 } = windowAt(window, nowMs);
-    return open && this.#startedMs < beganMs;
+    const { open, startedMs = 0 } = windowAt(window, nowMs);
+    return open && this.#startedMs < startedMs;
   }
 
   async #limitWait(): Promise<void> {

@@ -28,7 +28,7 @@ describe('abandoned jobs', () => {
     const clock = fakeClock(START);
     const jobs = new AbandonedJobs({ clock, logger, metrics, stateDir });
     const metric = async (name: string) => (await metrics.text()).match(new RegExp(`^${name}(?:\\{verb="prune"\\})? (\\d+)$`, 'm'))?.[1];
-    return { jobs, said: logged, metric, clock };
+    return { jobs, logged, metric, clock };
   }
   const prune = (): Parameters<AbandonedJobs['add']>[0] => ({
     pid: other.pid!,
@@ -39,9 +39,9 @@ describe('abandoned jobs', () => {
   });
 
   test('are logged, counted, and known to the next daemon until their process exits', async () => {
-    const { jobs, said, metric } = daemon();
+    const { jobs, logged, metric } = daemon();
     jobs.add(prune());
-    expect(said('cannot be killed')).toBe(true);
+    expect(logged('cannot be killed')).toBe(true);
     expect([await metric('etcd_warden_jobs_given_up_total'), await metric('etcd_warden_jobs_stuck')]).toEqual(['1', '1']);
     await jobs.tick();
     const next = daemon();
@@ -52,17 +52,17 @@ describe('abandoned jobs', () => {
     await once(other, 'exit');
     await Promise.all([jobs.tick(), next.jobs.tick()]);
     expect([jobs.known, next.jobs.known]).toEqual([[], []]);
-    expect(said('the process of an abandoned job has exited')).toBe(true);
+    expect(logged('the process of an abandoned job has exited')).toBe(true);
     expect(await metric('etcd_warden_jobs_stuck')).toBe('0');
   });
 
   test('are known to this daemon even if the state directory cannot be written', async () => {
     writeFileSync(join(directory, 'file'), '');
-    const { jobs, said } = daemon(join(directory, 'file'));
+    const { jobs, logged } = daemon(join(directory, 'file'));
     jobs.add(prune());
     await jobs.tick();
     expect(jobs.known).toEqual([prune()]);
-    expect(said('the state directory cannot be written')).toBe(true);
+    expect(logged('the state directory cannot be written')).toBe(true);
   });
 
   test("a disk is not probed again while an earlier daemon's process is still blocked on it", async () => {

@@ -32,11 +32,11 @@ function monitor(...names: string[]) {
   return {
     disks,
     clock,
-    said: logged,
+    logged,
     events,
     asked: () => probed.splice(0),
     freeze: (name: string) => void hungDisks.set(name, Promise.withResolvers()),
-    thaw: async (name: string) => {
+    resume: async (name: string) => {
       hungDisks.get(name)?.resolve();
       hungDisks.delete(name);
       await settle();
@@ -63,7 +63,7 @@ describe('the disks of local stores', () => {
   });
 
   test('a hung disk is reported, jobs are notified, and one process waits until it responds', async () => {
-    const { disks, clock, asked: probed, events, freeze, thaw, metric, said } = monitor('a', 'b');
+    const { disks, clock, asked: probed, events, freeze, resume, metric, logged } = monitor('a', 'b');
     freeze('a');
     disks.tick();
     await clock.advance(19_000);
@@ -79,18 +79,18 @@ describe('the disks of local stores', () => {
     disks.tick();
     disks.probeNow(['a']);
     expect(probed()).toEqual(['b']);
-    await thaw('a');
+    await resume('a');
     expect([disks.hung, events]).toEqual([[], ['a responds']]);
     expect(await metric('a')).toBe('0');
-    expect(said('responding again')).toBe(true);
+    expect(logged('responding again')).toBe(true);
   });
 
   test('a slow disk does not count as hung', async () => {
-    const { disks, clock, events, freeze, thaw } = monitor('a');
+    const { disks, clock, events, freeze, resume } = monitor('a');
     freeze('a');
     disks.tick();
     await clock.advance(15_000);
-    await thaw('a');
+    await resume('a');
     await clock.advance(MINUTE);
     expect([disks.hung, events]).toEqual([[], []]);
   });

@@ -10,11 +10,11 @@ import { type AdviceFacts } from './types.ts';
 /** With these errors, the etcd process may be running but hung. */
 const UNRESPONSIVE_CODES = new Set(['timeout', 'request-timed-out', 'unreachable']);
 
-export function startStep(member: Member, { host: platform, warden }: Pick<AdviceFacts, 'host' | 'warden'>): Step {
+export function startStep(member: Member, { host, warden }: Pick<AdviceFacts, 'host' | 'warden'>): Step {
   const label = labelOf(member);
   const hangs = UNRESPONSIVE_CODES.has(member.error?.code ?? '') && !isStopped(member.error);
-  const commands = hangs ? restartCommands(platform) : startCommands(platform);
-  const log = logCommand(platform);
+  const commands = hangs ? restartCommands(host) : startCommands(host);
+  const log = logCommand(host);
   return {
     title: hangs ? `restart member ${label} if its host is up and no defragmentation is blocking it` : `start member ${label}`,
     why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,

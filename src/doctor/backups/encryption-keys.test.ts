@@ -37,7 +37,7 @@ describe('API server encryption keys', () => {
     });
     expect(finding!.steps?.[1]).toMatchObject({ title: 'put the missing keys back into /etc/kubernetes/enc.yaml' });
     expect(finding!.steps?.flatMap(({ commands }) => commands)).toEqual([
-      'etcd-warden export b1 --files ./machine --cluster prod',
+      'etcd-warden export b1 --files ./host-files --cluster prod',
       'etcd-warden backup --cluster prod',
     ]);
   });

@@ -27,7 +27,7 @@ export function evaluateEncryptionKeys(
       : [
           {
             title: `get the files of ${readable}, whose encryption configuration could decrypt everything`,
-            commands: [command('etcd-warden', 'export', readable, '--files', './machine', ...clusterFlags)],
+            commands: [command('etcd-warden', 'export', readable, '--files', './host-files', ...clusterFlags)],
           },
         ];
   const restore: Step = {

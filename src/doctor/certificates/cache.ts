@@ -12,7 +12,7 @@ type CacheContext = Pick<CheckContext, 'by' | 'state' | 'view'>;
 
 /** Returns undefined if the ports must be checked: in a manual run, after the cache has expired, and while any member has an error. */
 export function cachedCertificates({ by, state, view }: CacheContext, nowMs: number): readonly ObservedCertificate[] | undefined {
-  if (by === 'hand' || view.members.some(({ error }) => error !== undefined)) return undefined;
+  if (by === 'operator' || view.members.some(({ error }) => error !== undefined)) return undefined;
   const cached = Object(state.learned.certificates?.value) as {
     readonly atMs?: unknown;
     readonly members?: unknown;
@@ -26,7 +26,7 @@ export function cachedCertificates({ by, state, view }: CacheContext, nowMs: num
 
 /** Only a complete result is cached. */
 export function cacheCertificates({ by, state, view }: CacheContext, { seen, gaps }: GatheredCertificates, nowMs: number): void {
-  if (by === 'hand') return;
+  if (by === 'operator') return;
   if (gaps.length > 0) delete state.learned.certificates;
   else state.learned.certificates = { backup: '', value: { atMs: nowMs, members: idsOf(view), seen } };
 }

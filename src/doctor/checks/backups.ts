@@ -31,7 +31,7 @@ export const backups: Check = {
       const gap = 'the backups, because the command has no store; add --from or a configuration file';
       return reportOf('backups', { measured: 'unknown', findings: [], gaps: [gap] });
     }
-    if (by === 'hand') {
+    if (by === 'operator') {
       const found = await checkContext.stored.read().catch(asError);
       context.signal.throwIfAborted();
       if (found instanceof Error)

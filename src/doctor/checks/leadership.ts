@@ -10,7 +10,7 @@ import { sampleFailuresOf } from '../metrics-sample.ts';
 import { readCurrentTimings } from '../leadership/current-timings.ts';
 import type { ElectionCount } from '../leadership/leader-changes.ts';
 import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/evaluate.ts';
-import { stepsFor } from '../leadership/steps.ts';
+import { planLeadershipSteps } from '../leadership/steps.ts';
 import { reportOf } from '../report.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';
 
@@ -27,7 +27,7 @@ export const leadership: Check = {
     const findings = await Promise.all(
       evaluation.findings.map(async ({ suspects, cause, timings, ...finding }): Promise<Finding> => {
         const preVote = finding.code !== 'slow-peers' && cause === 'network' && lacksPreVote(view);
-        const steps = await stepsFor(checkContext, { suspects, cause, timings, current, preVote });
+        const steps = await planLeadershipSteps(checkContext, { suspects, cause, timings, current, preVote });
         return { ...finding, evidence: [...(finding.evidence ?? []), ...(preVote ? [NO_PRE_VOTE] : [])], steps };
       }),
     );

@@ -6,7 +6,7 @@ import { quotaForecastOf, type MaintenanceReport } from '../../maintenance/statu
 import type { Step } from '../../step.ts';
 import { loadContents } from '../quota/contents.ts';
 import { quotaFacts } from '../quota/facts.ts';
-import { forecastText, fullest, IN_DANGER, isGuessed, evaluateQuota, usedText } from '../quota/evaluate.ts';
+import { forecastText, fullest, IN_DANGER, isQuotaAssumed, evaluateQuota, usedText } from '../quota/evaluate.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
@@ -27,10 +27,10 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
     return reportOf('quota', { measured: 'the database sizes are unknown', findings: [], gaps: [gap] });
   }
   const { state } = report.observation;
-  const outlook = quotaForecastOf(report, await catalog?.catch(() => undefined), state.nowMs);
-  const facts = quotaFacts(report, cluster.maintenance, { by, outlook });
+  const quotaForecast = quotaForecastOf(report, await catalog?.catch(() => undefined), state.nowMs);
+  const facts = quotaFacts(report, cluster.maintenance, { by, forecast: quotaForecast });
   // The daemon reads an index only for a cluster that needs it.
-  const contents = by === 'hand' || evaluateQuota(facts).length > 0 ? await loadContents(checkContext) : undefined;
+  const contents = by === 'operator' || evaluateQuota(facts).length > 0 ? await loadContents(checkContext) : undefined;
   const known = { ...facts, contents };
   const isInDanger = evaluateQuota(known).some(({ code }) => IN_DANGER.has(code));
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
@@ -85,13 +85,13 @@ function measuredText(facts: QuotaFacts, by: CheckContext['by']): string {
   return [
     usedText(member),
     ...(forecast === undefined ? [] : [forecast]),
-    ...(largest === undefined || by !== 'hand' ? [] : [largest]),
+    ...(largest === undefined || by !== 'operator' ? [] : [largest]),
   ].join('; ');
 }
 
 function gapsOf(facts: QuotaFacts): string[] {
   const member = fullest(facts.state);
-  if (member === undefined || !isGuessed(facts)) return [];
+  if (member === undefined || !isQuotaAssumed(facts)) return [];
   const why = member.gaugesError === undefined ? '' : ` (${member.gaugesError})`;
   return [`the quota of ${member.name}, which does not report it${why}: set \`maintenance.quota\``];
 }

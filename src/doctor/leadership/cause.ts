@@ -50,8 +50,8 @@ const BUSIER_THAN_OTHERS = 5;
 /** A single election can have a different cause. */
 const MIN_ELECTIONS = 2;
 
-/** @param exclude all members have recent metrics, so causes that the metrics do not show can be ruled out */
-export function causeOf(members: readonly MemberStats[], elections: ElectionCount, exclude: boolean): Diagnosis {
+/** @param canRuleOut all members have recent metrics, so causes that the metrics do not show can be ruled out */
+export function causeOf(members: readonly MemberStats[], elections: ElectionCount, canRuleOut: boolean): Diagnosis {
   const restarted = members.filter(({ span }) => span.restarted);
   if (restarted.length > 0) return { cause: 'restarts', atFault: restarted };
   const late = lateMembers(members, elections);
@@ -65,12 +65,12 @@ export function causeOf(members: readonly MemberStats[], elections: ElectionCoun
   if (links.length > 0) {
     const atFault = commonOf(links);
     // A paused process responds late too. If it also sends heartbeats late, the network is not the cause.
-    const alone = atFault.length === 1 && atFault.every(({ span }) => span.lateHeartbeats > 0);
-    return { cause: alone ? 'process' : 'network', atFault };
+    const isPaused = atFault.length === 1 && atFault.every(({ span }) => span.lateHeartbeats > 0);
+    return { cause: isPaused ? 'process' : 'network', atFault };
   }
   // Leaders were on time and disks were fast, so only the network is left.
   const hasDisconnects = members.some(({ span }) => span.disconnects > 0);
-  if (exclude && (hasDisconnects || elections.count >= MIN_ELECTIONS)) return { cause: 'network', atFault: [] };
+  if (canRuleOut && (hasDisconnects || elections.count >= MIN_ELECTIONS)) return { cause: 'network', atFault: [] };
   const young = members.filter(({ span }) => isYoung(span.ageMs));
   return young.length > 0 && young.length < members.length ? { cause: 'restarts', atFault: young } : { cause: 'unclear', atFault: [] };
 }

@@ -38,7 +38,7 @@ function evaluate(
     const after = { ...first, atMs: NOW_MS, ...change, ...Object.fromEntries(counters) };
     return { id: `a${index + 1}`, name: `m${index + 1}`, before: first, after };
   });
-  return evaluateLeadership(readings, { by: 'hand', missing: [], current: undefined, ...context });
+  return evaluateLeadership(readings, { by: 'operator', missing: [], current: undefined, ...context });
 }
 
 const QUICK = { fsync: took([330, 0.015]) };
@@ -166,6 +166,6 @@ describe('elections', () => {
 test('members without any series are evaluated without an error', () => {
   const bare = { atMs: NOW_MS };
   expect(
-    evaluateLeadership([{ id: 'a1', name: 'm1', before: bare, after: bare }], { by: 'hand', missing: [], current: undefined }).findings,
+    evaluateLeadership([{ id: 'a1', name: 'm1', before: bare, after: bare }], { by: 'operator', missing: [], current: undefined }).findings,
   ).toEqual([]);
 });

@@ -24,7 +24,7 @@ export interface LeadershipEvaluation {
 }
 
 interface Context {
-  readonly by: 'hand' | 'schedule';
+  readonly by: 'operator' | 'schedule';
   /** The names of members without metrics. */
   readonly missing: readonly string[];
   readonly current: Timings | undefined;
@@ -47,7 +47,7 @@ export function evaluateLeadership(pairs: readonly SamplePair[], context: Contex
   const findings: LeadershipFinding[] = [];
   if (churn === 'now') findings.push(ongoingChangesFinding(latest, sinceStart, elections.recent, context));
   // The daemon counts each election itself, so a scheduled run does not report old ones again.
-  else if (churn === 'before' && context.by === 'hand') findings.push(pastChangesFinding(sinceStart, elections.sinceStart, context));
+  else if (churn === 'before' && context.by === 'operator') findings.push(pastChangesFinding(sinceStart, elections.sinceStart, context));
   for (const one of earlySigns(latest, context.current)) if (!findings.some((other) => isSame(one, other))) findings.push(one);
   return { ...elections, network: networkText(latest), findings };
 }

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import type { CheckContext } from '../types.ts';
-import { stepsFor } from './steps.ts';
+import { planLeadershipSteps } from './steps.ts';
 
 test.each([
   ['cgroups', '0::/system.slice/etcd.service\n', 'system.slice/etcd.service'],
@@ -16,7 +16,7 @@ test.each([
   writeFileSync(join(directory, limited, 'cpu.stat'), 'nr_periods 9\nnr_throttled 7\n');
   writeFileSync(join(directory, 'cgroup'), groups);
   const checkContext = { view: clusterViewOf([memberView(1n), memberView(2n)]) } as CheckContext;
-  const steps = await stepsFor(checkContext, { suspects: ['2'], cause: 'process', current: undefined, preVote: false });
+  const steps = await planLeadershipSteps(checkContext, { suspects: ['2'], cause: 'process', current: undefined, preVote: false });
   const line = steps.at(-1)!.commands.at(-1)!.replace('/proc/$(pidof -s etcd)', directory).replace('/sys/fs/cgroup', directory);
   expect(execFileSync('sh', ['-c', `${line}; true`], { encoding: 'utf8' })).toBe('nr_throttled 7\n');
   removeDirectory(directory);

@@ -22,7 +22,7 @@ export interface Remedy {
 }
 
 /** @throws only when the signal aborts */
-export async function stepsFor(
+export async function planLeadershipSteps(
   checkContext: CheckContext,
   { suspects, cause, timings, current, preVote }: Remedy,
 ): Promise<readonly Step[]> {

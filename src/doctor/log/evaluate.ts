@@ -127,7 +127,7 @@ function wrongClusterFindings(
     const steps = replaceSteps(log ?? { id, name: '', dataDir: '', walDir: '' }, names, false);
     if (leadership !== 'none') return { code: 'other-cluster', subject: label, measured, steps };
     // Neither of the two members has a majority, so either could be the wrong one.
-    return { code: 'other-cluster', subject: `${own} or ${label}`, measured, remedy: undecided(own, label) };
+    return { code: 'other-cluster', subject: `${own} or ${label}`, measured, remedy: undecidedRemedy(own, label) };
   });
 }
 
@@ -152,10 +152,12 @@ function foreignCallerFindings(
   // A single caller may itself be the wrong member.
   if (callers.size !== 1) return [{ code: 'other-cluster', subject: own, measured, steps: replaceSteps(member, names, false) }];
   const [caller = ''] = callers;
-  return [{ code: 'other-cluster', subject: `${own} or ${names.label(caller)}`, measured, remedy: undecided(own, names.label(caller)) }];
+  return [
+    { code: 'other-cluster', subject: `${own} or ${names.label(caller)}`, measured, remedy: undecidedRemedy(own, names.label(caller)) },
+  ];
 }
 
-function undecided(one: string, other: string): string {
+function undecidedRemedy(one: string, other: string): string {
   return `Find out whether ${one} or ${other} has the correct data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/replace.md.`;
 }
 
@@ -227,8 +229,8 @@ function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
 }
 
 function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
-  const troubled = kept.filter((election) => !isPlanned(election));
-  const worst = busiest(troubled);
+  const unplanned = kept.filter((election) => !isPlanned(election));
+  const worst = busiest(unplanned);
   if (worst.length < ELECTION_THRESHOLD.elections) return [];
   const [most] = losses;
   const reasons = Map.groupBy(worst, (election) => `${causeOf(election)} ${election.from}`);

@@ -50,7 +50,7 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
   const elections = new Elections();
   const members = new Members(elections, names);
   let [startMs, endMs]: (number | undefined)[] = [];
-  let known = false;
+  let isEtcdLog = false;
   const recordTime = ({ timeMs }: Entry): void => {
     if (timeMs === undefined) return;
     startMs = Math.min(startMs ?? Infinity, timeMs);
@@ -63,7 +63,7 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
     // The last output of a crashing process has no timestamp.
     if (event !== undefined) members.take(event, { origin: entry.origin, timeMs: entry.timeMs ?? endMs });
     if (event !== undefined || startMs === undefined) recordTime(entry);
-    known ||= entry.etcd;
+    isEtcdLog ||= entry.etcd;
   });
   let sample = '';
   let bytes = 0;
@@ -74,12 +74,12 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
     scanner.feed(chunk);
     bytes += chunk.length;
     onBytes?.(bytes);
-    if (!known && bytes > MAX_UNRECOGNIZED_BYTES) break;
+    if (!isEtcdLog && bytes > MAX_UNRECOGNIZED_BYTES) break;
   }
   scanner.end();
   const last = parseEntry(scanner.last, nowMs);
   if (last !== undefined) recordTime(last);
-  if (!known) {
+  if (!isEtcdLog) {
     const { name, hint } = textFormat(sample);
     throw usageError(`this is not an etcd log, but ${name}`, hint);
   }

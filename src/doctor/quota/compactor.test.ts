@@ -27,6 +27,6 @@ test('a daemon maintains the cluster if it started the run, or has recently left
   const config = maintenanceConfig({ enabled: true, compaction: 'auto' });
   expect(isMaintained(state, config, { by: 'schedule', sampledMs: undefined })).toBe(true);
   expect(isMaintained(state, { ...config, enabled: false }, { by: 'schedule', sampledMs: undefined })).toBe(false);
-  expect(isMaintained(state, config, { by: 'hand', sampledMs: undefined })).toBe(false);
-  expect(isMaintained(state, config, { by: 'hand', sampledMs: state.nowMs - HOUR_MS })).toBe(true);
+  expect(isMaintained(state, config, { by: 'operator', sampledMs: undefined })).toBe(false);
+  expect(isMaintained(state, config, { by: 'operator', sampledMs: state.nowMs - HOUR_MS })).toBe(true);
 });

@@ -26,7 +26,7 @@ const RECENT_ACTIVITY_MS = 86_400_000;
 export function isMaintained(
   state: Pick<ClusterState, 'past' | 'nowMs'>,
   { enabled, compaction }: Pick<ClusterConfig['maintenance'], 'enabled' | 'compaction'>,
-  { by, sampledMs }: { readonly by: 'hand' | 'schedule'; readonly sampledMs: number | undefined },
+  { by, sampledMs }: { readonly by: 'operator' | 'schedule'; readonly sampledMs: number | undefined },
 ): boolean {
   if (!enabled || compaction === 'off') return false;
   const traces = [sampledMs, state.past.compaction?.atMs, ...Object.values(state.past.defrags).map(({ atMs }) => atMs)];

@@ -3,7 +3,7 @@ import { clusterOf, fullCluster, MIB, POLICY } from '../../../test/support/maint
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
-import { isGuessed, evaluateQuota, LIMITS } from './evaluate.ts';
+import { isQuotaAssumed, evaluateQuota, LIMITS } from './evaluate.ts';
 import { raisedQuota } from './reclaimable-space.ts';
 import type { Contents, QuotaFacts } from './types.ts';
 
@@ -19,7 +19,7 @@ function facts(dbSize: number, dbSizeInUse: number, changes: Partial<QuotaFacts>
   return {
     state,
     policy: POLICY,
-    outlook: undefined,
+    forecast: undefined,
     contents: undefined,
     compactor: 'etcd',
     maintained: false,
@@ -35,7 +35,7 @@ function contents(historyBytes: number, nowMs = facts(1, 1).state.nowMs): Conten
 
 const codes = (given: QuotaFacts): string[] => evaluateQuota(given).map(({ code }) => code);
 const first = (given: QuotaFacts) => evaluateQuota(given)[0]!;
-const outlook = (days: number): QuotaFacts['outlook'] => ({
+const forecastIn = (days: number): QuotaFacts['forecast'] => ({
   member: 'm2',
   bytesPerDay: 100 * MIB,
   reachedMs: facts(1, 1).state.nowMs + days * DAY_MS,
@@ -45,7 +45,7 @@ const outlook = (days: number): QuotaFacts['outlook'] => ({
 describe('a cluster is healthy', () => {
   test.each([
     ['far from its quota', facts(900, 300)],
-    ['if its growth leaves time', facts(900, 800, { outlook: outlook(20) })],
+    ['if its growth leaves time', facts(900, 800, { forecast: forecastIn(20) })],
     ['if maintenance will defragment it', facts(1700, 900, { maintained: true })],
     ['without compaction while it is small', facts(100, 90, { compactor: 'none' })],
     ['if the daemon compacts it', facts(900, 800, { compactor: 'none', maintained: true })],
@@ -82,7 +82,7 @@ describe('the quota', () => {
   });
 
   test('has a warning three days before it is reached, for the member that reaches it', () => {
-    expect(first(facts(1500, 1450, { outlook: outlook(2) }))).toMatchObject({
+    expect(first(facts(1500, 1450, { forecast: forecastIn(2) }))).toMatchObject({
       code: 'quota-soon',
       subject: 'm2',
       measured: 'm2 uses 73 % of its quota of 2.00 GiB, and at a growth of 100 MiB per day, m2 reaches its quota in 2d',
@@ -136,7 +136,7 @@ describe('the quota', () => {
   test('is not evaluated if it is only a guess', () => {
     const guessed = facts(2100, 2050, {}, { quota: { bytes: 2 * GIB, source: 'default' } });
     expect(codes(guessed)).toEqual([]);
-    expect(isGuessed(guessed)).toBe(true);
+    expect(isQuotaAssumed(guessed)).toBe(true);
   });
 
   test('above 8 GiB, or none, is worth a warning', () => {

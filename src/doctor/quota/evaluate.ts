@@ -27,19 +27,19 @@ export function fullest({ members }: QuotaFacts['state']): MemberState | undefin
 }
 
 /** Whether the member did not report its quota and is near or above etcd's default. The real quota may then be larger. */
-export function isGuessed({ state, policy }: Pick<QuotaFacts, 'state' | 'policy'>): boolean {
+export function isQuotaAssumed({ state, policy }: Pick<QuotaFacts, 'state' | 'policy'>): boolean {
   const member = fullest(state);
   return !hasNospaceAlarm(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
 }
 
 /** Returns at most one finding, because all of them have the same remedies. */
 function space(facts: QuotaFacts): QuotaFinding[] {
-  const { state, outlook, policy, maintained } = facts;
+  const { state, forecast: quotaForecast, policy, maintained } = facts;
   const member = fullest(state);
-  if (member === undefined || isGuessed(facts)) return [];
+  if (member === undefined || isQuotaAssumed(facts)) return [];
   const sizes = sizesOf(member);
   const share = quotaShareOf(sizes);
-  const leftMs = outlook?.reachedMs === undefined ? Infinity : outlook.reachedMs - state.nowMs;
+  const leftMs = quotaForecast?.reachedMs === undefined ? Infinity : quotaForecast.reachedMs - state.nowMs;
   const code = hasNospaceAlarm(state)
     ? 'no-space'
     : share > LIMITS.near
@@ -52,7 +52,7 @@ function space(facts: QuotaFacts): QuotaFinding[] {
             ? 'defragmentation-due'
             : undefined;
   if (code === undefined) return [];
-  const subject = code === 'quota-soon' ? (state.members.find(({ name }) => name === outlook?.member) ?? member) : member;
+  const subject = code === 'quota-soon' ? (state.members.find(({ name }) => name === quotaForecast?.member) ?? member) : member;
   const reclaimable = reclaimableOf(subject, facts);
   const forecast = forecastText(facts);
   const used = usedText(subject);
@@ -80,9 +80,9 @@ export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): str
 
 const FORECAST_HORIZON_MS = 365 * 86_400_000;
 
-export function forecastText({ outlook, state }: Pick<QuotaFacts, 'outlook' | 'state'>): string | undefined {
-  if (outlook?.reachedMs === undefined || outlook.reachedMs - state.nowMs > FORECAST_HORIZON_MS) return undefined;
-  const { member, bytesPerDay, reachedMs } = outlook;
+export function forecastText({ forecast, state }: Pick<QuotaFacts, 'forecast' | 'state'>): string | undefined {
+  if (forecast?.reachedMs === undefined || forecast.reachedMs - state.nowMs > FORECAST_HORIZON_MS) return undefined;
+  const { member, bytesPerDay, reachedMs } = forecast;
   const left = reachedMs <= state.nowMs ? 'now' : `in ${formatDurationShort(reachedMs - state.nowMs)}`;
   return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
 }

@@ -8,13 +8,13 @@ import type { QuotaFacts } from './types.ts';
 export function quotaFacts(
   { observation: { state }, plan, samples }: Pick<MaintenanceReport, 'observation' | 'plan' | 'samples'>,
   maintenance: ClusterConfig['maintenance'],
-  { by, outlook }: { readonly by: 'hand' | 'schedule'; readonly outlook: QuotaForecast | undefined },
+  { by, forecast }: { readonly by: 'operator' | 'schedule'; readonly forecast: QuotaForecast | undefined },
 ): QuotaFacts {
   return {
     state,
     policy: policyOf(maintenance, true),
     plan,
-    outlook,
+    forecast,
     contents: undefined,
     compactor: compactorOf(state, maintenance),
     maintained: isMaintained(state, maintenance, { by, sampledMs: samples.sizes.at(-1)?.timeMs }),

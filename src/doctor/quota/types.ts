@@ -17,7 +17,7 @@ export interface Contents {
 export interface QuotaFacts {
   readonly state: ClusterState;
   readonly policy: Policy;
-  readonly outlook: QuotaForecast | undefined;
+  readonly forecast: QuotaForecast | undefined;
   /** Undefined if no backup has a readable key index, or the index was not needed. */
   readonly contents: Contents | undefined;
   /** A sentence about the largest writer, if the quota is at risk. */

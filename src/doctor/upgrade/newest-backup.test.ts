@@ -29,7 +29,7 @@ function checkContextWith(version: string, part: Partial<CheckContext> = {}) {
     },
     ...part,
   } as CheckContext;
-  return { scene: checkContext, asked: reads };
+  return { checkContext, reads };
 }
 
 test('an encrypted backup without a private key raises no alarm, and is opened once', async () => {
@@ -41,7 +41,7 @@ test('an encrypted backup without a private key raises no alarm, and is opened o
     reads += 1;
     return { stores: [store], catalog: await readCatalog([store], 'prod', { signal }) };
   };
-  const { scene: checkContext } = checkContextWith('3.5.20', { newestBackup: id, stored: { read, close: () => Promise.resolve() } });
+  const { checkContext } = checkContextWith('3.5.20', { newestBackup: id, stored: { read, close: () => Promise.resolve() } });
   const first = await upgrade.run(checkContext);
   expect(first).toMatchObject({ verdict: 'unknown', findings: [], gaps: [expect.stringContaining('no private key is configured')] });
   const before = reads;
@@ -50,14 +50,14 @@ test('an encrypted backup without a private key raises no alarm, and is opened o
 });
 
 test.each(['3.4.45', '3.5.26', '3.6.0', '3.7.3'])('etcd %s passes without reading the backups', async (version) => {
-  const { scene: checkContext, asked: reads } = checkContextWith(version);
+  const { checkContext, reads } = checkContextWith(version);
   expect(await upgrade.run(checkContext)).toMatchObject({ verdict: 'ok', measured: `the member runs etcd ${version}` });
   expect(reads.stores).toBe(0);
 });
 
 test('an unreadable backup and cached state of a different shape are gaps at most', async () => {
   const learned = { upgrade: { backup: 'x', value: { returning: 'all', live: 7 } } };
-  const { scene: checkContext } = checkContextWith('3.5.20', { state: { learned } });
+  const { checkContext } = checkContextWith('3.5.20', { state: { learned } });
   expect(await upgrade.run(checkContext)).toMatchObject({
     verdict: 'unknown',
     gaps: [expect.stringContaining('the newest backup cannot be read')],

@@ -18,7 +18,7 @@ const OLDEST_TARGET = 4;
  */
 const MIN_PATCH_FOR_UPGRADE: Readonly<Record<number, number>> = { 5: 26, 6: 11 };
 /** Since 3.5.32, `etcdutl check v2store` finds all v2 data. */
-const ADVISED: Readonly<Record<number, number>> = { 5: 32 };
+const MIN_RECOMMENDED_PATCH: Readonly<Record<number, number>> = { 5: 32 };
 
 /**
  * Accepts `3.6`, `v3.6`, `3.6.x` and `3.6.4`.
@@ -71,5 +71,5 @@ export function mustUpdateFirst(version: string): boolean {
 export function recommendedRelease(minor: number): string {
   const fixes = ETCD_BUGS.flatMap(({ ranges }) => ranges.map(([, fixed]) => releaseOf(fixed)));
   const patches = fixes.flatMap((fixed) => (fixed?.minor === minor ? [fixed.patch] : []));
-  return `3.${minor}.${Math.max(0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, ADVISED[minor] ?? 0, ...patches)}`;
+  return `3.${minor}.${Math.max(0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches)}`;
 }

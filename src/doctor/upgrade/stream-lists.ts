@@ -17,7 +17,7 @@ export interface StreamedLists {
   readonly gaps: readonly string[];
 }
 
-const PROGRESS_MS = 250;
+const PROGRESS_INTERVAL_MS = 250;
 
 /** Since this minor version, the live member list is the stored one. */
 const SAME_LIST_SINCE = 6;
@@ -91,7 +91,7 @@ async function readOne(
   const client = new MemberClient(access, status.endpoint);
   let shownMs = -Infinity;
   function onProgress(bytes: number, totalBytes: number): void {
-    if (performance.now() - shownMs < PROGRESS_MS) return;
+    if (performance.now() - shownMs < PROGRESS_INTERVAL_MS) return;
     shownMs = performance.now();
     const message = `reading the member list in the database of ${labelOf(member)}`;
     context.progress({ step: 'stream', message, bytes, totalBytes, subject: labelOf(member) });

@@ -84,7 +84,7 @@ export class Credentials {
    */
   async authenticated<T>(at: Endpoint, options: LoginOptions, attempt: (token: string | undefined) => Promise<T>): Promise<T> {
     const { signal } = options;
-    const token = await this.tokenAt(at, options);
+    const token = await this.fetchToken(at, options);
     try {
       return await attempt(token);
     } catch (error) {
@@ -105,7 +105,7 @@ export class Credentials {
    * Returns a token that may have expired, or undefined if none is needed.
    * @throws WardenError the authentication error; `refused` if the address must not receive a token
    */
-  async tokenAt(at: Endpoint, { signal, optional }: LoginOptions): Promise<string | undefined> {
+  async fetchToken(at: Endpoint, { signal, optional }: LoginOptions): Promise<string | undefined> {
     if (!this.#mayHaveSecrets(at)) return undefined;
     try {
       const own = this.#endpointTokens.get(at.url);
@@ -125,7 +125,7 @@ export class Credentials {
 
   /** Replaces the token, whether it has expired or not. @returns false when no token is needed */
   async renew(at: Endpoint, signal: AbortSignal | undefined): Promise<boolean> {
-    const token = await this.tokenAt(at, { signal, optional: false });
+    const token = await this.fetchToken(at, { signal, optional: false });
     if (token !== undefined) await this.#renewToken(token, signal, at);
     return token !== undefined;
   }

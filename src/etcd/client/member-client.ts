@@ -172,7 +172,7 @@ export class MemberClient {
     const { signal, memberId, onSent } = options;
     // A lagging member rejects a new token until it has applied the authentication entry. A linearizable read waits for that.
     if (await this.#credentials.renew(this.#address, signal)) await this.linearizableRead(signal);
-    const token = await this.#credentials.tokenAt(this.#address, { signal, optional: false });
+    const token = await this.#credentials.fetchToken(this.#address, { signal, optional: false });
     const channel = new Channel(this.#address, this.#credentials.tls, {});
     const { dialTimeoutMs, requestTimeoutMs } = this.#access;
     try {

@@ -36,7 +36,7 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
   const { endpoint, from, signal, onResponse, progressIntervalMs, members = [] } = options;
   const credentials = credentialsOf(access);
   const address = credentials.parse(endpoint);
-  const token = await credentials.tokenAt(address, { signal, optional: false });
+  const token = await credentials.fetchToken(address, { signal, optional: false });
   if (signal.aborted) throw interruption(signal, 'the watch');
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const fail = (error: Error): void =>

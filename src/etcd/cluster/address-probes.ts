@@ -81,7 +81,7 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
   const options: RequestOptions & { rejectUnauthorized?: boolean } = {
     agent: false,
     signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
-    ...(secure ? { ...(await clientContext(tls)), rejectUnauthorized: false } : {}),
+    ...(secure ? { ...(await loadClientContext(tls)), rejectUnauthorized: false } : {}),
   };
   // Importing node:http reads all its exports, and some of them load undici, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
@@ -134,7 +134,7 @@ function parseMemberUrls(body: string): Required<Pick<PeerProbeResult, 'started'
  * Sends the client certificate if there is one. The server certificate is not verified: peers often use a different CA,
  * nothing secret is sent, and a forged response can only make etcd-warden refuse a restore.
  */
-async function clientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
+async function loadClientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
   if (tls === undefined) return {};
   const { TlsMaterial } = await import('../transport/tls.ts');
   try {

@@ -22,8 +22,8 @@ export interface Absent {
 /** Omits members that cannot be queried from this host, because those are usually healthy. */
 export function absentOf({ clusterId, members, silent, strays }: ClusterView): Absent[] {
   return [
-    ...members.flatMap(({ reachable, askedAt, name, error }) =>
-      reachable || askedAt === undefined ? [] : [{ endpoint: askedAt, name: name || undefined, error: error?.message ?? 'no response' }],
+    ...members.flatMap(({ reachable, askedAt: probedAt, name, error }) =>
+      reachable || probedAt === undefined ? [] : [{ endpoint: probedAt, name: name || undefined, error: error?.message ?? 'no response' }],
     ),
     ...silent.map(({ endpoint, error }) => ({ endpoint, name: undefined, error: error.message })),
     ...strays.map((stray) => ({ endpoint: stray.endpoint, name: stray.advertisedBy, error: strayText(stray, clusterId), stray })),

@@ -292,7 +292,7 @@ class ClusterProbe {
       const response = await this.#fetchStatus(address);
       if (response instanceof WardenError && response.code === 'refused') await this.#recordUnverified(clusterId, address, response);
       if (response instanceof Error || response.memberId !== member.id || response.clusterId !== clusterId) continue;
-      const refusal = await this.#refusalAt(address);
+      const refusal = await this.#checkTokenRefusal(address);
       if (refusal !== undefined) {
         await this.#recordUnverified(clusterId, address, refusal);
         continue;
@@ -306,9 +306,9 @@ class ClusterProbe {
   }
 
   /** Older releases serve Status without a token, but no other call. */
-  async #refusalAt(address: string): Promise<WardenError | undefined> {
+  async #checkTokenRefusal(address: string): Promise<WardenError | undefined> {
     const login = { signal: this.#options.signal, optional: false };
-    const error = await this.#credentials.tokenAt(this.#credentials.parse(address), login).then(() => undefined, asError);
+    const error = await this.#credentials.fetchToken(this.#credentials.parse(address), login).then(() => undefined, asError);
     return error instanceof WardenError && error.code === 'refused' ? error : undefined;
   }
 

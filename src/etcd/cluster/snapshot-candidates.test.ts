@@ -45,7 +45,7 @@ describe('choosing a member', () => {
     expect(order(three, 'leader')).toEqual(['m1', 'm2', 'm3']);
     expect(order(three, 'follower')).toEqual(['m2', 'm1', 'm3']);
     expect(order(three, 'learner')).toEqual(['m3', 'm2', 'm1']);
-    expect(chooseMembers(three, 'leader').map((candidate) => candidate.secondRate)).toEqual([
+    expect(chooseMembers(three, 'leader').map((candidate) => candidate.drawbacks)).toEqual([
       [],
       ['m2 is a follower, not the leader'],
       ['m3 is a learner, not the leader'],
@@ -54,37 +54,35 @@ describe('choosing a member', () => {
 
   test.each(['http://m2:2379', 'm2:2379', 'm2'])('a member can be selected as %s', (preference) => {
     expect(order(view(LEADER, status('m2'), status('m3')), preference)).toEqual(['m2', 'm1', 'm3']);
-    expect(chooseMembers(view(LEADER), preference)[0]!.secondRate).toEqual([`m1 is not the preferred member ${preference}`]);
+    expect(chooseMembers(view(LEADER), preference)[0]!.drawbacks).toEqual([`m1 is not the preferred member ${preference}`]);
   });
 
   test('a lagging member ranks after up-to-date members, even if it is preferred', () => {
     const given = view(LEADER, status('m2', { raftAppliedIndex: 8_000n }));
     expect(order(given, 'follower')).toEqual(['m1', 'm2']);
-    expect(chooseMembers(given, 'follower')[1]!.secondRate).toEqual(['m2 is 2000 raft entries behind']);
-    expect(chooseMembers(view(LEADER, status('m2', { raftAppliedIndex: 9_500n })), 'follower')[0]!.secondRate).toEqual([]);
+    expect(chooseMembers(given, 'follower')[1]!.drawbacks).toEqual(['m2 is 2000 raft entries behind']);
+    expect(chooseMembers(view(LEADER, status('m2', { raftAppliedIndex: 9_500n })), 'follower')[0]!.drawbacks).toEqual([]);
   });
 
   test('a member without a leader ranks last, and lost quorum is reported if no member has a leader', () => {
     const cutOff = status('m2', { leader: 0n });
-    expect(chooseMembers(view(LEADER, cutOff), 'follower')[1]!.secondRate).toEqual([
-      'm2 has no leader, but m1 does: m2 may be partitioned',
-    ]);
+    expect(chooseMembers(view(LEADER, cutOff), 'follower')[1]!.drawbacks).toEqual(['m2 has no leader, but m1 does: m2 may be partitioned']);
     const alone = chooseMembers(view(cutOff), 'follower');
-    expect(alone[0]!.secondRate).toEqual(['the cluster has no quorum: writes that reached only the lost members are missing']);
+    expect(alone[0]!.drawbacks).toEqual(['the cluster has no quorum: writes that reached only the lost members are missing']);
   });
 
   test('a learner that still reports a lost leader does not rank before the remaining voter', () => {
     const left = view(status('m2', { leader: 0n }), status('m4', { role: 'learner' }));
     expect(order(left, 'leader')).toEqual(['m2', 'm4']);
     const learners = chooseMembers(view(status('m4', { role: 'learner' })), 'learner');
-    expect(learners[0]!.secondRate).toEqual([expect.stringContaining('only learners respond')]);
+    expect(learners[0]!.drawbacks).toEqual([expect.stringContaining('only learners respond')]);
   });
 
   test('a NOSPACE alarm does not affect the ranking', () => {
     const alarms = [{ type: 'NOSPACE' as const, memberId: 1n }];
     expect(chooseMembers(view({ ...LEADER, alarms }, status('m2', { alarms })), 'leader')[0]).toEqual({
       status: { ...LEADER, alarms },
-      secondRate: [],
+      drawbacks: [],
     });
   });
 
@@ -93,7 +91,7 @@ describe('choosing a member', () => {
     const [first, second] = chooseMembers(view({ ...LEADER, alarms }, status('m2', { alarms })), 'leader');
     expect(first).toMatchObject({
       status: { name: 'm2' },
-      secondRate: ['m2 is a follower, not the leader', 'the CORRUPT alarm is active for member 1'],
+      drawbacks: ['m2 is a follower, not the leader', 'the CORRUPT alarm is active for member 1'],
     });
     expect(first!.suspect).toBeUndefined();
     expect(second).toMatchObject({ status: { name: 'm1' }, suspect: 'the CORRUPT alarm is active for m1' });
@@ -115,7 +113,7 @@ describe('choosing a member', () => {
   test('a release with a known data loss bug is avoided and reported', () => {
     const bad = { ...LEADER, version: '3.5.1' };
     expect(order(view(bad, status('m2', { version: '3.5.35' })), 'leader')).toEqual(['m2', 'm1']);
-    expect(chooseMembers(view(bad), 'leader')[0]!.secondRate).toEqual([expect.stringContaining('#13766')]);
+    expect(chooseMembers(view(bad), 'leader')[0]!.drawbacks).toEqual([expect.stringContaining('#13766')]);
   });
 
   test('every member is a candidate exactly once, regardless of its state', () => {

@@ -33,7 +33,7 @@ export function chooseMembers(view: ClusterView, preference: string): Candidate[
     .sort((a, b) => a.sum - b.sum) // the sort is stable, so the configured order breaks ties
     .map(({ status, drawbacks }): Candidate => {
       const suspect = suspectReason(status, statuses);
-      return { status, secondRate: drawbacks.map((drawback) => drawback.reason), ...(suspect === undefined ? {} : { suspect }) };
+      return { status, drawbacks: drawbacks.map((drawback) => drawback.reason), ...(suspect === undefined ? {} : { suspect }) };
     });
 }
 

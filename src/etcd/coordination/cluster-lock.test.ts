@@ -42,7 +42,7 @@ function heldLock(): Lock & { held: boolean; lose: (holder: string | undefined) 
     onLost(listener) {
       this.lose = listener;
     },
-    heldByOther: async () => undefined,
+    fetchOtherHolder: async () => undefined,
     async release() {
       this.released++;
     },
@@ -183,14 +183,14 @@ describe('with the lock', () => {
   test.each<[string, (mine: ReturnType<typeof heldLock>) => void, string]>([
     [
       'etcd reports a different holder',
-      (mine) => (mine.heldByOther = async () => 'm pid 7'),
+      (mine) => (mine.fetchOtherHolder = async () => 'm pid 7'),
       'the cluster lock was lost and is now held by m pid 7',
     ],
     ['a renewal found a different holder', (mine) => mine.lose('m pid 8'), 'the cluster lock was lost and is now held by m pid 8'],
     ['the lease may have expired', (mine) => (mine.held = false), 'the cluster lock was lost'],
     [
       'a majority of the endpoints now belong to a different cluster',
-      (mine) => (mine.heldByOther = () => Promise.reject(new WardenError('cluster-ids-disagree', 'most belong to bb'))),
+      (mine) => (mine.fetchOtherHolder = () => Promise.reject(new WardenError('cluster-ids-disagree', 'most belong to bb'))),
       'the cluster lock was lost: most belong to bb',
     ],
   ])('the next step is refused when %s', async (_, happen, message) => {
@@ -206,7 +206,7 @@ describe('with the lock', () => {
     const mine = heldLock();
     const { lock } = createFixture('maintenance', { outcome: 'held', lock: mine });
     await lock.acquire(signal);
-    mine.heldByOther = () => Promise.reject(new WardenError('timeout', 'no response'));
+    mine.fetchOtherHolder = () => Promise.reject(new WardenError('timeout', 'no response'));
     await expect(lock.confirm(signal)).rejects.toMatchObject({ code: 'timeout' });
   });
 

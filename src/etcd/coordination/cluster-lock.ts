@@ -186,7 +186,7 @@ export class ClusterLock {
   /** The lock no longer protects anything once a majority of the endpoints belong to a different cluster. */
   async #fetchOtherHolder(lock: Lock, signal: AbortSignal): Promise<string | undefined> {
     try {
-      return await lock.heldByOther(signal);
+      return await lock.fetchOtherHolder(signal);
     } catch (error) {
       if (!isClusterMismatch(error)) throw error;
       throw this.#refuse(`the cluster lock was lost: ${error.message}`, error.message, error);

@@ -58,21 +58,21 @@ export interface Coordination {
    * Returns the active daemon of this cluster, or undefined if there is none.
    * @throws WardenError if the key cannot be read
    */
-  elected(signal?: AbortSignal): Promise<string | undefined>;
+  readActiveDaemon(signal?: AbortSignal): Promise<string | undefined>;
   /** Returns the active daemon and the lock holder, as stored in etcd. @throws WardenError if the keys cannot be read */
-  holders(signal?: AbortSignal): Promise<Holders>;
+  readHolders(signal?: AbortSignal): Promise<Holders>;
   /**
    * @param slot an RFC 3339 timestamp
    * @throws WardenError if the key cannot be read
    */
-  slotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
+  isSlotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
   /** Never replaces a newer slot with an older one. @throws WardenError */
   recordSlot(slot: string, id: string, signal?: AbortSignal): Promise<void>;
   /**
    * The revision at which the identity key was written; writes the key if it is missing.
    * @throws WardenError
    */
-  identityRevision(signal?: AbortSignal): Promise<bigint>;
+  ensureIdentityRevision(signal?: AbortSignal): Promise<bigint>;
   campaign(purpose: string): Campaign;
   close(): Promise<void>;
 }
@@ -141,14 +141,14 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
 
   return {
     lock,
-    elected: readActiveDaemon,
-    holders: async (signal) => {
+    readActiveDaemon,
+    readHolders: async (signal) => {
       const [leader, lockHolder] = await Promise.all([readHolder(leaderKey, signal), readHolder(`${prefix}/lock`, signal)]);
       return { elected: leader, lock: lockHolder };
     },
-    slotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
+    isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
-    identityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
+    ensureIdentityRevision: (signal) => ensureIdentityRevision(client, identityKey(prefix), signal),
     campaign: (purpose) => {
       const campaign = runCampaign(new LeasedKey(client, leaderKey, value(purpose), leaderTtlSeconds), leaderTtlSeconds, logger);
       campaigns.add(campaign);

@@ -122,7 +122,7 @@ export class LeasedKey {
    * Returns the holder if it is another process. If the key is gone, {@link alive} becomes false too.
    * @throws WardenError if the key cannot be read
    */
-  async otherHolder(signal: AbortSignal | undefined): Promise<Holder | undefined> {
+  async fetchOtherHolder(signal: AbortSignal | undefined): Promise<Holder | undefined> {
     const present = await this.read(signal);
     if (present?.holder === this.#value.holder) return undefined;
     this.#validUntilMs = 0;

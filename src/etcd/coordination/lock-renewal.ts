@@ -16,7 +16,7 @@ export interface Lock {
    */
   onLost(listener: (heldByOther: string | undefined) => void): void;
   /** Checks in etcd whether another process holds the lock. @throws WardenError if the key cannot be read */
-  heldByOther(signal?: AbortSignal): Promise<string | undefined>;
+  fetchOtherHolder(signal?: AbortSignal): Promise<string | undefined>;
   /** Whether the lease is still valid according to the local clock. */
   readonly held: boolean;
   release(): Promise<void>;
@@ -72,8 +72,8 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
     onLost: (listener) => {
       listeners.push(listener);
     },
-    heldByOther: async (signal) => {
-      const holder = await key.otherHolder(signal);
+    fetchOtherHolder: async (signal) => {
+      const holder = await key.fetchOtherHolder(signal);
       return holder === undefined ? undefined : describeHolder(holder);
     },
     get held() {

@@ -50,7 +50,7 @@ interface AttemptLimits extends Pick<LinkCall, 'clusterId' | 'signal'> {
 interface Connection {
   readonly client: Client;
   readonly context: SecureContext | undefined;
-  broken: number;
+  disconnects: number;
   /** Undefined until the member responds, and after each disconnect. */
   identity: ReportedIdentity | undefined;
   /** Set when a different cluster responded on this connection, which closes the connection. */
@@ -160,7 +160,7 @@ export class EndpointLink {
     this.#lastRequestMs = performance.now();
     for (let isRetry = false; ; isRetry = true) {
       const connection = this.#currentConnection();
-      const { broken } = connection;
+      const { disconnects } = connection;
       // Older releases respond without authentication, which may be impossible without quorum.
       const reply = await this.#credentials.authenticated(this.endpoint, { signal, optional: true }, (token) =>
         callUnary(connection.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
@@ -169,7 +169,7 @@ export class EndpointLink {
       );
       const identity = identityOf(url, reply);
       this.last = { identity, atMs: performance.now() };
-      if (connection.broken === broken) connection.identity = identity;
+      if (connection.disconnects === disconnects) connection.identity = identity;
       // Otherwise the connection dropped during the call, so identify the member on the new connection.
       if (connection === this.#connection && connection.identity !== undefined) return identity;
       if (isRetry) throw new WardenError('unreachable', `the connection to ${url} keeps dropping`);
@@ -192,9 +192,9 @@ export class EndpointLink {
       'grpc.max_receive_message_length': this.#maxReplyBytes,
       ...(secure ? tls.channelOptions(this.endpoint) : {}),
     });
-    const connection: Connection = { client, context, broken: 0, identity: undefined, foreign: undefined };
+    const connection: Connection = { client, context, disconnects: 0, identity: undefined, foreign: undefined };
     onDisconnect(client, () => {
-      connection.broken++;
+      connection.disconnects++;
       connection.identity = undefined;
     });
     this.#connection = connection;

@@ -192,10 +192,10 @@ export class FailoverClient {
 
   /** Runs again after each new connection. */
   async #refuseSeparate(clusterId: bigint, signal: AbortSignal | undefined): Promise<void> {
-    const claims = this.#links.flatMap(({ currentIdentity }) => (currentIdentity?.clusterId === clusterId ? [currentIdentity] : []));
-    if (claims.every((claim) => this.#verifiedIdentities.has(claim))) return;
-    await refuseSeparateClusters(this.#access, claims, signal);
-    for (const claim of claims) this.#verifiedIdentities.add(claim);
+    const identities = this.#links.flatMap(({ currentIdentity }) => (currentIdentity?.clusterId === clusterId ? [currentIdentity] : []));
+    if (identities.every((identity) => this.#verifiedIdentities.has(identity))) return;
+    await refuseSeparateClusters(this.#access, identities, signal);
+    for (const identity of identities) this.#verifiedIdentities.add(identity);
   }
 
   /** Queries all unidentified endpoints concurrently, until `enough` returns true. @returns the failures */

@@ -36,12 +36,12 @@ const GO_CRASH = /^(?:panic: |fatal error: |unexpected fault address |\[signal S
 
 /**
  * @param line latin1, one character per byte
- * @param program the executable that wrote the line, if it is known from elsewhere
+ * @param executable the executable that wrote the line, if it is known from elsewhere
  */
-export function parseEntry(line: string, nowMs: number, program = ''): Entry | undefined {
+export function parseEntry(line: string, nowMs: number, executable = ''): Entry | undefined {
   if (line.startsWith(ZAP)) return zapEntry(line, NO_ENVELOPE);
   const unwrapped = unwrap(line.endsWith('\r') ? line.slice(0, -1) : line, nowMs);
-  const envelope = unwrapped.program === '' && program !== '' ? { ...unwrapped, program } : unwrapped;
+  const envelope = unwrapped.executable === '' && executable !== '' ? { ...unwrapped, executable } : unwrapped;
   const start = startOfZap(envelope.text);
   if (start === -1) return textEntry(utf8(envelope.text), envelope);
   return zapEntry(
@@ -57,7 +57,7 @@ function startOfZap(text: string): number {
   return text.includes('"caller"') ? text.indexOf('{') : -1;
 }
 
-const NO_ENVELOPE: UnwrappedLine = { text: '', timeMs: undefined, origin: '', program: '' };
+const NO_ENVELOPE: UnwrappedLine = { text: '', timeMs: undefined, origin: '', executable: '' };
 
 /** This is a class because creating an object with its own getters takes ten times as long. */
 class ZapEntry implements Entry {
@@ -126,7 +126,7 @@ function textEntry(text: string, envelope: UnwrappedLine): Entry | undefined {
   }
   if (GO_CRASH.test(text)) return entry(envelope, { time: '', severe: true, message: text, etcd: text.startsWith('go.etcd.io/') });
   // etcd 3.4 sends its messages to the journal without a timestamp and package.
-  return envelope.program === 'etcd' ? entry(envelope, { time: '', severe: true, message: text, etcd: true }) : undefined;
+  return envelope.executable === 'etcd' ? entry(envelope, { time: '', severe: true, message: text, etcd: true }) : undefined;
 }
 
 function isSevere(level: string): boolean {

@@ -10,7 +10,7 @@ export interface UnwrappedLine {
   /** The host or pod. Empty if unknown. */
   readonly origin: string;
   /** The executable name that the journal or syslog reports, without its path. */
-  readonly program: string;
+  readonly executable: string;
 }
 
 const ISO = String.raw`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?`;
@@ -46,10 +46,10 @@ export function unwrap(line: string, nowMs: number): UnwrappedLine {
     text = text.slice(pod[0].length);
   }
   const stamp = CRI.exec(text) ?? STAMP.exec(text);
-  if (stamp !== null) return { text: text.slice(stamp[0].length), timeMs: timeOf(stamp[1]!), origin, program: '' };
+  if (stamp !== null) return { text: text.slice(stamp[0].length), timeMs: timeOf(stamp[1]!), origin, executable: '' };
   const journal = JOURNAL.exec(text);
-  if (journal === null) return { text, timeMs, origin, program: '' };
-  const [prefix, month, day, clock, iso, seconds, host = '', program = ''] = journal;
+  if (journal === null) return { text, timeMs, origin, executable: '' };
+  const [prefix, month, day, clock, iso, seconds, host = '', executable = ''] = journal;
   if (month !== undefined) timeMs = timeWithoutYear(month, day!, clock!, nowMs);
   else if (iso !== undefined) timeMs = timeOf(iso);
   else if (seconds !== undefined) timeMs = Number(seconds) * 1000;
@@ -57,7 +57,7 @@ export function unwrap(line: string, nowMs: number): UnwrappedLine {
     text: text.slice(prefix.length),
     timeMs,
     origin: host,
-    program: program
+    executable: executable
       .split('/')
       .at(-1)!
       .replace(/\.service$/, ''),
@@ -74,7 +74,7 @@ function fromJson(line: string, text: string, nowMs: number): UnwrappedLine {
     text: inner.text,
     timeMs: inner.timeMs ?? (micros === '' ? timeOf(time) : Math.floor(Number(micros) / 1000)),
     origin: first('pod_name', '_HOSTNAME', 'hostname') || inner.origin,
-    program: first('SYSLOG_IDENTIFIER', '_COMM') || inner.program,
+    executable: first('SYSLOG_IDENTIFIER', '_COMM') || inner.executable,
   };
 }
 

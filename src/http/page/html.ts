@@ -17,14 +17,14 @@ export function constant(markup: string): Html {
 }
 
 /** Caches templates without their indentation, which would be a third of the page. */
-const compact = new WeakMap<TemplateStringsArray, readonly string[]>();
+const templateCache = new WeakMap<TemplateStringsArray, readonly string[]>();
 
 /** Escapes every value except Html. Always quote attributes, because their values are escaped the same way. */
 export function html(strings: TemplateStringsArray, ...values: readonly Content[]): Html {
-  let parts = compact.get(strings);
+  let parts = templateCache.get(strings);
   if (parts === undefined) {
     parts = strings.map((part) => part.replaceAll(/\s*\n\s*/g, '\n'));
-    compact.set(strings, parts);
+    templateCache.set(strings, parts);
   }
   let markup = parts[0]!;
   for (let index = 0; index < values.length; index += 1) markup += markupOf(values[index]) + parts[index + 1]!;

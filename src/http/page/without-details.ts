@@ -22,8 +22,12 @@ export function withoutDetails({ version, nowMs, findings, clusters, starting = 
 
 /** The measured text of a finding can contain an error with internal addresses. */
 export function reportWithoutDetails({ ready, reasons, clusters }: ReadyReport): ReadyReport {
-  const open = reasons.map(({ cluster, code }) => ({ ...(cluster === undefined ? {} : { cluster }), code, message: fixedText(code) }));
-  return { ready, reasons: open, clusters };
+  const publicReasons = reasons.map(({ cluster, code }) => ({
+    ...(cluster === undefined ? {} : { cluster }),
+    code,
+    message: fixedText(code),
+  }));
+  return { ready, reasons: publicReasons, clusters };
 }
 
 function fixedText(code: string): string {

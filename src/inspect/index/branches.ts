@@ -36,7 +36,7 @@ export class Branches {
     return this.#append(0, count, childAt);
   }
 
-  async childrenOf(id: number): Promise<Uint32Array> {
+  async readChildren(id: number): Promise<Uint32Array> {
     const index = this.#find(id);
     if (index === undefined) return new Uint32Array();
     const [from, to] = [this.#starts[index]!, this.#starts[index + 1]!];

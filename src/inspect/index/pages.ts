@@ -210,7 +210,7 @@ class PageScan {
       if ((kind & IN_TREE) !== 0) throw damaged({ id, path: PATH }, 'the tree contains it twice');
       kinds[id] = kind | IN_TREE;
       if (kind === IS_LARGE_LEAF) large.push(id);
-      if (kind === IS_BRANCH) for (const child of (await this.#branches.childrenOf(id)).toReversed()) open.push(child);
+      if (kind === IS_BRANCH) for (const child of (await this.#branches.readChildren(id)).toReversed()) open.push(child);
     }
     for (const id of large) {
       const leaf = await readPage(this.#asTree(id), id, this.#options.signal);

@@ -23,7 +23,7 @@ const known = new WeakMap<DiffSide, Registries>();
 export async function detectRegistries(side: DiffSide, signal: AbortSignal): Promise<Registries> {
   let found = known.get(side);
   if (found === undefined) {
-    const openshift = (await firstKey(side, OPENSHIFT, signal)) !== undefined;
+    const openshift = (await findFirstKey(side, OPENSHIFT, signal)) !== undefined;
     found = { kubernetes: await findRegistry(side, signal), openshift };
     known.set(side, found);
   }
@@ -31,7 +31,7 @@ export async function detectRegistries(side: DiffSide, signal: AbortSignal): Pro
 }
 
 async function findRegistry(side: DiffSide, signal: AbortSignal): Promise<string | undefined> {
-  for (const usual of [REGISTRY, OPENSHIFT_KUBERNETES]) if ((await firstKey(side, usual, signal)) !== undefined) return usual;
+  for (const usual of [REGISTRY, OPENSHIFT_KUBERNETES]) if ((await findFirstKey(side, usual, signal)) !== undefined) return usual;
   let from: Buffer | undefined;
   for (let checked = 0; checked < MAX_TOP_LEVEL_PREFIXES; checked += 1) {
     let first: SideKey | undefined;
@@ -40,7 +40,7 @@ async function findRegistry(side: DiffSide, signal: AbortSignal): Promise<string
       break;
     }
     if (first === undefined) return undefined;
-    const registry = await registryAbove(first, side, signal);
+    const registry = await findRegistryAbove(first, side, signal);
     if (registry !== undefined) return registry;
     const end = first.key.indexOf('/', 1);
     from = afterPrefix(end === -1 ? first.key : first.key.subarray(0, end + 1));
@@ -53,7 +53,7 @@ async function findRegistry(side: DiffSide, signal: AbortSignal): Promise<string
  * The first key of an API server may be a custom resource in JSON, which looks like the data of other applications. In
  * that case the check relies on every API server having at least one namespace.
  */
-async function registryAbove(first: SideKey, side: DiffSide, signal: AbortSignal): Promise<string | undefined> {
+async function findRegistryAbove(first: SideKey, side: DiffSide, signal: AbortSignal): Promise<string | undefined> {
   const { key } = first;
   const parts = key.toString().split('/');
   if (parts[0] !== '' || parts.length < 3) return undefined;
@@ -63,7 +63,7 @@ async function registryAbove(first: SideKey, side: DiffSide, signal: AbortSignal
   for (let length = 1; length < parts.length - 1; length += 1) {
     const registry = parts.slice(0, length).join('/');
     if (isObject && resourceOfKey(key, RESOURCES, registry) !== undefined) return registry;
-    const namespace = await firstKey(side, `${registry}/namespaces`, signal);
+    const namespace = await findFirstKey(side, `${registry}/namespaces`, signal);
     if (namespace !== undefined && isStored(await namespace.value(signal))) return registry;
   }
   return undefined;
@@ -73,7 +73,7 @@ function isStored(value: Buffer): boolean {
   return isKubernetesProtobuf(value) || isEncryptedAtRest(value);
 }
 
-async function firstKey(side: DiffSide, prefix: string, signal: AbortSignal): Promise<SideKey | undefined> {
+async function findFirstKey(side: DiffSide, prefix: string, signal: AbortSignal): Promise<SideKey | undefined> {
   for await (const key of side.keys(prefixRange(Buffer.from(`${prefix}/`)), signal)) return key;
   return undefined;
 }

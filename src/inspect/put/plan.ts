@@ -44,18 +44,18 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
   let compared = 0;
   let batch: BackupKey[] = [];
 
-  async function leaseLives(lease: bigint): Promise<boolean> {
+  async function canRestoreLease(lease: bigint): Promise<boolean> {
     if (lease === 0n || !withLease) return false;
     const known = leases.get(lease);
     if (known !== undefined) return known;
-    const lives = await live.isLeaseAlive(lease, signal);
-    leases.set(lease, lives);
-    return lives;
+    const isAlive = await live.isLeaseAlive(lease, signal);
+    leases.set(lease, isAlive);
+    return isAlive;
   }
 
   async function compare(key: BackupKey, now: LiveKey | undefined): Promise<void> {
     const { entry, revision, value } = key;
-    const lease = (await leaseLives(revision.lease)) ? revision.lease : 0n;
+    const lease = (await canRestoreLease(revision.lease)) ? revision.lease : 0n;
     const change = changeOf(key, now, lease);
     if (change === undefined) {
       plan.same += 1;

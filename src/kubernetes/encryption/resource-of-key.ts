@@ -2,7 +2,7 @@
  * Maps an etcd key to its resource, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers
  * store objects under `/registry`, or under any other prefix with `--etcd-prefix`.
  */
-import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, resourceOfUsualKey, RESOURCES } from '../resources.ts';
+import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, resourceOfDefaultKey, RESOURCES } from '../resources.ts';
 import type { Resource } from '../types.ts';
 
 /** Results are cached because most key prefixes recur: one per resource and namespace. */
@@ -23,7 +23,7 @@ export class ResourceNames {
     if (this.#cache.has(parentPrefix)) return this.#cache.get(parentPrefix);
     const parts = key.toString().split('/');
     const found =
-      nameOf(resourceOfUsualKey(key)?.resource) ?? (isOfApiServer ? this.#search(key, parts) : undefined) ?? this.#customResource(parts);
+      nameOf(resourceOfDefaultKey(key)?.resource) ?? (isOfApiServer ? this.#search(key, parts) : undefined) ?? this.#customResource(parts);
     if (this.#cache.size >= MAX_CACHED_PREFIXES) this.#cache.clear();
     if (found !== undefined || isOfApiServer) this.#cache.set(parentPrefix, found);
     return found;

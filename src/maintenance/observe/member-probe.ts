@@ -30,9 +30,9 @@ export interface ProbeTarget extends Pick<Member, 'status' | 'askedAt' | 'readMs
 }
 
 export function probeTargetsOf({ members, listed, silent }: ClusterView): ProbeTarget[] {
-  const known = members.map(({ id, name, learner, status, askedAt, readMs, error }): ProbeTarget => {
+  const known = members.map(({ id, name, learner, status, askedAt: probedAt, readMs, error }): ProbeTarget => {
     // A member publishes its name when it starts.
-    return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt, readMs, error };
+    return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt: probedAt, readMs, error };
   });
   if (listed !== undefined) return known;
   // These endpoints may be voters, so the members that respond may not be the whole cluster.
@@ -62,14 +62,14 @@ const COMPACTION_DROP_BYTES = 256 * 1024;
 export async function probeMember(target: ProbeTarget, context: MemberProbeContext, signal: AbortSignal): Promise<ObservedMember> {
   const { status } = target;
   // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
-  const [metrics, silent] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
+  const [metrics, unresponsive] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
   const last = metrics.readings.at(-1);
   const compacting = status !== undefined && (await isCompacting(context.access, status, last, signal));
   signal.throwIfAborted();
   // The metric is -1 before the first compaction.
   const compacted = status === undefined ? undefined : last?.compactRevision;
   return {
-    state: stateOf(target, { ...metrics, compacting, silent }, context),
+    state: stateOf(target, { ...metrics, compacting, silent: unresponsive }, context),
     compactRevision: compacted === undefined ? undefined : BigInt(Math.max(0, compacted)),
   };
 }
@@ -80,10 +80,10 @@ const CONNECT_TIMEOUT_MS = 2_000;
  * A process that hangs or is blocked by defragmentation still holds its port. The resulting error depends on the
  * timeouts. A proxy also accepts connections for a dead member, but then closes them.
  */
-async function isUnresponsive({ status, askedAt, error }: ProbeTarget, signal: AbortSignal): Promise<boolean> {
+async function isUnresponsive({ status, askedAt: probedAt, error }: ProbeTarget, signal: AbortSignal): Promise<boolean> {
   if (status !== undefined || error === undefined) return false;
   if (error.code === 'timeout') return true;
-  return askedAt !== undefined && isDialTimeout(error) && isListening(askedAt, { signal, timeoutMs: CONNECT_TIMEOUT_MS });
+  return probedAt !== undefined && isDialTimeout(error) && isListening(probedAt, { signal, timeoutMs: CONNECT_TIMEOUT_MS });
 }
 
 interface Readings {
@@ -92,17 +92,17 @@ interface Readings {
 }
 
 async function fetchReadings(
-  { id, askedAt, status }: ProbeTarget,
+  { id, askedAt: probedAt, status }: ProbeTarget,
   { metrics }: MemberProbeContext,
   signal: AbortSignal,
 ): Promise<Readings> {
   const readings: MetricsReading[] = [];
-  if (askedAt === undefined) return { readings, gaugesError: undefined };
+  if (probedAt === undefined) return { readings, gaugesError: undefined };
   const member = { id, isSilent: status === undefined };
   try {
     do {
       if (readings.length > 0) await sleep(READING_INTERVAL_MS, undefined, { signal });
-      readings.push(await metrics.read(askedAt, { signal, member }));
+      readings.push(await metrics.read(probedAt, { signal, member }));
     } while (needsAnotherReading(readings) && readings.length < MAX_READINGS);
     return { readings, gaugesError: undefined };
   } catch (error) {
@@ -134,7 +134,7 @@ async function isCompacting(
 
 function stateOf(
   { id, name, voter, neverStarted, status, readMs, error }: ProbeTarget,
-  { readings, gaugesError, compacting, silent }: Readings & Pick<MemberState, 'compacting' | 'silent'>,
+  { readings, gaugesError, compacting, silent: unresponsive }: Readings & Pick<MemberState, 'compacting' | 'silent'>,
   { past, configuredQuota }: MemberProbeContext,
 ): MemberState {
   const { leader, ...reported } = status ?? ABSENT;
@@ -144,7 +144,7 @@ function stateOf(
     voter,
     neverStarted: neverStarted && status === undefined,
     reachable: status !== undefined,
-    silent,
+    silent: unresponsive,
     stopped: status === undefined && isStopped(error),
     error: error?.message,
     endpoint: reported.endpoint,

@@ -50,8 +50,8 @@ export function taskGates(purpose: Purpose, view: View): readonly Check[] {
   // A snapshot only delays the reuse of the space that a compaction frees. NOSPACE recovery waits for it to finish (nospace-recovery.ts).
   if (purpose === 'compaction') return [...defrag, ...[...snapshots, ...hashes].map(asWarning)];
   // NOSPACE recovery skips only the member that is being read (candidates.ts).
-  const known = view.recovering ? snapshots.map(asWarning) : snapshots;
-  return [...defrag, ...known.map((check) => requireMetricsWithoutLock(check, view)), ...hashes];
+  const snapshotChecks = view.recovering ? snapshots.map(asWarning) : snapshots;
+  return [...defrag, ...snapshotChecks.map((check) => requireMetricsWithoutLock(check, view)), ...hashes];
 }
 
 /**

@@ -30,9 +30,9 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
 }
 
 function corruptAlarm({ state, members }: View): Check {
-  const armed = state.alarms.filter(({ type }) => type === 'CORRUPT');
-  if (armed.length === 0) return passed('corrupt-alarm', 'no CORRUPT alarm is active');
-  const names = armed.map(({ memberId }) => members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`).sort();
+  const corruptAlarms = state.alarms.filter(({ type }) => type === 'CORRUPT');
+  if (corruptAlarms.length === 0) return passed('corrupt-alarm', 'no CORRUPT alarm is active');
+  const names = corruptAlarms.map(({ memberId }) => members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`).sort();
   return refused('corrupt-alarm', `CORRUPT is active for ${names.join(', ')}: members may have different data`, {
     hint: 'find and replace the corrupt member, then disarm CORRUPT with etcdctl; see docs/maintenance.md for the steps',
   });

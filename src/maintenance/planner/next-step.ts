@@ -81,7 +81,7 @@ function manualDefragmentation(view: View, request: RoundRequest & { kind: 'defr
     const orphans = planOrphanDisarm(view);
     if (orphans !== undefined) return orphans;
     if (view.noSpace.length > 0) return planRecovery(view);
-    if (request.unarmed !== true && wasInRound(view.state.past.disarmedMs, view)) {
+    if (request.startedWithoutNoSpace !== true && wasInRound(view.state.past.disarmedMs, view)) {
       const others = candidatesAmong(view.up, 'recovery', view).flatMap(({ checks }) => checks.filter(isRefused));
       const { reasons, ...end } = finished('NOSPACE recovery finished in this round');
       return { ...end, reasons: [...reasons, ...others] };
@@ -131,12 +131,12 @@ function simulateRound(
   first: Action | undefined,
 ): { readonly steps: readonly PlannedStep[]; readonly reasons: readonly Check[] } {
   const steps: PlannedStep[] = [];
-  let now = state;
+  let simulated = state;
   let next: Pick<Decision, 'reasons'> & { readonly action?: Action | undefined } = { action: first, reasons: [] };
   while (next.action !== undefined && steps.length < MAX_STEPS) {
     steps.push(stepOf(next.action));
-    now = simulateStep(next.action, now, policy);
-    next = decide(viewOf(now, policy, request));
+    simulated = simulateStep(next.action, simulated, policy);
+    next = decide(viewOf(simulated, policy, request));
   }
   return { steps, reasons: next.reasons };
 }

@@ -258,7 +258,7 @@ describe('NOSPACE recovery', () => {
   });
 
   test('is followed by the remaining members if NOSPACE was raised during a requested defragmentation', () => {
-    const requested = { ...ALL, unarmed: true };
+    const requested = { ...ALL, startedWithoutNoSpace: true };
     const defrags = { '2a': { atMs: NOW_MS + 1, tookMs: 1, beforeBytes: 900 * MIB, afterBytes: 300 * MIB, inUseBytes: 300 * MIB } };
     const state = { ...compacted(fullCluster(3, { each: () => TIDY })), nowMs: NOW_MS + 2 };
     expect(stepsOf(plan(withPast(state, { defrags }), POLICY, requested))).toEqual(['disarm 1a', 'defrag 3a', 'move 1a>2a', 'defrag 1a']);

@@ -46,10 +46,10 @@ export const RECOVERY = { kind: 'defrag', members: 'all', worthwhile: false, deg
  * automatically, in which case the plan of a `routine` round has an action.
  */
 export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryAdvice {
-  const armed = state.alarms.filter(({ type }) => type === 'NOSPACE');
-  if (armed.length === 0) return { kind: 'not-armed' };
+  const noSpaceAlarms = state.alarms.filter(({ type }) => type === 'NOSPACE');
+  if (noSpaceAlarms.length === 0) return { kind: 'not-armed' };
   const isOrphan = (id: string): boolean => !isZeroId(id) && !state.members.some((member) => member.id === id);
-  const works: readonly ManualWork[] = armed.every(({ memberId }) => isOrphan(memberId))
+  const works: readonly ManualWork[] = noSpaceAlarms.every(({ memberId }) => isOrphan(memberId))
     ? [{ kind: 'disarm', yes: true }]
     : [RECOVERY, { ...RECOVERY, degraded: true }];
   const found = works.find((work) => refusalsOf(work, state, policy).length === 0);
@@ -57,9 +57,9 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
   if (full !== undefined) return { kind: 'decision', decision: 'space', refusals: [refusalOf(full, NO_COMMAND)] };
   if (found !== undefined) return { kind: 'command', args: argsOf(found, state), degraded: found.kind === 'defrag' && found.degraded };
   const refusals = refusalsOf(works[0]!, state, policy);
-  const isOfLearner = ({ member }: Refusal): boolean => state.members.some(({ name, voter }) => name === member && !voter);
+  const concernsLearner = ({ member }: Refusal): boolean => state.members.some(({ name, voter }) => name === member && !voter);
   const decision = decisionOf(refusals);
-  const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE_RULES.includes(rule)).every(isOfLearner);
+  const isLearnerFull = decision === 'space' && refusals.filter(({ rule }) => SPACE_RULES.includes(rule)).every(concernsLearner);
   return { kind: 'decision', decision: isLearnerFull ? 'learner' : decision, refusals };
 }
 
@@ -68,8 +68,8 @@ export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryA
  * would do its work or has nothing to do.
  */
 export function refusalsOf(work: ManualWork, state: ClusterState, policy: Policy): readonly Refusal[] {
-  const { refusals, action, complete, cannotEndNospace } = planManualWork(work, state, policy);
-  if ((action !== undefined || complete) && cannotEndNospace !== true) return [];
+  const { refusals, action, complete, cannotEndNospace: cannotClearNoSpace } = planManualWork(work, state, policy);
+  if ((action !== undefined || complete) && cannotClearNoSpace !== true) return [];
   // The hints of a refused command must not suggest the same command again.
   return refusals.map((check) => refusalOf(check, NO_COMMAND));
 }
@@ -105,7 +105,7 @@ const NO_COMMAND: ManualCommands = { all: undefined, due: undefined };
 
 /** Provides the commands for hints. Each command is planned only when a hint needs it. */
 export function manualCommandsOf(state: ClusterState, policy: Policy): ManualCommands {
-  const isArmed = state.alarms.some(({ type }) => type === 'NOSPACE');
+  const isNoSpaceActive = state.alarms.some(({ type }) => type === 'NOSPACE');
   const first = (works: readonly ManualWork[]): string | undefined => {
     const found = works.find((work) => hasEffect(work, state, policy));
     return found && `\`${command('etcd-warden', ...argsOf(found, state))}\``;
@@ -114,7 +114,7 @@ export function manualCommandsOf(state: ClusterState, policy: Policy): ManualCom
   let due: typeof all;
   return {
     get all() {
-      all ??= { text: first(isArmed ? [RECOVERY, { ...RECOVERY, degraded: true }] : [RECOVERY]) };
+      all ??= { text: first(isNoSpaceActive ? [RECOVERY, { ...RECOVERY, degraded: true }] : [RECOVERY]) };
       return all.text;
     },
     get due() {

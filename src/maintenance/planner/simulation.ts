@@ -15,9 +15,9 @@ export function simulateStep(action: Action, before: ClusterState, policy: Polic
     case 'compact': {
       const revision = BigInt(action.revision);
       const compaction = { atMs, revision, ...(action.newest === true ? { newest: true as const } : {}) };
-      const armed = alarms.some(({ type }) => type === 'NOSPACE');
+      const isNoSpaceActive = alarms.some(({ type }) => type === 'NOSPACE');
       return {
-        ...withMembers((member) => (armed ? compacted(member, before, policy) : member)),
+        ...withMembers((member) => (isNoSpaceActive ? compacted(member, before, policy) : member)),
         compactRevision: revision,
         past: { ...past, compaction },
       };
@@ -52,8 +52,8 @@ function compacted(member: MemberState, { live }: ClusterState, policy: Policy):
 
 /** Under NOSPACE, a member can overreport its bytes in use, so more space may be reclaimed. */
 function defragmented(member: MemberState, state: ClusterState, policy: Policy): MemberState {
-  const armed = state.alarms.some(({ type }) => type === 'NOSPACE');
-  const { dbSizeInUse } = armed ? compacted(member, state, policy) : member;
+  const isNoSpaceActive = state.alarms.some(({ type }) => type === 'NOSPACE');
+  const { dbSizeInUse } = isNoSpaceActive ? compacted(member, state, policy) : member;
   return { ...member, dbSize: dbSizeInUse, dbSizeInUse };
 }
 

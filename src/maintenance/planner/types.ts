@@ -207,7 +207,7 @@ export type RoundRequest = Work & {
   /** The start time of the round, which runs no step twice. Members in the request are IDs. */
   readonly since: number;
   /** NOSPACE was not active at the start. If the round recovers from it along the way, the other members must still be defragmented. */
-  readonly unarmed?: boolean;
+  readonly startedWithoutNoSpace?: boolean;
 };
 
 export type Action =

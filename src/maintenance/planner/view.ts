@@ -83,8 +83,8 @@ export function whyDegraded({ request }: Pick<View, 'request'>): string {
 }
 
 /** Only metrics distinguish a member that is being defragmented from one that hangs forever. */
-export function mayBeDefragmenting({ silent, gauges }: MemberState): boolean {
-  return silent && gauges?.defragInflight !== false;
+export function mayBeDefragmenting({ silent: unresponsive, gauges }: MemberState): boolean {
+  return unresponsive && gauges?.defragInflight !== false;
 }
 
 export function isZeroId(memberId: string): boolean {

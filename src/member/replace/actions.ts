@@ -183,9 +183,9 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
     return waitForNextStep(step, name, run, () => `waiting until etcd on ${name} is started`);
   }
   const notes: string[] = [];
-  let running = await manager.running(signal);
+  let running = await manager.isRunning(signal);
   // systemd or an operator started etcd too early: with these settings it exits repeatedly and never joins.
-  if (running && state.data?.data === 'none' && settingsProblems(await manager.config(signal), settings).length > 0) {
+  if (running && state.data?.data === 'none' && settingsProblems(await manager.readConfig(signal), settings).length > 0) {
     await manager.stop(signal);
     running = false;
   }
@@ -208,7 +208,7 @@ async function waitUntilConfigured(settings: JoinSettings, manager: NonNullable<
   const deadlineMs = performance.now() + timing.waitMs;
   let last = '';
   for (;;) {
-    const faults = await manager.config(context.signal).then(
+    const faults = await manager.readConfig(context.signal).then(
       (config) => settingsProblems(config, settings),
       (error: unknown) => [asError(error).message],
     );
@@ -275,7 +275,7 @@ async function waitForNextStep(
       if (next === undefined || keyOf(next) !== keyOf(step)) return [];
       message = messageOf(state);
       if (managed && manager !== undefined && state.process.managed === 'stopped') {
-        const why = symptomsOfLog(await manager.log(context.signal)).map((symptom) => symptom.message);
+        const why = symptomsOfLog(await manager.readLog(context.signal)).map((symptom) => symptom.message);
         throw new WardenError('surprise', [`${manager.name} exited before ${name} had joined`, ...why].join('; '), {
           hint: 'check its log; running the same command starts it again',
         });

@@ -35,7 +35,7 @@ export async function probeReplaceState(
   const [view, data, running] = await Promise.all([
     probeCluster(access, { signal, reads: true }),
     dataPaths === undefined ? undefined : inspectDataDir(dataPaths, signal),
-    manager?.running(signal),
+    manager?.isRunning(signal),
   ]);
   const record = validRecord(runState.record, name, view.clusterId, now().getTime());
   const strays = record === undefined ? [] : await probeStrays(record.clientUrls, access, view.clusterId, signal);
@@ -115,9 +115,9 @@ export async function gatherEvidence(
 ): Promise<Evidence> {
   const { view } = state;
   const { signal } = context;
-  const log = symptomsOfLog(subjectOf(state).old === undefined ? [] : ((await manager?.log(signal)) ?? []));
+  const log = symptomsOfLog(subjectOf(state).old === undefined ? [] : ((await manager?.readLog(signal)) ?? []));
   // An unreadable configuration is reported when the member is started.
-  const managed = await manager?.config(signal).catch(() => undefined);
+  const managed = await manager?.readConfig(signal).catch(() => undefined);
   const obstacles = manager === undefined || dataPaths === undefined ? [] : await findObstacles(dataPaths, manager, signal);
   const bytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
   // For an unreadable disk, `obstacles` has more detail.

@@ -162,7 +162,7 @@ export async function openReplace(
           },
           onStep,
         );
-        return { ...result, remarks: [...result.remarks, ...alarmWarnings(result.state, runState.record?.oldId, access)] };
+        return { ...result, warnings: [...result.warnings, ...alarmWarnings(result.state, runState.record?.oldId, access)] };
       },
       close,
     };

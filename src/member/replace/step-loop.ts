@@ -16,7 +16,7 @@ export interface StepDone {
 
 export interface ReplaceOutcome {
   readonly steps: readonly StepDone[];
-  readonly remarks: readonly string[];
+  readonly warnings: readonly string[];
   readonly state: ReplaceState;
 }
 
@@ -38,7 +38,7 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone) => v
     }
     if (step.kind === 'done') {
       await run.recordStore.clear(signal);
-      return { steps, remarks: warnings, state };
+      return { steps, warnings, state };
     }
     // After the removal, the remaining steps only repair the cluster.
     const changesList = step.kind === 'move-leader' || step.kind === 'remove' || step.kind === 'add';

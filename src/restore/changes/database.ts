@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { buildAt, type HashEntry } from '../../changes/build-database.ts';
+import { buildDatabaseAt, type HashEntry } from '../../changes/build-database.ts';
 import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
 import { createScratchDatabase } from '../../changes/scratch-database.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
@@ -99,7 +99,7 @@ async function build(
     let hash: HashEntry | undefined;
     const doubts: string[] = [];
     const history = new HistoryContinuityCheck(point);
-    const databaseBytes = await buildAt({
+    const databaseBytes = await buildDatabaseAt({
       base: await openBolt(plain.access(baseBytes), signal),
       from: BigInt(backup.manifest.revision),
       to: revision,

@@ -3,7 +3,7 @@
  * have the same bytes, and either is enough. If one is damaged, the other is used. If they differ, a hash that a member
  * reported later decides.
  */
-import { firstDifference } from '../../changes/join/compare.ts';
+import { findFirstDifference } from '../../changes/join/compare.ts';
 import { readSegments, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
@@ -60,7 +60,7 @@ export async function resolveOverlaps(
     if (await isProved(remaining, from, wanted, provedAt)) proved.push(chain);
   }
   if (proved.length === 1) return proved[0]!;
-  throw ambiguous(first, point);
+  throw ambiguousRevisionError(first, point);
 }
 
 async function findConflicts(
@@ -74,7 +74,7 @@ async function findConflicts(
     for (const each of chosen) {
       const common = { first: maximum(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
       if (common.first > common.last) continue;
-      const revision = await firstDifference(readSegments([each], options), readSegments([other], options), common);
+      const revision = await findFirstDifference(readSegments([each], options), readSegments([other], options), common);
       if (revision !== undefined) conflicts.push({ revision, chosen: each, other });
     }
   return conflicts;
@@ -96,7 +96,7 @@ async function isProved(segments: readonly StoredSegment[], from: bigint, hashes
   return false;
 }
 
-function ambiguous({ revision, chosen, other }: Conflict, { backup }: RecoveryPoint): ChangesError {
+function ambiguousRevisionError({ revision, chosen, other }: Conflict, { backup }: RecoveryPoint): ChangesError {
   const before = revision - 1n;
   const isBackup = before <= BigInt(backup.manifest.revision);
   return new ChangesError(

@@ -145,34 +145,34 @@ describe('a time without a zone', () => {
 describe('choosing the point in time', () => {
   test('without a change log, --at chooses the newest backup before the time', async () => {
     const chosen = await choose({ at: '2026-11-22T09:30' });
-    expect(chosen).toMatchObject({ backup: { id: eight!.id }, moment: undefined, asked: { gapMs: 5_400_000 } });
+    expect(chosen).toMatchObject({ backup: { id: eight!.id }, recoveryPoint: undefined, requested: { gapMs: 5_400_000 } });
   });
 
   test('after the last change of a segment, the next change is found in the next segment', async () => {
     record(101, 110, '08:01:00.000', stores, '08:15:00.000');
     record(111, 120, '08:20:00.000');
-    const { placed, notes } = await choose({ at: '2026-11-22T08:12' });
-    expect(placed!.after).toMatchObject({ revision: 111n, timeMs: ms('08:20:00.000') });
+    const { timeBracket, notes } = await choose({ at: '2026-11-22T08:12' });
+    expect(timeBracket!.after).toMatchObject({ revision: 111n, timeMs: ms('08:20:00.000') });
     expect(notes[1]).toContain('and revision 111 at 2026-11-22T08:20:00.000Z');
   });
 
   test('a time between two writes means the earlier revision, and the surrounding marks are reported', async () => {
     record(101, 130, '08:01:00.000');
     record(131, 160, '08:31:00.000');
-    const { moment, placed, notes, asked } = await choose({ at: '2026-11-22T08:45:30' });
-    expect(moment).toMatchObject({ backup: { id: eight!.id }, revision: 145n, segments: [{ first: 101n }, { first: 131n }] });
-    expect(placed).toEqual({
+    const { recoveryPoint, timeBracket, notes, requested } = await choose({ at: '2026-11-22T08:45:30' });
+    expect(recoveryPoint).toMatchObject({ backup: { id: eight!.id }, revision: 145n, segments: [{ first: 101n }, { first: 131n }] });
+    expect(timeBracket).toEqual({
       before: expect.objectContaining({ timeMs: ms('08:45:00.000'), revision: 145n }),
       after: expect.objectContaining({ timeMs: ms('08:46:00.000'), revision: 146n }),
     });
     expect(notes[1]).toContain('revision 145 is the last one known to exist at 2026-11-22T08:45:30.000Z');
-    expect(asked).toBeUndefined();
+    expect(requested).toBeUndefined();
   });
 
   test('in a gap, the nearest earlier recovery point is used, and a command for each side is shown', async () => {
     record(101, 130, '08:01:00.000');
-    const { moment, notes } = await choose({ at: '2026-11-22T09:30' });
-    expect(moment?.revision).toBe(130n);
+    const { recoveryPoint, notes } = await choose({ at: '2026-11-22T09:30' });
+    expect(recoveryPoint?.revision).toBe(130n);
     expect(notes).toContain(
       `changes after revision 130 are missing. Nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
     );
@@ -184,7 +184,7 @@ describe('choosing the point in time', () => {
       code: 'revision-compacted',
       hint: `nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
     });
-    expect((await choose({ reference: ten!.id })).moment).toBeUndefined();
+    expect((await choose({ reference: ten!.id })).recoveryPoint).toBeUndefined();
     expect((await choose({ revision: 300n })).backup.id).toBe(ten!.id);
   });
 
@@ -192,21 +192,24 @@ describe('choosing the point in time', () => {
     record(101, 130, '08:01:00.000');
     const fields = { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, compactRevision: '0', revision: '140', marks: [] };
     const { id } = seedBackup(stores, fields);
-    const { moment, notes } = await choose({ revision: 120n });
-    expect(moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
+    const { recoveryPoint, notes } = await choose({ revision: 120n });
+    expect(recoveryPoint).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
     expect(notes).toContain(`a newer history of the cluster also has a revision 120: \`restore ${id} --revision 120\``);
     expect((await choose({ revision: 135n })).backup.id).toBe(id);
   });
 
   test('a backup ID and a revision, as in the command for another host, select the recovery point', async () => {
     record(101, 130, '08:01:00.000');
-    expect((await choose({ reference: eight!.id, revision: 120n })).moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
+    expect((await choose({ reference: eight!.id, revision: 120n })).recoveryPoint).toMatchObject({
+      backup: { id: eight!.id },
+      revision: 120n,
+    });
   });
 
   test('--latest reports that later changes are stored', async () => {
     record(301, 310, '10:01:00.000');
-    const { moment, notes } = await choose({ latest: true });
-    expect(moment).toBeUndefined();
+    const { recoveryPoint, notes } = await choose({ latest: true });
+    expect(recoveryPoint).toBeUndefined();
     expect(notes.join()).toContain(`rerun the command with \`${ten!.id} --revision 310\` instead of --latest`);
   });
 
@@ -227,8 +230,8 @@ describe('choosing the point in time', () => {
     record(101, 310, '08:01:00.000');
     for (const store of stores)
       seedCheck([store], { id: ten!.id, kind: 'verify', outcome: 'failed', reason: 'page 7 is torn', store: store.name });
-    const { moment, notes } = await choose({ revision: 310n });
-    expect(moment?.backup.id).toBe(eight!.id);
+    const { recoveryPoint, notes } = await choose({ revision: 310n });
+    expect(recoveryPoint?.backup.id).toBe(eight!.id);
     expect(notes).toContain(`${ten!.id} is newer, but its verification failed: page 7 is torn`);
     expect((await choose({ revision: 250n })).notes.join()).not.toContain(ten!.id);
   });
@@ -238,7 +241,7 @@ describe('choosing the point in time', () => {
     const { body, modified } = stores[0]!.objects.get(key)!;
     stores[0]!.objects.set(key, { body: body.subarray(0, body.length - 9), modified });
     const notes: string[] = [];
-    expect((await choose({ at: '2026-11-22T08:10:30' }, notes)).moment?.revision).toBe(110n);
+    expect((await choose({ at: '2026-11-22T08:10:30' }, notes)).recoveryPoint?.revision).toBe(110n);
     expect(notes.join()).toContain('reading the copy on other instead');
     stores[1]!.objects.set(key, { body: body.subarray(0, body.length - 9), modified });
     await expect(choose({ at: '2026-11-22T08:10:30' })).rejects.toMatchObject({

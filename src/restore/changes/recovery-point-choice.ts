@@ -3,7 +3,7 @@ import { findBackup, periodOf } from '../../catalog/find.ts';
 import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
 import {
   findRestorePath,
-  nearest,
+  nearestRestorable,
   bracketTime,
   type TimeBracket,
   restorableRanges,
@@ -30,9 +30,9 @@ export interface Substitute {
 
 export interface ChosenRecoveryPoint extends ChosenBackup {
   /** Undefined if the backup alone is enough. */
-  readonly moment: RecoveryPoint | undefined;
+  readonly recoveryPoint: RecoveryPoint | undefined;
   /** The time marks around the requested time, if the user gave a time and there is a change log. */
-  readonly placed: TimeBracket | undefined;
+  readonly timeBracket: TimeBracket | undefined;
   /** The fallback if the backup is damaged. It loses less data than an older backup alone. */
   readonly substitute?: Substitute | undefined;
 }
@@ -112,7 +112,7 @@ async function resolveTimeZone(
   return { ...utc, notes: [warning] };
 }
 
-function dataOf({ backup, moment: point, revision }: ChosenRecoveryPoint): string {
+function dataOf({ backup, recoveryPoint: point, revision }: ChosenRecoveryPoint): string {
   return `revision ${point?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
 }
 
@@ -135,7 +135,7 @@ async function choose(
   const { reference, revision } = selector;
   const asBackup = (notes: readonly string[] = []): ChosenRecoveryPoint => {
     const chosen = chooseBackup(catalog, selector, now);
-    return { ...chosen, notes: [...notes, ...chosen.notes], moment: undefined, placed: undefined };
+    return { ...chosen, notes: [...notes, ...chosen.notes], recoveryPoint: undefined, timeBracket: undefined };
   };
   const selectorCount = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
   if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
@@ -145,7 +145,7 @@ async function choose(
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
   const known = { catalog, segments };
   const historyOf = (lineage: string, among?: readonly Backup[]): History => historyIn(known, lineage, among);
-  if (time !== undefined) return (await byTime(known, time, historyOf, options)) ?? asBackup(missing);
+  if (time !== undefined) return (await chooseByTime(known, time, historyOf, options)) ?? asBackup(missing);
   if (selector.latest === true || reference === 'latest') {
     const chosen = asBackup();
     const later = revision === undefined ? laterChangesNotes(chosen.backup, historyOf(chosen.backup.manifest.lineage)) : [];
@@ -160,7 +160,7 @@ async function choose(
     if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.manifest.lineage), options);
     return toRevision(known, restorePath, revision, missing);
   }
-  return byRevision(known, revision!, historyOf, { ...options, missing, asBackup });
+  return chooseByRevision(known, revision!, historyOf, { ...options, missing, asBackup });
 }
 
 /** @param among defaults to all eligible backups */
@@ -177,7 +177,7 @@ function historyIn(
   };
 }
 
-function byRevision(
+function chooseByRevision(
   known: AllLineages,
   revision: bigint,
   historyOf: (lineage: string) => History,
@@ -200,7 +200,7 @@ function byRevision(
   }
 }
 
-async function byTime(
+async function chooseByTime(
   known: AllLineages,
   time: string,
   historyOf: (lineage: string) => History,
@@ -222,7 +222,7 @@ async function byTime(
   const placed = bracketTime([...backupMarks, ...marks], timeMs);
   if (placed === undefined) return undefined;
   const ranges = restorableRanges(history.bases, history.segments);
-  const { before: revision, after } = nearest(ranges, placed.before.revision);
+  const { before: revision, after } = nearestRestorable(ranges, placed.before.revision);
   if (revision === undefined) return undefined;
   const restorePath = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history);
   if (restorePath === undefined) return undefined;
@@ -312,8 +312,8 @@ function toRevision(
   return {
     ...chosen,
     notes: [...notes, ...(added === undefined ? [] : [added]), ...chosen.notes],
-    moment: point,
-    placed,
+    recoveryPoint: point,
+    timeBracket: placed,
     substitute: substituteFor(backup, revision, known),
   };
 }
@@ -362,7 +362,7 @@ function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, k
 
 function revisionUnavailable(revision: bigint, history: History, options: ChooseRecoveryPointOptions): WardenError {
   const ranges = restorableRanges(history.bases, history.segments);
-  const { before, after } = nearest(ranges, revision);
+  const { before, after } = nearestRestorable(ranges, revision);
   const hints = [
     ...(before === undefined ? [] : [`earlier \`${commandFor(before, history, options)}\``]),
     ...(after === undefined ? [] : [`later \`${commandFor(after, history, options)}\``]),

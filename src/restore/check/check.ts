@@ -21,7 +21,7 @@ import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts'
 export type { RestoredCheck, RestoredMember } from './types.ts';
 
 export interface CheckOptions {
-  readonly record: RestoreRecord;
+  readonly compareRecord: RestoreRecord;
   /** Has the endpoints of all members, or of some members that advertise the rest. */
   readonly access: ClusterAccess;
   readonly signal: AbortSignal;
@@ -40,17 +40,17 @@ const POLL_INTERVAL_MS = 500;
  *   role), `config-invalid`, `cluster-ids-disagree`, `separate-clusters`, `interrupted`
  */
 export async function checkRestored(options: CheckOptions): Promise<RestoredCheck> {
-  const { record, access, signal, progress } = options;
+  const { compareRecord, access, signal, progress } = options;
   const deadline = performance.now() + (options.timeoutMs ?? DEFAULT_WAIT_MS);
   for (;;) {
-    const probe = await probeRestoredCluster(access, BigInt(`0x${record.clusterId}`), signal);
-    const comparison = compareMembers(record, probe);
+    const probe = await probeRestoredCluster(access, BigInt(`0x${compareRecord.clusterId}`), signal);
+    const comparison = compareMembers(compareRecord, probe);
     const { different, late, present } = comparison;
-    const state = { record, probe, comparison, hashed: [] };
+    const state = { record: compareRecord, probe, comparison, hashed: [] };
     if (different.length > 0) return checkResult('differs', different, state);
     if (late.length === 0) return await checkHashes(options, state);
     if (performance.now() >= deadline) return checkResult('waiting', late, state);
-    progress({ step: 'members', message: `${present.size} of ${record.members.length} members respond; waiting: ${late[0]}` });
+    progress({ step: 'members', message: `${present.size} of ${compareRecord.members.length} members respond; waiting: ${late[0]}` });
     await sleep(POLL_INTERVAL_MS, undefined, { signal });
   }
 }
@@ -64,14 +64,14 @@ interface CheckState {
 
 /** Hashes the leader last, because no lease is renewed while the leader computes its hash. */
 async function checkHashes(options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
-  const { record, access, hashTimeoutMs: timeoutMs } = options;
+  const { compareRecord, access, hashTimeoutMs: timeoutMs } = options;
   const fetchHash = ({ status }: ObservedMember, revision: bigint) =>
-    fetchMemberHash(access, status, { label: nameOf(record, hex(status.memberId)), revision, timeoutMs }, options);
+    fetchMemberHash(access, status, { label: nameOf(compareRecord, hex(status.memberId)), revision, timeoutMs }, options);
   const leaderRank = ([, { status }]: readonly [string, ObservedMember]): number => Number(status.role === 'leader');
   const hashed: ComparedMember[] = [];
   try {
     for (const [id, observed] of [...state.comparison.present].toSorted((a, b) => leaderRank(a) - leaderRank(b))) {
-      const member = await compareHash(record, nameOf(record, id), observed, fetchHash);
+      const member = await compareHash(compareRecord, nameOf(compareRecord, id), observed, fetchHash);
       hashed.push(member);
       // Compaction applies to all members, so the rest cannot be compared with the record either.
       if (member.verdict === 'past') break;
@@ -102,13 +102,13 @@ function evaluateMismatches(differing: readonly ComparedMember[], state: CheckSt
 
 /** @param past why the members can no longer be compared with the restore record */
 async function compareWithEachOther(past: string, options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
-  const { record, access, signal, hashTimeoutMs: timeoutMs } = options;
+  const { compareRecord, access, signal, hashTimeoutMs: timeoutMs } = options;
   const [first] = state.comparison.present.values();
-  const since = first && (await readExpirations(record, first, access, signal));
-  if (since !== undefined && since.keyCount !== record.keyCount)
+  const since = first && (await readExpirations(compareRecord, first, access, signal));
+  if (since !== undefined && since.keyCount !== compareRecord.keyCount)
     return checkResult(
       'differs',
-      [`there are ${since.keyCount} keys at revision ${record.revision}, but ${record.keyCount} were restored`],
+      [`there are ${since.keyCount} keys at revision ${compareRecord.revision}, but ${compareRecord.keyCount} were restored`],
       state,
     );
   const { verdict, message, members } = await compareHashes(state.probe, { access, context: options, timeoutMs });

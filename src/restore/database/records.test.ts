@@ -31,7 +31,7 @@ test('a partial restore records the hash of the verified bytes, so that the rest
   const scratch = memoryScratch();
   const scan = await createIntegrityScan({ scratch });
   scan.write(bytes);
-  const examined = await scan.finish(inMemory(bytes), signal);
+  const scanResult = await scan.finish(inMemory(bytes), signal);
   const copy = async (corrupt: (read: Buffer) => void): Promise<number> => {
     const read = async (offset: number, length: number): Promise<Buffer> => {
       const found = Buffer.from(bytes.subarray(offset, offset + length));
@@ -39,10 +39,10 @@ test('a partial restore records the hash of the verified bytes, so that the rest
       return found;
     };
     const writer = createBoltWriter({ write: async () => {} }, { pageSize: 1024 });
-    const verified = { read: {} as never, db: await openBolt(inMemory(bytes), signal), scanned: examined, scratch };
+    const verified = { read: {} as never, db: await openBolt(inMemory(bytes), signal), scanned: scanResult, scratch };
     const selection = selectionOf(
       { revision: undefined, only: [Buffer.from('/registry/')], without: [], defragmented: false, bump: 'none' },
-      examined.head,
+      scanResult.head,
     );
     const { hash, count } = await copyRecords(verified, selection, writer, { read, signal, onRecords: () => {} });
     expect(count).toBe(records.length);

@@ -101,7 +101,7 @@ class RecordCopier {
 
   async walk(verified: Verified, { signal, onRecords }: CopyOptions): Promise<void> {
     let seen = 0;
-    for await (const batch of selected(verified, this.#selection, signal)) {
+    for await (const batch of readSelectedRecords(verified, this.#selection, signal)) {
       for (const { key, value } of batch) {
         // In every page the value directly follows its key (boltdb/strict.ts).
         const both = Buffer.from(key.buffer, key.byteOffset, key.length + value.length);
@@ -233,7 +233,7 @@ export async function countOrphans(verified: Verified, selection: Selection, sig
   return count;
 }
 
-async function* selected(
+async function* readSelectedRecords(
   { db, scanned, scratch }: Verified,
   { revision, live }: Selection,
   signal: AbortSignal,

@@ -58,7 +58,7 @@ async function build(
     const onRecords = (count: number): void =>
       progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: scanned.recordCount });
     copied = await copyRecords(verified, selection, writer, { read, signal, onRecords });
-    if (copied.count === 0 && selection.only.length > 0) throw nothingLeft(selection.only);
+    if (copied.count === 0 && selection.only.length > 0) throw noKeysLeftError(selection.only);
     bumped = bumpedRevision(selection.revision, content, copied.kubernetes);
     // Without history, the restored revision is the oldest one that clients can read.
     const compacted = bumped ?? (selection.live ? selection.revision : undefined);
@@ -99,7 +99,7 @@ async function build(
   };
 }
 
-function nothingLeft(only: readonly Buffer[]): WardenError {
+function noKeysLeftError(only: readonly Buffer[]): WardenError {
   const names = only.map(displayKey);
   const [bare] = names.filter((name) => !name.startsWith('/'));
   return refused(

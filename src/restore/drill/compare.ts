@@ -44,11 +44,11 @@ export class Comparison {
    * @returns the etcd version
    * @throws WardenError `verification-failed`, `timeout`; `unproved` if the hash of this etcd release proves nothing
    */
-  async record(): Promise<string> {
+  async compareRecord(): Promise<string> {
     const { signal, progress } = this.#context;
     const timeouts = { timeoutMs: READY_TIMEOUT_MS, hashTimeoutMs: HASH_TIMEOUT_MS };
     const { outcome, reasons, members } = await checkRestored({
-      record: this.#record,
+      compareRecord: this.#record,
       access: this.#access,
       signal,
       progress,
@@ -65,7 +65,7 @@ export class Comparison {
   }
 
   /** Counts the keys at the restored revision. */
-  async count(): Promise<number> {
+  async compareKeyCount(): Promise<number> {
     const { revision, keyCount } = this.#record;
     const reply = await this.#keys.run('counting the keys', this.#context.signal, ({ call }) =>
       call(RANGE_PAGE, { key: NUL, rangeEnd: NUL, countOnly: true, revision: BigInt(revision) }),
@@ -81,7 +81,7 @@ export class Comparison {
    * later, compares the value at the record's own revision instead.
    * @returns false if that revision is compacted, or the restore omitted it
    */
-  async value(expected: KeyValue): Promise<boolean> {
+  async compareValue(expected: KeyValue): Promise<boolean> {
     const { revision, compactRevision, raisedFrom } = this.#record;
     const at = expected.modRevision;
     let found = await this.#get(expected.key, BigInt(revision));
@@ -101,7 +101,7 @@ export class Comparison {
   }
 
   /** Writes and deletes a key. */
-  async write(): Promise<void> {
+  async checkWrite(): Promise<void> {
     const name = `etcd-warden/drill/${randomUUID()}`;
     const key = Buffer.from(name);
     await this.#keys.run('writing a key', this.#context.signal, (attempt) => writeKey(attempt, name, name));

@@ -128,7 +128,7 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     const identities = await loadIdentities(settings);
     const pointInTime =
       id === undefined
-        ? await trustedPointInTime(
+        ? await keepIfTrusted(
             randomRecoveryPoint(catalog, (await readStoredChanges(changeStores, cluster, signal)).segments, Math.random()),
             {
               stores: changeStores,
@@ -185,11 +185,11 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
 }
 
 /** Changes recorded before the first signature cannot be restored, so the drill then uses the backup alone. */
-async function trustedPointInTime(pointInTime: RecoveryPoint | undefined, reading: ReadSegmentOptions): Promise<RecoveryPoint | undefined> {
+async function keepIfTrusted(pointInTime: RecoveryPoint | undefined, readOptions: ReadSegmentOptions): Promise<RecoveryPoint | undefined> {
   // Without the identity no drill is possible. The caller reports that.
-  const lacksIdentity = reading.identities === undefined && pointInTime?.segments.some(({ encrypted }) => encrypted) === true;
+  const lacksIdentity = readOptions.identities === undefined && pointInTime?.segments.some(({ encrypted }) => encrypted) === true;
   if (pointInTime === undefined || lacksIdentity) return pointInTime;
-  return (await areTrusted(pointInTime.segments, { ...reading, trust: pointInTime.trust })) ? pointInTime : undefined;
+  return (await areTrusted(pointInTime.segments, { ...readOptions, trust: pointInTime.trust })) ? pointInTime : undefined;
 }
 
 type DrillInput = Pick<ScratchRestoreRequest, 'source' | 'open'>;
@@ -231,7 +231,7 @@ async function chooseServer(version: string, configured: string | undefined, sig
   if (typeof found === 'string') why = found;
   else {
     try {
-      const { minor } = chooseMinor({ asked: found.minor, backup, head: undefined, installed: undefined });
+      const { minor } = chooseMinor({ requested: found.minor, backup, head: undefined, installed: undefined });
       return { etcd: found, minor, why: undefined };
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
@@ -244,7 +244,7 @@ async function chooseServer(version: string, configured: string | undefined, sig
       `cannot start etcd for this drill: ${why}`,
       'specify a different binary with drill.etcd (--etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
     );
-  return { etcd: undefined, minor: chooseMinor({ asked: undefined, backup, head: undefined, installed: undefined }).minor, why };
+  return { etcd: undefined, minor: chooseMinor({ requested: undefined, backup, head: undefined, installed: undefined }).minor, why };
 }
 
 /** A drill's writes can delay the fsync of another etcd on the same disk, and so cause leader elections. */

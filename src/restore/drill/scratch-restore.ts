@@ -120,13 +120,13 @@ async function compareResponses(
   const comparison = new Comparison(server.access, record, context);
   const compare = async (): Promise<Pick<ScratchRestoreResult, 'recoveryMs' | 'sampled' | 'etcd'>> => {
     report('comparing the scratch etcd with the restore record');
-    const etcd = await comparison.record();
-    await comparison.count();
+    const etcd = await comparison.compareRecord();
+    await comparison.compareKeyCount();
     // After a real restore, clients could connect at this point.
     const recoveryMs = msSince(startedMs);
     report('comparing values with the backup');
     const sampled = await compareValues(comparison, request, context.signal);
-    await comparison.write();
+    await comparison.checkWrite();
     return { recoveryMs, sampled, etcd };
   };
   const compared = compare();
@@ -143,7 +143,7 @@ async function compareValues(comparison: Comparison, { open, sample }: ScratchRe
   const file = await open();
   let compared = 0;
   try {
-    for await (const record of sampleRecords(file, sample, signal)) if (await comparison.value(record)) compared += 1;
+    for await (const record of sampleRecords(file, sample, signal)) if (await comparison.compareValue(record)) compared += 1;
   } finally {
     await file.close();
   }

@@ -83,7 +83,7 @@ function neededKeys({ apiServer: needs }: PlanInput['source']): RestorePlan['not
 function storedFiles({ source: { files, name }, sourceFlags }: PlanInput): RestorePlan['notInSnapshot'] {
   if (files === undefined) return [];
   const what = `stored with this backup: ${files.count} files and directories from ${files.host}, under ${files.paths.join(', ')}`;
-  return [{ what, where: command('etcd-warden', 'export', name, '--files', './machine', ...sourceFlags) }];
+  return [{ what, where: command('etcd-warden', 'export', name, '--files', './host-files', ...sourceFlags) }];
 }
 
 function neededFiles({ platform, source }: PlanInput): RestorePlan['notInSnapshot'] {

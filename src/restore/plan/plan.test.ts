@@ -582,7 +582,7 @@ describe('the list of what a snapshot does not contain', () => {
     const files = { host: 'm1', paths: ['/etc/kubernetes'], count: 30, plainBytes: 1, ...sums };
     const source = plannedSource({ files });
     expect(what({ source, sourceFlags: ['--from', '/my backups'] }).split('\n')[0]).toBe(
-      `stored with this backup: 30 files and directories from m1, under /etc/kubernetes: etcd-warden export ${source.name} --files ./machine --from '/my backups'`,
+      `stored with this backup: 30 files and directories from m1, under /etc/kubernetes: etcd-warden export ${source.name} --files ./host-files --from '/my backups'`,
     );
   });
 

@@ -131,7 +131,7 @@ async function compareWithCurrent(
   const path = cluster instanceof Error ? await findCurrentDatabase(prepared) : undefined;
   if (cluster instanceof Error && path === undefined) throw cluster;
   progress({ step: 'compare', message: `opening ${source.name}` });
-  const data = await openData(chosen?.moment ?? source.backup ?? { path: source.name }, inputs, context);
+  const data = await openData(chosen?.recoveryPoint ?? source.backup ?? { path: source.name }, inputs, context);
   opened.push(data);
   const revision = content.revision ?? data.revision;
   let now: DiffSide<PreviewKey>;
@@ -220,7 +220,7 @@ async function readDataAge(
   }
   const { segments } = await readStoredChanges(changeStores, catalog.cluster, signal);
   const revision = content.revision ?? BigInt(backup.manifest.revision);
-  const timeMs = chosen.placed?.before.timeMs ?? dataTimeMs(chosen.backup, revision, catalog, segments);
+  const timeMs = chosen.timeBracket?.before.timeMs ?? dataTimeMs(chosen.backup, revision, catalog, segments);
   return {
     time: new Date(timeMs).toISOString(),
     ageMs: Math.max(0, now().getTime() - timeMs),

@@ -1,6 +1,6 @@
 /** Summarizes what a restore would undo, by kind and namespace or by prefix. Volumes and nodes come first. This module is pure. */
 import { prefixOf } from '../../inspect/summary.ts';
-import { OPENSHIFT_KUBERNETES, resourceOfKey, resourceOfUsualKey, REGISTRY } from '../../kubernetes/resources.ts';
+import { OPENSHIFT_KUBERNETES, resourceOfKey, resourceOfDefaultKey, REGISTRY } from '../../kubernetes/resources.ts';
 import type { Resource } from '../../kubernetes/types.ts';
 
 /** `gone`: exists now, but not after the restore. `back`: was deleted and will reappear. `changed`: reverts to its older state. */
@@ -59,7 +59,7 @@ export function resourceName({ plural, group }: Pick<Resource, 'plural' | 'group
 }
 
 export function keyLocationOf(key: Buffer, resources: readonly Resource[]): KeyLocation {
-  const known = resourceOfKey(key, resources) ?? resourceOfUsualKey(key);
+  const known = resourceOfKey(key, resources) ?? resourceOfDefaultKey(key);
   if (known !== undefined) {
     const { resource, namespace, name } = known;
     return {

@@ -68,10 +68,10 @@ describe('a blob listing', () => {
 describe('old versions', () => {
   test('of a deleted blob are reported once, with the lifecycle rule that removes them', async () => {
     const versions = watchOldVersions(containerWith({ '': { names: [{ name: 'etcd/1', versionId: '2026' }] } }), 'backups', silentLogger);
-    expect(versions.remarks).toEqual([]);
+    expect(versions.notes).toEqual([]);
     await versions.check('etcd/1', signal);
     await versions.check('etcd/1', signal);
-    expect(versions.remarks).toEqual([
+    expect(versions.notes).toEqual([
       { code: 'old-versions-stay', message: expect.stringMatching(/keeps old versions.*daysAfterCreationGreaterThan.*"backups\/etcd\/"/) },
     ]);
   });
@@ -81,6 +81,6 @@ describe('old versions', () => {
     await others.check('etcd/1', signal);
     const refused = watchOldVersions(containerWith({}), 'backups', silentLogger);
     await refused.check('etcd/1', signal);
-    expect([others.remarks, refused.remarks]).toEqual([[], []]);
+    expect([others.notes, refused.notes]).toEqual([[], []]);
   });
 });

@@ -5,16 +5,16 @@ import type { StoreNote } from '../types.ts';
 import type { Container } from './container.ts';
 
 export interface OldVersions {
-  readonly remarks: readonly StoreNote[];
+  readonly notes: readonly StoreNote[];
   /** @param name the name of a blob that was just deleted */
   check(name: string, signal: AbortSignal): Promise<void>;
 }
 
 export function watchOldVersions(container: Container, containerName: string, logger: Logger): OldVersions {
-  const remarks: StoreNote[] = [];
+  const notes: StoreNote[] = [];
   let checked = false;
   return {
-    remarks,
+    notes,
     async check(name, signal) {
       if (checked) return;
       checked = true;
@@ -28,7 +28,7 @@ export function watchOldVersions(container: Container, containerName: string, lo
           { signal },
         );
         if (stays === true)
-          remarks.push({
+          notes.push({
             code: 'old-versions-stay',
             message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
           });

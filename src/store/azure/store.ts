@@ -24,7 +24,7 @@ export function openAzureStore(config: AzureStoreConfig, tools: { readonly logge
     kind: 'azure',
     location: container.location,
     spoolDirectory: undefined,
-    remarks: versions.remarks,
+    remarks: versions.notes,
     check: (_neededBytes, { signal }) => probe(container, signal),
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>
@@ -42,7 +42,7 @@ export function openAzureStore(config: AzureStoreConfig, tools: { readonly logge
     delete: (key, options) => deleteBlob(container, versions, key, options),
     // Azure removes the blocks of unfinished uploads automatically.
     sweep: async () => ({ removed: [] }),
-    retryReason: () => container.trouble(),
+    retryReason: () => container.retryReason(),
     close: async () => container.close(),
   };
 }

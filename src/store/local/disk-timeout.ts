@@ -54,25 +54,25 @@ export function withDiskTimeout<T>(
   const disk = diskOf(path);
   if (disk.hanging > 0 || performance.now() < disk.notBeforeMs) return Promise.reject(hungDiskError(disk.directory));
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  let left = false;
+  let isAbandoned = false;
   let isHanging = false;
   let graceTimer: NodeJS.Timeout | undefined;
-  const leave = (error: Error): void => {
-    left = true;
+  const stopWaiting = (error: Error): void => {
+    isAbandoned = true;
     stop();
     reject(error);
   };
   const hang = (): void => {
     isHanging = true;
     disk.hanging += 1;
-    leave(hungDiskError(disk.directory, timeoutMs));
+    stopWaiting(hungDiskError(disk.directory, timeoutMs));
     // Queued calls would otherwise wait for as long as the disk hangs.
     if (disk.queue !== undefined) for (const other of disk.waits) other();
   };
-  const onAbort = (): void => void (graceTimer = setTimeout(() => leave(signal?.reason as Error), ABORT_GRACE_MS));
+  const onAbort = (): void => void (graceTimer = setTimeout(() => stopWaiting(signal?.reason as Error), ABORT_GRACE_MS));
   let timeoutTimer: NodeJS.Timeout | undefined;
   const begin = (): Promise<T> => {
-    if (left) return Promise.reject(hungDiskError(disk.directory));
+    if (isAbandoned) return Promise.reject(hungDiskError(disk.directory));
     if (timeoutMs !== Infinity) timeoutTimer = setTimeout(hang, timeoutMs);
     return call();
   };
@@ -93,7 +93,7 @@ export function withDiskTimeout<T>(
   result.then(
     (value) => {
       settled();
-      if (left) closeLate(value);
+      if (isAbandoned) closeLate(value);
       resolve(value);
     },
     (error: unknown) => {

@@ -36,7 +36,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
   const stateFile = tools === undefined ? undefined : openStoreState(tools.stateDir, path);
   const presence = stateFile === undefined ? undefined : startPresence(path, { stateFile, mountOf: tools?.mountOf });
   const root = startRoot(path, async (at) => presence?.confirm(at));
-  let remarks: readonly StoreNote[] = [];
+  let notes: readonly StoreNote[] = [];
   registerDisk(path);
 
   async function guarded<T>(run: () => Promise<T>, signal: AbortSignal, needed?: number): Promise<T> {
@@ -67,7 +67,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     }
   }
 
-  async function requireSettled(): Promise<void> {
+  async function requireModifiable(): Promise<void> {
     if (tools !== undefined) await requireNoStuckProcess(tools.stateDir, path);
   }
 
@@ -88,10 +88,10 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     spoolDirectory: join(path, TEMPORARY_DIRECTORY),
 
     get remarks() {
-      return remarks;
+      return notes;
     },
 
-    requireSettled,
+    requireModifiable,
 
     check: (neededBytes, { signal }) =>
       guarded(
@@ -102,7 +102,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           await access(directory, constants.W_OK | constants.X_OK);
           const { limits, warnings } = await probeLimitations(directory, path);
           const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
-          remarks = [...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
+          notes = [...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
           const free = await readNearestFreeBytes(directory);
           if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
         },
@@ -115,7 +115,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         async () => {
           signal.throwIfAborted();
           // A stuck process could delete the backup after the hold has succeeded.
-          if (isHold(key)) await requireSettled();
+          if (isHold(key)) await requireModifiable();
           const at = await root.forWriting();
           await presence?.confirmDisk(at, key);
           const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
@@ -177,7 +177,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     delete: (key, { signal }) =>
       guarded(async () => {
         signal.throwIfAborted();
-        await requireSettled();
+        await requireModifiable();
         const at = await root.forReading();
         if (at === undefined) return { outcome: 'absent' };
         const result = await deleteObject(at, validKey(key));
@@ -187,7 +187,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
 
     sweep: (options) =>
       guarded(async () => {
-        await requireSettled();
+        await requireModifiable();
         const at = await root.forReading();
         const directories = at === undefined ? [] : await listTemporaryDirectories(at);
         const swept = [];

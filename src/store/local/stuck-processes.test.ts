@@ -37,7 +37,7 @@ describe('a stuck process', () => {
     await expect(store.put(holdKey, hold, { signal })).rejects.toMatchObject(refusal);
     await expect(store.delete('prod/old', { signal })).rejects.toMatchObject(refusal);
     await expect(store.sweep({ signal, now: new Date(), olderThanMs: 0 })).rejects.toMatchObject(refusal);
-    await expect(store.requireSettled?.()).rejects.toMatchObject(refusal);
+    await expect(store.requireModifiable?.()).rejects.toMatchObject(refusal);
     await store.put('prod/new', Buffer.from('x'), { signal });
     await openLocalStore({ type: 'local', name: 'well', path: healthy }, { stateDir }).put(holdKey, hold, { signal });
 

@@ -47,13 +47,13 @@ export async function writeSpool(
 ): Promise<StoredObject> {
   await refuseExisting(root, key);
   if (await isIn(directory, spool)) {
-    const stored = await follow(spool, directory, key, options);
+    const stored = await followSpool(spool, directory, key, options);
     await withDiskTimeout(root, () => publish(root, spool.source.path, key));
     return stored;
   }
   const temporary = join(directory, temporaryName());
   return withTemporary(temporary, async (handle) => {
-    const stored = await follow(spool, directory, key, options, handle);
+    const stored = await followSpool(spool, directory, key, options, handle);
     await withDiskTimeout(root, () => publish(root, temporary, key));
     return stored;
   });
@@ -71,7 +71,7 @@ async function isIn(directory: string, { source, handle }: SpoolReader): Promise
  * @param directory the directory for temporary files
  * @param copy the file to copy the bytes to
  */
-async function follow(
+async function followSpool(
   spool: SpoolReader,
   directory: string,
   key: string,

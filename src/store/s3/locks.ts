@@ -17,7 +17,7 @@ import type { Attempt } from './calls.ts';
 export interface Locks {
   /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
   hidden(key: string, signal: AbortSignal): Promise<string | undefined>;
-  readonly remarks: readonly StoreNote[];
+  readonly notes: readonly StoreNote[];
 }
 
 const LOCK_PERMISSIONS = 's3:GetObjectRetention and s3:GetObjectLegalHold';
@@ -40,13 +40,13 @@ type QueryResult<T> = T | 'denied' | 'unknown';
 
 export function openLocks(bucket: Bucket): Locks {
   const { Bucket } = bucket;
-  const remarks: StoreNote[] = [];
+  const notes: StoreNote[] = [];
   let probed: Promise<void> | undefined;
   let hasObjectLock = false;
   let headShowsLocks = false;
 
   function addNote(code: string, message: string): void {
-    remarks.push({ code, message: `${bucket.location}: ${message}` });
+    notes.push({ code, message: `${bucket.location}: ${message}` });
   }
 
   async function query<T extends object>(subject: string, attempt: Attempt<T>, signal: AbortSignal): Promise<QueryResult<T>> {
@@ -84,7 +84,7 @@ export function openLocks(bucket: Bucket): Locks {
   }
 
   return {
-    remarks,
+    notes,
     async hidden(key, signal) {
       await (probed ??= probeBucket(signal).catch((error: unknown) => {
         probed = undefined;

@@ -41,7 +41,7 @@ export async function* readObject(bucket: Bucket, key: string, options: ReadOpti
       // The length is known before the body arrives, without a HEAD for every manifest.
       const length = (state.end ?? 0) - start;
       if (length > maxLength) throw tooLong(bucket.location, key, length, maxLength);
-      yield* body(bucket, state, response, attempt);
+      yield* readBody(bucket, state, response, attempt);
     } catch (error) {
       if (options.signal.aborted) throw options.signal.reason;
       if (error instanceof WardenError) throw error;
@@ -99,7 +99,12 @@ async function request(bucket: Bucket, state: ReadState, signal: AbortSignal): P
   return response;
 }
 
-async function* body(bucket: Bucket, state: ReadState, response: GetObjectCommandOutput, attempt: AbortController): AsyncGenerator<Buffer> {
+async function* readBody(
+  bucket: Bucket,
+  state: ReadState,
+  response: GetObjectCommandOutput,
+  attempt: AbortController,
+): AsyncGenerator<Buffer> {
   const end = state.end ?? 0;
   const next = watchProgress(bucket, attempt, gather(response.Body as Readable, end - state.at));
   for (let block = await next(); block !== undefined; block = await next()) {

@@ -25,7 +25,7 @@ export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Log
     kind: 's3',
     location: bucket.location,
     spoolDirectory: undefined,
-    remarks: locks.remarks,
+    remarks: locks.notes,
     check: (_neededBytes, { signal }) => bucket.probe(signal),
     put: (key, body, options) => putObject(bucket, key, body, false, options),
     upload: (key, source, options) =>
@@ -42,7 +42,7 @@ export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Log
     list: (prefix, options) => listObjects(bucket, prefix, options),
     delete: (key, options) => deleteObject(bucket, locks, key, options),
     sweep: (options) => sweepUploads(bucket, options),
-    retryReason: () => bucket.trouble(),
+    retryReason: () => bucket.retryReason(),
     close: async () => bucket.close(),
   };
 }

@@ -29,7 +29,7 @@ test('a hash is computed once for each compact revision, and the second computat
   const file = fileWith(2, 3, 4);
   const local = localHashOf(scanResult, file, noScratch);
   expect([await local.hash(2n, signal), await local.hash(2n, signal), await local.hash(3n, signal)]).toEqual([1, 1, 2]);
-  const walked = await local.again(2n, signal);
+  const walked = await local.recompute(2n, signal);
   expect(walked).toBe(await hashKv(await openRecords(await openBolt(file, signal)), { revision: 4n, compactRevision: 2n, signal }));
-  expect(walked).not.toBe(await local.again(-1n, signal));
+  expect(walked).not.toBe(await local.recompute(-1n, signal));
 });

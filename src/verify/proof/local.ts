@@ -26,7 +26,7 @@ export function subjectOf(
 export function localHashOf(scanResult: IntegrityScanResult, file: RandomAccess, scratch: Scratch): LocalHash {
   return {
     hash: memoized((compact, signal) => scanResult.hashKv(compact, signal)),
-    again: memoized((compact, signal) => hashRecords(file, compact, scratch, signal)),
+    recompute: memoized((compact, signal) => hashRecords(file, compact, scratch, signal)),
   };
 }
 

@@ -17,7 +17,7 @@ import type { ProofPlan } from './policy.ts';
 export interface LocalHash {
   hash(compactRevision: bigint, signal: AbortSignal): Promise<number>;
   /** Recomputes the hash with a different method and seed. This is slower. */
-  again(compactRevision: bigint, signal: AbortSignal): Promise<number>;
+  recompute(compactRevision: bigint, signal: AbortSignal): Promise<number>;
 }
 
 export interface Verdict {
@@ -58,14 +58,14 @@ export async function evaluateProof(
   if (found.agreeing.length === 0 && found.differing.length === 0) return { unproved: unprovedReasonOf(found.failures), warnings: [] };
   const queried = new Set([...found.agreeing, ...found.differing, ...found.failures].map(({ prover }) => prover.label));
   for (const prover of plan.order) {
-    if (found.ended || isDecided(subject, found)) break;
+    if (found.stopped || isDecided(subject, found)) break;
     if (queried.has(prover.label)) continue;
     const more = await compare(subject, await requestMemberHash(prover, subject.revision, options), signal);
     found = {
       agreeing: [...found.agreeing, ...more.agreeing],
       differing: [...found.differing, ...more.differing],
       failures: [...found.failures, ...more.failures],
-      ended: more.ended,
+      stopped: more.stopped,
     };
   }
   return found.agreeing.length === 0 ? allDiffer(subject, found) : withoutSelfProof(await withProof(subject, found, options), subject);
@@ -109,11 +109,11 @@ interface Comparison {
   readonly agreeing: readonly HashResponse[];
   readonly differing: readonly HashResponse[];
   readonly failures: readonly HashFailure[];
-  readonly ended: boolean;
+  readonly stopped: boolean;
 }
 
 async function compare(subject: ProofSubject, { responses, failures, stopped }: HashResults, signal: AbortSignal): Promise<Comparison> {
-  const found = { agreeing: [] as HashResponse[], differing: [] as HashResponse[], failures: [...failures], ended: stopped };
+  const found = { agreeing: [] as HashResponse[], differing: [] as HashResponse[], failures: [...failures], stopped };
   for (const response of responses) {
     const message = incomparableReason(subject, response);
     if (message !== undefined) found.failures.push({ prover: response.prover, code: 'revision-compacted', message });
@@ -138,7 +138,7 @@ function incomparableReason({ revision, compactRevision }: ProofSubject, { prove
 /** Keys are compared by seeded digests. Keys that collide with one seed do not collide with a different seed. */
 async function equals({ local }: ProofSubject, { hash }: HashResponse, signal: AbortSignal): Promise<boolean> {
   const { compactRevision } = hash;
-  return (await local.hash(compactRevision, signal)) === hash.hash || (await local.again(compactRevision, signal)) === hash.hash;
+  return (await local.hash(compactRevision, signal)) === hash.hash || (await local.recompute(compactRevision, signal)) === hash.hash;
 }
 
 function allDiffer({ revision, voters }: ProofSubject, { differing, failures }: Comparison): Verdict {
@@ -166,14 +166,14 @@ async function withProof(
   const { confirmed, reason } = await confirm(subject, agreeing[0]!, differing, options);
   if (confirmed.length === 0 && reason !== undefined) warnings.push({ code: 'members-differ-unclear', message: reason });
   const holders = holdersOf(subject, agreeing);
-  const isOfMost = isMajority(subject, holders) && holders.length > 1 ? ({ matchesMajority: true } as const) : {};
-  if (confirmed.length === 0) return { proof, ...isOfMost, warnings };
+  const majorityField = isMajority(subject, holders) && holders.length > 1 ? ({ matchesMajority: true } as const) : {};
+  if (confirmed.length === 0) return { proof, ...majorityField, warnings };
   const members = confirmed.map(({ prover }) => prover.label);
   const disagreement = { members, reason: reason ?? '' };
   if (isMajority(subject, holders)) {
     const wrong = confirmed.map(({ prover: { label, status } }) => ({ id: hex(status.memberId), name: label }));
     warnings.push({ code: 'members-disagree', message: differenceNote(members, holders) });
-    return { proof, ...isOfMost, disagreement: { ...disagreement, wrong }, warnings };
+    return { proof, ...majorityField, disagreement: { ...disagreement, wrong }, warnings };
   }
   if (!isMajority(subject, largestMatchingGroup(confirmed))) {
     const suspect = `members disagree, and no data has a majority: ${disagreement.reason}; this backup has the data of ${holders.join(', ')}`;

@@ -36,13 +36,13 @@ async function archiveSnapshot(cluster: Cluster, name: string, recipients: reado
   try {
     const archiveWriter = await createArchiveWriter({ spoolPath: join(directory, name), maxPlainBytes: 2 ** 28, recipients, signal });
     const intake = await writeSnapshotStream(client.snapshot({ signal }), archiveWriter, { signal });
-    const figures = await archiveWriter.finish();
+    const stats = await archiveWriter.finish();
     const open = await openFinishedSpool(archiveWriter.finishedSpool());
     const db = await openBolt(open);
-    expect(db.length + 32).toBe(figures.plainBytes);
+    expect(db.length + 32).toBe(stats.plainBytes);
     const head = await readHead(db);
     await open.close();
-    return { stats: figures, sealed: archiveWriter.finishedSpool(), head, ...intake };
+    return { stats, sealed: archiveWriter.finishedSpool(), head, ...intake };
   } finally {
     client.close();
   }

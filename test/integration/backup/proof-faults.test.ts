@@ -122,7 +122,7 @@ interface ProofOptions {
 async function prove(subject: Subject, proofOptions: ProofOptions = {}): Promise<{ verdict: Verdict; asked: HashResults; plan: Plan }> {
   const plan = planFor(subject, proofOptions.who ?? 'follower', proofOptions.source);
   const queried = await requestHashesByPlan(plan, REVISION, subject.options);
-  const local = { hash: async () => CORRECT_HASH, again: async () => CORRECT_HASH, ...proofOptions.local };
+  const local = { hash: async () => CORRECT_HASH, recompute: async () => CORRECT_HASH, ...proofOptions.local };
   const verdict = await evaluateProof(
     {
       revision: REVISION,

@@ -143,7 +143,7 @@ test('lock and leadership survive when the first address moves to a stray cluste
     await until(() => lost.length > 0, 'the loss was not reported');
     expect(lost).toEqual([undefined]);
     expect(lock.held).toBe(false);
-    await expect(lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
+    await expect(lock.fetchOtherHolder()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
     // Leader election follows the majority of the endpoints, as after a restore. A lock never does.
     await until(
       () => roles.length >= 3,

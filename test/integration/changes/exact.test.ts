@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { check } from '../../../src/boltdb/check.ts';
-import { buildAt } from '../../../src/changes/build-database.ts';
-import { Chain } from '../../../src/changes/recorder/revision-chain.ts';
+import { buildDatabaseAt } from '../../../src/changes/build-database.ts';
+import { RevisionChain } from '../../../src/changes/recorder/revision-chain.ts';
 import { encodeEnd, completeEntries } from '../../../src/changes/segments/frames.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { watchMember } from '../../../src/etcd/client/watch.ts';
@@ -38,7 +38,7 @@ test.each(['3.4', '3.7'] as const)(
     await cluster.etcdctl(['del', 'a', '--prefix']);
     await cluster.etcdctl(['put', 'a', '3']);
     const { revision: to } = await withMember(access, endpoint, (client) => client.status());
-    const chain = new Chain(status.clusterId, from);
+    const chain = new RevisionChain(status.clusterId, from);
     const entries: Buffer[] = [];
     let records = 0;
     await watchMember(access, {
@@ -58,7 +58,7 @@ test.each(['3.4', '3.7'] as const)(
     for (let target = from + 1n; target <= to; target += 1n) {
       const path = join(directory, `${minor}-${target}`);
       const bytes = Buffer.alloc(snapshot.length * 2);
-      const length = await buildAt({
+      const length = await buildDatabaseAt({
         base,
         from,
         to: target,

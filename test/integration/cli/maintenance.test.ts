@@ -56,13 +56,13 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-/** Runs a command line. `says` is the reply to the confirmation prompt; without it, the command runs non-interactively. */
+/** Runs a command line. `confirm` is the reply to the confirmation prompt; without it, the command runs non-interactively. */
 async function warden(
   at: Cluster,
   args: readonly string[],
-  options: { says?: boolean; asked?: string[]; width?: number } = {},
+  options: { confirm?: boolean; asked?: string[]; width?: number } = {},
 ): Promise<CliResult> {
-  const { says: confirm, asked = [], width } = options;
+  const { confirm, asked = [], width } = options;
   const output = recordedOutput(width === undefined ? {} : { width });
   const line = [
     ...args,
@@ -160,7 +160,7 @@ describe('three members', () => {
 
     const before = await fetchSizes();
     const asked: string[] = [];
-    const { code, printed, errLines: stderrLines } = await warden(cluster, ['defrag', '--member', wanted], { says: true, asked });
+    const { code, printed, errLines: stderrLines } = await warden(cluster, ['defrag', '--member', wanted], { confirm: true, asked });
     expect({ code, asked }).toEqual({ code: 0, asked: [`defrag ${wanted}, pausing ${wanted}?`] });
     expect(stderrLines.join('\n')).not.toContain('the whole cluster');
     expect(printed.join('\n')).toMatch(
@@ -274,7 +274,7 @@ describe('one member', () => {
     const refused = await warden(single, ['defrag', '--all']);
     expect(refused.code).toBe(14);
     const asked: string[] = [];
-    const no = await warden(single, ['defrag', '--all'], { says: false, asked });
+    const no = await warden(single, ['defrag', '--all'], { confirm: false, asked });
     expect(no.code).toBe(14);
     expect(asked).toEqual([expect.stringContaining('THE WHOLE CLUSTER WILL BE UNAVAILABLE')]);
     expect(no.errLines.join(' ').replaceAll('\n', ' ')).toContain('the whole cluster is unavailable for about');
@@ -292,7 +292,7 @@ describe('one member', () => {
     });
     expect(await single.alarms()).toEqual([]);
     await single.raiseAlarm('NOSPACE', single.members[0]!);
-    const no = await warden(single, ['disarm'], { says: false });
+    const no = await warden(single, ['disarm'], { confirm: false });
     expect(no.code).toBe(14);
     expect(await single.alarms()).toHaveLength(1);
     expect((await warden(single, ['disarm', '--yes'])).code).toBe(0);

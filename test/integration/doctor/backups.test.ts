@@ -53,7 +53,11 @@ function storedIn(bucket: (typeof BUCKETS)[number]): Product {
 
 async function runCheck(
   { config, context }: Product,
-  { by = 'hand', newestBackup, learned = {} }: { by?: CheckContext['by']; newestBackup?: string; learned?: DoctorState['learned'] } = {},
+  {
+    by = 'operator',
+    newestBackup,
+    learned = {},
+  }: { by?: CheckContext['by']; newestBackup?: string; learned?: DoctorState['learned'] } = {},
 ) {
   const requests = proxy.requests.length;
   const { checks, memory } = await runDoctor(

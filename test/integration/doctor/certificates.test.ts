@@ -29,7 +29,7 @@ function configured(endpoints: readonly string[], tls: Readonly<Record<string, u
   return product({ directory, cluster: { endpoints }, clusterOptions: { tls: { caFile, certFile, keyFile, ...tls } } });
 }
 
-async function runCheck({ config, context }: Product, by: 'hand' | 'schedule' = 'hand', learned: DoctorState['learned'] = {}) {
+async function runCheck({ config, context }: Product, by: 'operator' | 'schedule' = 'operator', learned: DoctorState['learned'] = {}) {
   // With a metrics sample in the state, the doctor does not wait for a second sample.
   const { checks, memory } = await runDoctor(
     config.clusters['main']!,
@@ -160,7 +160,7 @@ test('without TLS there is nothing to check', async () => {
   const { config, context } = product({ directory, cluster });
   const { checks } = await runDoctor(
     config.clusters['main']!,
-    { by: 'hand', checks: ['certificates'], memory: { figures: {}, learned: {} } },
+    { by: 'operator', checks: ['certificates'], memory: { figures: {}, learned: {} } },
     context(),
   );
   expect(checks).toMatchObject([{ verdict: 'ok', measured: 'the cluster does not use TLS', gaps: [] }]);

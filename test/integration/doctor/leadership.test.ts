@@ -32,7 +32,7 @@ afterAll(async () => {
 });
 
 /** Runs the check before and after `act`, and returns the second report. */
-async function runCheckAround(act: () => Promise<void>, by: 'hand' | 'schedule' = 'hand'): Promise<CheckReport> {
+async function runCheckAround(act: () => Promise<void>, by: 'operator' | 'schedule' = 'operator'): Promise<CheckReport> {
   const { config, context } = product({ directory, cluster });
   const runCheck = (memory: DoctorState) => runDoctor(config.clusters['main']!, { by, checks: ['leadership'], memory }, context());
   // With a metrics sample in the state, the doctor does not wait for a second sample.

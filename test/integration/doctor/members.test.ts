@@ -35,11 +35,11 @@ afterAll(async () => {
 
 /** Runs only the members check. With a metrics sample in the state, the doctor does not wait for a second sample. */
 async function runCheck({
-  by = 'hand',
+  by = 'operator',
   inMs = 0,
   learned = {},
   clusterOptions = {},
-}: { by?: 'hand' | 'schedule'; inMs?: number; learned?: DoctorState['learned']; clusterOptions?: object } = {}) {
+}: { by?: 'operator' | 'schedule'; inMs?: number; learned?: DoctorState['learned']; clusterOptions?: object } = {}) {
   const { config, context } = product({ directory, cluster, clusterOptions: { ...clusterOptions } });
   const now = (): Date => new Date(Date.now() + inMs);
   const { checks, memory } = await runDoctor(

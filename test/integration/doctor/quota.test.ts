@@ -48,7 +48,7 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-async function runCheck({ warden }: Subject, by: 'hand' | 'schedule' = 'hand', memory?: DoctorState, newestBackup?: string) {
+async function runCheck({ warden }: Subject, by: 'operator' | 'schedule' = 'operator', memory?: DoctorState, newestBackup?: string) {
   const { clusters: known } = warden.config;
   const options = { by, checks: ['quota'], sampleIntervalMs: 1, memory, newestBackup } as const;
   const { checks, memory: after } = await runDoctor(known['main']!, options, warden.context());

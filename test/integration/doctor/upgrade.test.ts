@@ -50,10 +50,10 @@ async function restoreWithOldTool(): Promise<void> {
 async function runCheck(cluster: Cluster, upgradeTo: string) {
   const { config, context } = wardenOf(cluster);
   const events: ProgressEvent[] = [];
-  const options = { by: 'hand', checks: ['upgrade'], upgradeTo, memory: { figures: {}, learned: {} } } as const;
+  const options = { by: 'operator', checks: ['upgrade'], upgradeTo, memory: { figures: {}, learned: {} } } as const;
   const { checks } = await runDoctor(config.clusters['main']!, options, context({ progress: (event) => void events.push(event) }));
   const report = checks[0] as UpgradeReport;
-  return { report, said: events, codes: report.findings.map(({ code }) => code) };
+  return { report, events, codes: report.findings.map(({ code }) => code) };
 }
 
 function wardenOf(cluster: Cluster): Product {
@@ -62,7 +62,7 @@ function wardenOf(cluster: Cluster): Product {
 
 test('a member that an old restore left in the database is detected before it reappears, and etcd 3.5 removes it', async () => {
   const old = await start({ minor: '3.4', dataDir });
-  const { report, said: events, codes } = await runCheck(old, 'v3.6');
+  const { report, events, codes } = await runCheck(old, 'v3.6');
   expect(codes).toContain('member-returns');
   const found = report.findings.find(({ code }) => code === 'member-returns');
   expect(found?.measured).toMatch(/^m1 \([0-9a-f]+\) is not a member, but is still listed in the database of m1$/);

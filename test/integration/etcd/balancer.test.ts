@@ -70,5 +70,5 @@ test('if the members advertise no usable address, a warning says that the snapsh
   const view = await probeCluster({ name: 'fake', endpoints: [gateway.endpoint], ...limits });
   expect(statusesOf(view)).toMatchObject([{ endpoint: gateway.endpoint, balanced: true }]);
   expect(view.notes).toContainEqual(expect.stringMatching(/is a load balancer.*does not respond at its own address/));
-  expect(chooseMembers(view, 'leader')[0]?.secondRate).toContainEqual(expect.stringContaining('is a load balancer'));
+  expect(chooseMembers(view, 'leader')[0]?.drawbacks).toContainEqual(expect.stringContaining('is a load balancer'));
 });

@@ -187,7 +187,7 @@ test('when a majority of the endpoints move to a different cluster, the lock is 
   await until(() => reported.length > 0, 'the loss was not reported');
   expect(reported).toEqual([undefined]);
   expect(result.lock.held).toBe(false);
-  await expect(result.lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
+  await expect(result.lock.fetchOtherHolder()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
   await until(() => warnings.some(({ reason }) => /belong.* to/.test(String(reason))), 'no warning was logged');
   expectOnlyStatusCalls(one);
   expectOnlyStatusCalls(other);

@@ -57,7 +57,7 @@ describe('two daemons on one cluster', () => {
     const [lease] = /^[0-9a-f]{8,}$/m.exec(await cluster.etcdctl(['lease', 'list']))!;
     await cluster.etcdctl(['lease', 'revoke', lease]);
     const other = lockOf(await b.lock('theirs'));
-    expect(await lock.heldByOther()).toContain('(theirs)');
+    expect(await lock.fetchOtherHolder()).toContain('(theirs)');
     await until(() => reported.some((holder) => holder?.includes('(theirs)')), 'the loss was not reported');
     await other.release();
   });
@@ -65,19 +65,19 @@ describe('two daemons on one cluster', () => {
   test('slots are served once, and the record only moves forward', async () => {
     const now = Date.now();
     const slot = (minutes: number): string => new Date(now + minutes * 60_000).toISOString();
-    expect(await a.slotServed(slot(-60))).toBe(false);
+    expect(await a.isSlotServed(slot(-60))).toBe(false);
     await a.recordSlot(slot(-60), 'first');
-    expect(await b.slotServed(slot(-60))).toBe(true);
-    expect(await b.slotServed(slot(-120))).toBe(true);
-    expect(await b.slotServed(slot(0))).toBe(false);
+    expect(await b.isSlotServed(slot(-60))).toBe(true);
+    expect(await b.isSlotServed(slot(-120))).toBe(true);
+    expect(await b.isSlotServed(slot(0))).toBe(false);
     await Promise.all([a.recordSlot(slot(0), 'newer'), b.recordSlot(slot(-30), 'older')]);
-    expect(await a.slotServed(slot(0))).toBe(true);
+    expect(await a.isSlotServed(slot(0))).toBe(true);
     expect(JSON.parse(await cluster.etcdctl(['get', '--print-value-only', `${PREFIX}/slots/test`]))).toMatchObject({ id: 'newer' });
   });
 
   test('a record from a clock that is far ahead does not block backups', async () => {
     await a.recordSlot(new Date(Date.now() + 365 * 86_400_000).toISOString(), 'from the future');
-    expect(await b.slotServed(new Date().toISOString())).toBe(false);
+    expect(await b.isSlotServed(new Date().toISOString())).toBe(false);
     await b.recordSlot(new Date().toISOString(), 'now');
     expect(JSON.parse(await cluster.etcdctl(['get', '--print-value-only', `${PREFIX}/slots/test`]))).toMatchObject({ id: 'now' });
   });
@@ -86,7 +86,7 @@ describe('two daemons on one cluster', () => {
     await cluster.etcdctl(['put', `${PREFIX}/lock`, 'hands off']);
     await cluster.etcdctl(['put', `${PREFIX}/slots/test`, '{"slot":7}']);
     expect(await a.lock('x')).toEqual({ outcome: 'held-by-other', holder: 'hands off', permanent: true });
-    expect(await a.slotServed(new Date().toISOString())).toBe(false);
+    expect(await a.isSlotServed(new Date().toISOString())).toBe(false);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
   });
 
@@ -100,7 +100,7 @@ describe('two daemons on one cluster', () => {
     await until(() => lock.held, 'the lock was not reacquired');
     expect(reported).toEqual([undefined]);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
-    expect(await lock.heldByOther()).toBeUndefined();
+    expect(await lock.fetchOtherHolder()).toBeUndefined();
     expect(lock.held).toBe(false);
     await lock.release();
   });
@@ -162,7 +162,7 @@ describe.concurrent('across lease renewals', () => {
     const lock = lockOf(await a.lock('a long backup'));
     await delay(SECONDS * 2500);
     expect(lock.held).toBe(true);
-    expect(await lock.heldByOther()).toBeUndefined();
+    expect(await lock.fetchOtherHolder()).toBeUndefined();
     expect(await b.lock('another')).toMatchObject({ outcome: 'held-by-other' });
     await lock.release();
     lockOf(await b.lock('another'));
@@ -289,7 +289,7 @@ describe.each(minorsUnderTest())('while CORRUPT is active on etcd %s', { concurr
     const b = open(cluster.access());
     const restarted = open(cluster.access({ name: 'other' })).campaign('its successor');
     expect(await b.lock('in the way')).toMatchObject({ outcome: 'held-by-other', holder: expect.stringContaining('(a backup)') as string });
-    expect(await b.elected()).toContain('(a daemon)');
+    expect(await b.readActiveDaemon()).toContain('(a daemon)');
     const corrupt = { role: 'unknown', reason: expect.stringContaining('corrupt cluster') as string };
     await context.expect
       .poll(() => restarted.leadership, { timeout: 30_000, message: 'the dead predecessor still blocks the campaign' })

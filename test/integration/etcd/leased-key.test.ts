@@ -28,7 +28,7 @@ test('renewing a key does not leak abort signals', async () => {
     const before = queryObjects(AbortSignal, { format: 'count' });
     for (let renewal = 0; renewal < 20; renewal++) {
       expect(await key.renew(signal)).toBe('renewed');
-      expect(await key.otherHolder(signal)).toBeUndefined();
+      expect(await key.fetchOtherHolder(signal)).toBeUndefined();
     }
     // Node retains an AbortSignal.timeout inside AbortSignal.any until it fires, and a nested one forever.
     expect(queryObjects(AbortSignal, { format: 'count' }) - before).toBeLessThan(10);

@@ -22,7 +22,7 @@ test('healthy members and a learner are used, and a dead member is reported once
   expect(notesOf(view)[0]).toMatch(new RegExp(`^${dead.name} does not respond`));
   expect(chooseMembers(view, 'leader').map((candidate) => candidate.status.role)).toEqual(['leader', 'follower', 'learner']);
   const [learner] = chooseMembers(view, 'learner');
-  expect(learner).toMatchObject({ status: { role: 'learner' }, secondRate: [] });
+  expect(learner).toMatchObject({ status: { role: 'learner' }, drawbacks: [] });
   const client = new MemberClient(access, learner!.status.endpoint);
   expect(await drain(client.snapshot())).toMatchObject({ intact: true });
   client.close();

@@ -117,7 +117,7 @@ test('hosts that were restored individually from one backup fail the restore che
       revision: '51',
     });
     const { signal } = new AbortController();
-    const checked = checkRestored({ record, access: accessTo(endpoints), signal, progress: () => {} });
+    const checked = checkRestored({ compareRecord: record, access: accessTo(endpoints), signal, progress: () => {} });
     await expect(checked).rejects.toMatchObject({ ...refusal(endpoints), hint: expect.stringContaining('restore all of them') as string });
 
     const backup = await runInProcess(['backup', '--to', join(directory, 'store'), '--endpoints', endpoints.join(',')]);

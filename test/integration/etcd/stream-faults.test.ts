@@ -198,7 +198,7 @@ test('without quorum a member still reports its status and serves a snapshot', a
   expect(notesOf(view).filter((note) => note.includes('does not respond'))).toHaveLength(2);
   const [candidate, ...others] = chooseMembers(view, 'leader');
   expect(others).toEqual([]);
-  expect(candidate!.secondRate).toContain('the cluster has no quorum: writes that reached only the lost members are missing');
+  expect(candidate!.drawbacks).toContain('the cluster has no quorum: writes that reached only the lost members are missing');
   const client = new MemberClient(access, candidate!.status.endpoint);
   expect(await drain(client.snapshot())).toMatchObject({ intact: true });
   await expect(client.linearizableRead()).rejects.toMatchObject({ code: expect.stringMatching(/timeout|no-quorum/) as string });

@@ -255,7 +255,7 @@ describe('the chart', () => {
     ],
     ['drills without a daemon', { drill, config: { stores, clusters } }, 'drill.image needs a daemon'],
     ['no store', { config: { clusters } }, 'config.stores is empty: set a store'],
-    ['no cluster', { config: { stores } }, 'config.clusters is empty: set the members of etcd'],
+    ['no cluster', { config: { stores } }, 'config.clusters is empty: set the etcd endpoints'],
     ['no endpoints', { config: { stores, clusters: { main: { member: 'follower' } } } }, 'config.clusters.main.endpoints is empty'],
     [
       'a schedule that a CronJob cannot express',
@@ -266,7 +266,7 @@ describe('the chart', () => {
     [
       'a network policy with the host network',
       { mode: 'control-plane', networkPolicy, config: { stores } },
-      'networkPolicy.enabled does nothing in the mode control-plane',
+      'networkPolicy.enabled has no effect in control-plane mode',
     ],
     [
       'probes without an address',

@@ -102,7 +102,7 @@ describe('member replace brings back a member of 3.6', () => {
     expect(task.preview.symptoms.map(({ code }) => code)).toContain(SYMPTOMS[how]);
     // While CORRUPT is active etcd accepts no writes, and only an operator may disarm it.
     if (how === CORRUPT) {
-      expect(result.remarks.join('\n')).toContain('alarm disarm');
+      expect(result.warnings.join('\n')).toContain('alarm disarm');
       expect(await cluster.alarms()).toEqual([{ type: 'CORRUPT', memberId: gone }]);
       await cluster.disarmAlarms();
     } else expect(written).toBeGreaterThan(10);

@@ -193,10 +193,10 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     const file = await openFile(path);
     opened.push(file);
     const db = await openBolt(file);
-    const [head, source, examined] = [await readHead(db), await openRecords(db), await scanFile(path)];
-    expect(examined.head).toEqual(head);
-    expect(examined.keyCount).toBe(await countKeys(source, head, head.revision));
-    return { path, db, head, source, scanResult: examined };
+    const [head, source, scanResult] = [await readHead(db), await openRecords(db), await scanFile(path)];
+    expect(scanResult.head).toEqual(head);
+    expect(scanResult.keyCount).toBe(await countKeys(source, head, head.revision));
+    return { path, db, head, source, scanResult };
   }
 
   /**

@@ -95,7 +95,7 @@ async function check(
   const messages: string[] = [];
   const access = cluster.access({ requestTimeoutMs, ...(endpoints === undefined ? {} : { endpoints }) });
   const progress = ({ message }: { readonly message?: string }): void => void messages.push(message ?? '');
-  return { result: await checkRestored({ record, access, signal, progress, timeoutMs }), messages };
+  return { result: await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs }), messages };
 }
 
 describe('three members', () => {
@@ -327,7 +327,7 @@ describe('a cluster with authentication', () => {
       credentials === undefined ? { user: undefined } : { user: credentials.user, password: () => credentials.password },
     );
     const started = performance.now();
-    await expect(checkRestored({ record, access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
+    await expect(checkRestored({ compareRecord: record, access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
       code,
       hint: expect.stringMatching(hint) as string,
     });
@@ -353,7 +353,7 @@ test('a cluster that requires client certificates can only be checked with one',
   await cluster.members[0]!.waitHealthy();
   const record = recordOf(snapshot, sites);
   const checkWith = (tls: ClusterAccess['tls'], timeoutMs: number): Promise<RestoredCheck> =>
-    checkRestored({ record, access: cluster.access({ tls }), signal, progress: () => {}, timeoutMs });
+    checkRestored({ compareRecord: record, access: cluster.access({ tls }), signal, progress: () => {}, timeoutMs });
   expect(await checkWith({ caFile, certFile, keyFile }, 30_000)).toMatchObject({ outcome: 'restored' });
   const without = await checkWith({ caFile }, 500);
   expect(without.outcome).toBe('waiting');

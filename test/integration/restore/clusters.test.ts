@@ -69,7 +69,13 @@ async function runCheck(
   record: RestoreRecord,
   cluster: RestoredCluster,
 ): Promise<{ readonly outcome: string; readonly reasons: readonly string[] }> {
-  const { outcome, reasons } = await checkRestored({ record, access: cluster.access(), signal, progress: () => {}, timeoutMs: 30_000 });
+  const { outcome, reasons } = await checkRestored({
+    compareRecord: record,
+    access: cluster.access(),
+    signal,
+    progress: () => {},
+    timeoutMs: 30_000,
+  });
   return { outcome, reasons };
 }
 
@@ -213,14 +219,22 @@ test('two attempts on the same addresses never talk to each other', async () => 
   await cluster.etcdctl(['put', 'only', 'here'], { endpoints: [sites[0]!.client] });
   // The foreign member has no quorum, so it never serves clients. The other members continue without it, and the check names it.
   expect(foreignMember.output()).not.toContain('ready to serve client requests');
-  const early = await checkRestored({ record: first.record, access: cluster.access(), signal, progress: () => {}, timeoutMs: 1_000 });
+  const early = await checkRestored({
+    compareRecord: first.record,
+    access: cluster.access(),
+    signal,
+    progress: () => {},
+    timeoutMs: 1_000,
+  });
   expect(early.outcome).toBe('waiting');
   expect(early.reasons.join()).toMatch(/m3 \(\w+\) did not respond/);
   // With the correct data directory, the three members form one cluster.
   await foreignMember.kill();
   await using right = await startRestored({ minor: '3.5', sites: [sites[2]!], token: first.record.token, joining: sites });
   const access = cluster.access({ endpoints: [...sites.slice(0, 2).map(({ client }) => client), right.members[0]!.endpoint] });
-  expect(await checkRestored({ record: first.record, access, signal, progress: () => {}, timeoutMs: 30_000 })).toMatchObject(RESTORED);
+  expect(await checkRestored({ compareRecord: first.record, access, signal, progress: () => {}, timeoutMs: 30_000 })).toMatchObject(
+    RESTORED,
+  );
 });
 describe('a source cluster with special contents', () => {
   const root = { user: 'root', password: 'root' };

@@ -265,8 +265,8 @@ describe('with one shared cluster', () => {
     ])('%s fails', async (_what, changes, message) => {
       const compared = await comparison(changes);
       const compare = async (): Promise<number> => {
-        await compared.record();
-        return compared.count();
+        await compared.compareRecord();
+        return compared.compareKeyCount();
       };
       await expect(compare()).rejects.toThrow(message);
       await expect(compare()).rejects.toMatchObject({ code: 'verification-failed' });
@@ -275,7 +275,7 @@ describe('with one shared cluster', () => {
 
     test('values are compared for keys that are equal, changed since, compacted, missing or different', async () => {
       const compared = await comparison(() => ({}));
-      await compared.record();
+      await compared.compareRecord();
       const put = async (value: string): Promise<bigint> =>
         BigInt(
           (JSON.parse(await cluster.etcdctl(['put', 'compared', value, '-w', 'json'])) as { header: { revision: number } }).header.revision,
@@ -291,16 +291,16 @@ describe('with one shared cluster', () => {
         lease: 0n,
         unknown: [],
       };
-      expect(await now.value(record)).toBe(true);
-      expect(await now.value({ ...record, modRevision: at, version: 1n, value: Buffer.from('one') })).toBe(true);
-      expect(await now.value({ ...record, modRevision: 1n })).toBe(false);
+      expect(await now.compareValue(record)).toBe(true);
+      expect(await now.compareValue({ ...record, modRevision: at, version: 1n, value: Buffer.from('one') })).toBe(true);
+      expect(await now.compareValue({ ...record, modRevision: 1n })).toBe(false);
       for (const wrong of [{ value: Buffer.from('three') }, { version: 3n }, { lease: 5n }, { createRevision: 1n }])
-        await expect(now.value({ ...record, ...wrong })).rejects.toThrow(`changed at revision ${later}`);
-      await expect(now.value({ ...record, modRevision: later + 1n })).rejects.toThrow(/different data/);
-      await expect(now.value({ ...record, key: Buffer.from('nowhere') })).rejects.toThrow('is missing the change');
+        await expect(now.compareValue({ ...record, ...wrong })).rejects.toThrow(`changed at revision ${later}`);
+      await expect(now.compareValue({ ...record, modRevision: later + 1n })).rejects.toThrow(/different data/);
+      await expect(now.compareValue({ ...record, key: Buffer.from('nowhere') })).rejects.toThrow('is missing the change');
       // The key did not exist yet at the revision of the first record.
-      await expect(compared.value(record)).resolves.toBe(true);
-      await now.write();
+      await expect(compared.compareValue(record)).resolves.toBe(true);
+      await now.checkWrite();
       expect(await cluster.etcdctl(['get', 'etcd-warden/drill/', '--prefix', '--keys-only'])).toBe('');
       compared.close();
       now.close();

@@ -62,7 +62,7 @@ async function call(...args: string[]): Promise<{ readonly code: number; readonl
 
 async function preview(expectedCode: number, ...args: string[]): Promise<Previewed> {
   const { code, text, errLines } = await call(...args, '--preview', '--json');
-  expect({ code, said: code === expectedCode ? '' : errLines }).toEqual({ code: expectedCode, said: '' });
+  expect({ code, errLines: code === expectedCode ? '' : errLines }).toEqual({ code: expectedCode, errLines: '' });
   return JSON.parse(text) as Previewed;
 }
 

@@ -48,7 +48,9 @@ describe.each<[string, Builder, number]>([
     const { record } = await rebuild({ file, minor: '3.4', sites: named, builder });
     await using cluster = await startRestored({ minor: '3.4', sites: named, token: record.token, flags: ['--snapshot-count=10'] });
     const expected = named.map(({ name, peer }) => ({ name, peerURLs: [peer], isLearner: false }));
-    expect(await checkRestored({ record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({ outcome: 'restored' });
+    expect(await checkRestored({ compareRecord: record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({
+      outcome: 'restored',
+    });
     for (const minor of ['3.5', '3.6', '3.7'] as const) {
       await cluster.upgrade(minor);
       // etcd 3.6 refuses to replay the entries that 3.4 logs for each /health probe. Every cluster, restored or not,
@@ -58,7 +60,9 @@ describe.each<[string, Builder, number]>([
       // The data at the restored revision is unchanged.
       for (const { client } of named) expect((await hashAt(client, BigInt(record.revision))).hash, minor).toBe(record.hash);
     }
-    expect(await checkRestored({ record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({ outcome: 'restored' });
+    expect(await checkRestored({ compareRecord: record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({
+      outcome: 'restored',
+    });
     await cluster.etcdctl(['put', 'after', 'x']);
   });
 });

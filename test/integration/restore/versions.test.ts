@@ -20,7 +20,7 @@ beforeAll(() => {
 
 function accepts(from: EtcdMinor, to: EtcdMinor): boolean {
   try {
-    return chooseMinor({ asked: to, backup: `${from}.1`, head: undefined, installed: undefined }).minor === to;
+    return chooseMinor({ requested: to, backup: `${from}.1`, head: undefined, installed: undefined }).minor === to;
   } catch {
     return false;
   }
@@ -43,7 +43,7 @@ describe.each(minorsUnderTest())('a snapshot of etcd %s', (from) => {
         const sites = await newSites(1, join(directory, `${from}-${to}-${builder}`));
         const { record } = await rebuild({ file, minor: to, sites, builder });
         await using restored = await startRestored({ minor: to, sites, token: record.token });
-        const check = await checkRestored({ record, access: restored.access(), signal, progress: () => {} });
+        const check = await checkRestored({ compareRecord: record, access: restored.access(), signal, progress: () => {} });
         expect(check, `${to}, ${builder}`).toMatchObject({ outcome: 'restored' });
         expect(await restored.etcdctl(['get', 'kept', '--print-value-only'])).toBe('value\n');
         expect(await restored.etcdctl(['put', 'kept', 'later'])).toBe('OK\n');

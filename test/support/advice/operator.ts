@@ -24,7 +24,7 @@ const NOT_APPLICABLE = /^(?:only if|or )/;
 /** Matches an etcd flag or the equivalent environment variable. */
 const SETTING = /^(?:--[a-z-]+=|ETCD_)/;
 
-const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: ManualAction])[] = [
+const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, action: ManualAction])[] = [
   [/^wait\b/, undefined, () => delay(20_000)],
   [
     /^these are the new settings/,

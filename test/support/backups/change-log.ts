@@ -1,6 +1,6 @@
 /** Writes change log segments as the recorder does, but exactly when a test needs them. */
 import { zstdCompressSync } from 'node:zlib';
-import { Chain } from '../../../src/changes/recorder/revision-chain.ts';
+import { RevisionChain } from '../../../src/changes/recorder/revision-chain.ts';
 import { encodeHash, encodeHeader, encodeLease, encodeTime, SEGMENT_SCHEMA } from '../../../src/changes/segments/frames.ts';
 import { segmentKey } from '../../../src/changes/segments/segments.ts';
 import { SegmentWriter } from '../../../src/changes/segments/signature.ts';
@@ -72,7 +72,7 @@ export async function recordChanges(
 ): Promise<WrittenSegment & { readonly last: bigint }> {
   const endpoint = access.endpoints[0]!;
   const { revision, clusterId } = await withMember(access, endpoint, (client) => client.status());
-  const chain = new Chain(clusterId, from);
+  const chain = new RevisionChain(clusterId, from);
   const entries: Buffer[] = [];
   let records = 0;
   await watchMember(access, {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeStream } from '../../../src/archive/decode.ts';
 import { type Bolt, openBolt } from '../../../src/boltdb/bolt.ts';
-import { buildAt } from '../../../src/changes/build-database.ts';
+import { buildDatabaseAt } from '../../../src/changes/build-database.ts';
 import { completeEntries } from '../../../src/changes/segments/frames.ts';
 import { chooseSegments, listSegments } from '../../../src/changes/segments/segments.ts';
 import { hashKv } from '../../../src/mvcc/hash-kv.ts';
@@ -36,7 +36,7 @@ export async function builtHash(
   const chosen = chooseSegments(await listSegments(store, cluster, { signal }), from, target);
   if (chosen === undefined) throw new Error(`the store does not have all changes from ${from} to ${target}`);
   const pages = Buffer.alloc(bytes);
-  const length = await buildAt({
+  const length = await buildDatabaseAt({
     base,
     from,
     to: target,

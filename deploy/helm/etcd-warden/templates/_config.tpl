@@ -40,7 +40,7 @@
   {{- $clusters = dict "main" dict -}}
 {{- end -}}
 {{- if not (or $clusters (and $config.watch (eq $mode "deployment"))) -}}
-{{- fail "config.clusters is empty: set the members of etcd, for example --set 'config.clusters.main.endpoints={https://10.0.0.1:2379}'" -}}
+{{- fail "config.clusters is empty: set the etcd endpoints, for example --set 'config.clusters.main.endpoints={https://10.0.0.1:2379}'" -}}
 {{- end -}}
 {{- range $name, $cluster := $clusters -}}
   {{- $given := $cluster | default dict -}}

@@ -72,8 +72,8 @@ function onSources(catalog: Catalog, sources: readonly Store[], id: string): Cat
 
 /** Different clusters often have the same name, such as `default`. */
 function foreignClusterWarning({ backups, generations }: Catalog, { id, manifest }: Backup, store: string): string | undefined {
-  const there = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
-  const lineages = new Set(there.map((backup) => backup.manifest.lineage));
+  const backupsOnStore = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
+  const lineages = new Set(backupsOnStore.map((backup) => backup.manifest.lineage));
   if (lineages.size === 0 || lineages.has(manifest.lineage) || manifest.lineage === IMPORTED_LINEAGE) return undefined;
   const later = generations.findLast(({ lineage }) => lineage === manifest.lineage || lineages.has(lineage));
   if (later?.accepted !== false) return undefined;

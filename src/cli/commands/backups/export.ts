@@ -77,11 +77,11 @@ export const definition: CommandDefinition = {
     }
     return withCatalog(
       invocation,
-      async (read) => {
-        const { stores, settings, catalog } = read;
+      async (backupSource) => {
+        const { stores, settings, catalog } = backupSource;
         if (selection.at !== undefined || selection.revision !== undefined) {
-          const { chooseForExport } = await import('../../restore/export.ts');
-          return chooseForExport(invocation, read, reference, selection, (bytes, work) =>
+          const { exportRecoveryPoint } = await import('../../restore/export.ts');
+          return exportRecoveryPoint(invocation, backupSource, reference, selection, (bytes, work) =>
             save(invocation, path, { bytes, suspect: undefined }, work),
           );
         }
@@ -102,7 +102,7 @@ export const definition: CommandDefinition = {
   },
 };
 
-interface Saved {
+interface SnapshotToSave {
   readonly bytes: number;
   readonly suspect: string | undefined;
   /** The signed manifest, which is saved next to the snapshot and contains the snapshot's SHA-256. */
@@ -112,7 +112,7 @@ interface Saved {
 async function save(
   { output, options }: Invocation,
   path: string,
-  { bytes: expectedBytes, suspect, signed }: Saved,
+  { bytes: expectedBytes, suspect, signed }: SnapshotToSave,
   work: (sink: ExportSink) => Promise<ExportResult>,
 ): Promise<CommandResult> {
   if (path === STDOUT) {

@@ -41,7 +41,7 @@ export const definition: CommandDefinition = {
     withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog }) => {
-        const [{ verdictsOn }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
+        const [{ retentionVerdictsOn }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
           import('../../../backup/cleanup/prune.ts'),
           import('../../../changes/cluster-changes.ts'),
           import('../../../changes/recovery-window.ts'),
@@ -52,7 +52,7 @@ export const definition: CommandDefinition = {
         const verdicts = stores.flatMap(({ name: store }) =>
           settings === undefined
             ? []
-            : verdictsOn(catalog, store, settings.retention, now, changes).map((verdict) => ({ store, ...verdict })),
+            : retentionVerdictsOn(catalog, store, settings.retention, now, changes).map((verdict) => ({ store, ...verdict })),
         );
         const byId = Map.groupBy(verdicts, ({ id }) => id);
         const generations = catalog.generations.map(({ lineage }) => lineage).filter((lineage) => lineage !== IMPORTED_LINEAGE);

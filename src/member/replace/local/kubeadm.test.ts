@@ -38,7 +38,7 @@ test('the log comes from the newest pod, even if an older pod was restarted more
   write('old', 3, 'of the old member', 1000);
   write('new', 0, 'first start', 2000);
   write('new', 1, 'second start', 3000);
-  expect(await staticPodManager(manifest, podLogs).log(signal)).toEqual(['second start']);
+  expect(await staticPodManager(manifest, podLogs).readLog(signal)).toEqual(['second start']);
 });
 
 interface Case {
@@ -66,20 +66,20 @@ describe.each<Case>([
     const written = readFileSync(join(FIXTURES, file), 'utf8');
     copyFileSync(join(FIXTURES, file), manifest);
     const manager = staticPodManager(manifest);
-    expect(await manager.running(signal)).toBe(true);
+    expect(await manager.isRunning(signal)).toBe(true);
     await manager.stop(signal);
     expect(readdirSync(join(root, 'etc/kubernetes/manifests'))).toEqual([]);
-    expect(await manager.config(signal)).toMatchObject({ name, initialCluster });
+    expect(await manager.readConfig(signal)).toMatchObject({ name, initialCluster });
     const edit = await manager.setExisting('NOW', signal);
     expect(edit === undefined).toBe(added.length === 0);
-    expect(settingsProblems(await manager.config(signal), { name, initialCluster })).toEqual([]);
+    expect(settingsProblems(await manager.readConfig(signal), { name, initialCluster })).toEqual([]);
     await manager.start(signal);
     const changed = readFileSync(manifest, 'utf8');
     expect(difference(written, changed)).toEqual(added);
     expect(changed.split('\n')).toHaveLength(written.split('\n').length + added.length);
     // Another control plane node has joined or left since this node joined.
-    expect(settingsProblems(await manager.config(signal), { name, initialCluster: `${initialCluster},cp9=https://10.0.0.9:2380` })).toEqual(
-      [expect.stringContaining(`initial-cluster=${initialCluster},cp9=https://10.0.0.9:2380`)],
-    );
+    expect(
+      settingsProblems(await manager.readConfig(signal), { name, initialCluster: `${initialCluster},cp9=https://10.0.0.9:2380` }),
+    ).toEqual([expect.stringContaining(`initial-cluster=${initialCluster},cp9=https://10.0.0.9:2380`)]);
   });
 });

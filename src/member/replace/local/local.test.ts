@@ -39,18 +39,18 @@ describe('a static pod', () => {
     mkdirSync(join(directory, 'kubernetes/manifests'), { recursive: true });
     writeFileSync(manifest(), pod, { mode: 0o600 });
     const manager = staticPodManager(manifest(), join(directory, 'logs'));
-    expect(await manager.running(signal)).toBe(true);
+    expect(await manager.isRunning(signal)).toBe(true);
     await expect(manager.setExisting('NOW', signal)).rejects.toMatchObject({ code: 'refused' });
     await manager.stop(signal);
     await manager.stop(signal);
-    expect(await manager.running(signal)).toBe(false);
+    expect(await manager.isRunning(signal)).toBe(false);
     expect(readdirSync(join(directory, 'kubernetes/manifests'))).toEqual([]);
     const copy = join(directory, 'kubernetes/etcd.yaml.replaced-NOW');
     expect(await manager.setExisting('NOW', signal)).toMatchObject({ path: held(), copy, line: 8 });
     expect(readFileSync(copy, 'utf8')).toBe(pod);
     expect(statSync(held()).mode & 0o777).toBe(0o600);
     expect(await manager.setExisting('NOW', signal)).toBeUndefined();
-    expect(await manager.config(signal)).toMatchObject({ initialClusterState: 'existing', initialCluster: 'm3=u' });
+    expect(await manager.readConfig(signal)).toMatchObject({ initialClusterState: 'existing', initialCluster: 'm3=u' });
     await manager.start(signal);
     expect(readFileSync(manifest(), 'utf8')).toBe(`${pod}    - --initial-cluster-state=existing\n`);
     expect(existsSync(held())).toBe(false);
@@ -59,10 +59,10 @@ describe('a static pod', () => {
   test('is left alone if its manifest is missing or was recreated in the meantime', async () => {
     mkdirSync(join(directory, 'kubernetes/manifests'), { recursive: true });
     const manager = staticPodManager(manifest(), join(directory, 'logs'));
-    await expect(manager.running(signal)).rejects.toMatchObject({ code: 'usage' });
+    await expect(manager.isRunning(signal)).rejects.toMatchObject({ code: 'usage' });
     writeFileSync(manifest(), pod);
     writeFileSync(held(), pod);
-    await expect(manager.running(signal)).rejects.toMatchObject({ code: 'refused' });
+    await expect(manager.isRunning(signal)).rejects.toMatchObject({ code: 'refused' });
   });
 
   test('has its log read from the kubelet log of the latest start', async () => {
@@ -70,8 +70,8 @@ describe('a static pod', () => {
     mkdirSync(logs, { recursive: true });
     writeFileSync(join(logs, '9.log'), 'old');
     writeFileSync(join(logs, '10.log'), 'new\nlines');
-    expect(await staticPodManager(manifest(), join(directory, 'logs')).log(signal)).toEqual(['new', 'lines']);
-    expect(await staticPodManager(manifest(), join(directory, 'none')).log(signal)).toEqual([]);
+    expect(await staticPodManager(manifest(), join(directory, 'logs')).readLog(signal)).toEqual(['new', 'lines']);
+    expect(await staticPodManager(manifest(), join(directory, 'none')).readLog(signal)).toEqual([]);
   });
 });
 
@@ -96,7 +96,7 @@ describe('a unit', () => {
       `LoadState=loaded\nExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd $OPTIONS --data-dir=\${DIR} ; ignore_errors=no ; pid=0 }\nEnvironment="ETCD_INITIAL_CLUSTER=unit file" DIR=/d\nEnvironmentFiles=${file} (ignore_errors=no)\nEnvironmentFiles=/none (ignore_errors=yes)\n`,
     );
     const manager = unitManager('etcd.service', undefined);
-    expect(await manager.config(signal)).toEqual({
+    expect(await manager.readConfig(signal)).toEqual({
       where: 'etcd.service',
       name: 'm3',
       initialCluster: 'file',
@@ -116,11 +116,11 @@ describe('a unit', () => {
       `LoadState=loaded\nExecStart={ argv[]=/usr/bin/etcd ; ignore_errors=no ; }\nEnvironment=ETCD_NAME=unit\nEnvironmentFiles=${directory}/etcd-*.env (ignore_errors=no)\n`,
     );
     const manager = unitManager('etcd.service', undefined);
-    expect(await manager.config(signal)).toMatchObject({ name: 'm2', initialCluster: 'one' });
+    expect(await manager.readConfig(signal)).toMatchObject({ name: 'm2', initialCluster: 'one' });
     rmSync(join(directory, 'etcd-1.env'));
     rmSync(join(directory, 'etcd-2.env'));
     // systemd would not start it either.
-    await expect(manager.config(signal)).rejects.toMatchObject({ code: 'disk-failed' });
+    await expect(manager.readConfig(signal)).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
   test('with a configuration file is read from that file only', async () => {
@@ -131,18 +131,18 @@ describe('a unit', () => {
       'activating',
     );
     const manager = unitManager('etcd.service', undefined);
-    expect(await manager.config(signal)).toEqual({ where: file, name: 'm3', initialCluster: 'm3=u', initialClusterState: 'existing' });
+    expect(await manager.readConfig(signal)).toEqual({ where: file, name: 'm3', initialCluster: 'm3=u', initialClusterState: 'existing' });
     // Between two start attempts by systemd, the unit counts as running.
-    expect(await manager.running(signal)).toBe(true);
+    expect(await manager.isRunning(signal)).toBe(true);
   });
 
   test('is rejected if it does not exist or has no ExecStart', async () => {
     systemctl('LoadState=not-found\n', 'inactive');
     const manager = unitManager('etcd.service', undefined);
-    await expect(manager.config(signal)).rejects.toMatchObject({ code: 'usage' });
+    await expect(manager.readConfig(signal)).rejects.toMatchObject({ code: 'usage' });
     writeFileSync(join(directory, 'show'), 'LoadState=loaded\n');
-    await expect(manager.config(signal)).rejects.toMatchObject({ code: 'refused' });
-    expect(await manager.running(signal)).toBe(false);
+    await expect(manager.readConfig(signal)).rejects.toMatchObject({ code: 'refused' });
+    expect(await manager.isRunning(signal)).toBe(false);
   });
 
   test('has one line of its environment file changed, after a backup copy is made', async () => {

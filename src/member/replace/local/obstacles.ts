@@ -5,7 +5,7 @@ import type { ServiceManager } from './service-manager.ts';
 /** @returns the reasons why it cannot; empty if there are none */
 export async function findObstacles({ dataDir, walDir }: DataPaths, manager: ServiceManager, signal: AbortSignal): Promise<string[]> {
   const found = await Promise.all([
-    manager.obstacle(signal),
+    manager.findObstacle(signal),
     findMoveObstacle(dataDir),
     walDir === undefined ? undefined : findMoveObstacle(walDir),
   ]);

@@ -7,13 +7,13 @@ export interface ServiceManager {
    * Returns whether etcd is supposed to be running, even if its unit is in a restart loop.
    * @throws WardenError
    */
-  running(signal: AbortSignal): Promise<boolean>;
+  isRunning(signal: AbortSignal): Promise<boolean>;
   /** Returns why this user cannot stop etcd, or undefined if nothing prevents it. Changes nothing. */
-  obstacle(signal: AbortSignal): Promise<string | undefined>;
+  findObstacle(signal: AbortSignal): Promise<string | undefined>;
   /** Returns before the process has exited. */
   stop(signal: AbortSignal): Promise<void>;
   /** @throws WardenError `refused` when the settings are unclear */
-  config(signal: AbortSignal): Promise<StartConfig>;
+  readConfig(signal: AbortSignal): Promise<StartConfig>;
   /**
    * Saves a copy of the file, then sets initial-cluster-state to existing and changes nothing else.
    * @returns undefined if nothing was changed, because it is already set or no file may be edited
@@ -22,7 +22,7 @@ export interface ServiceManager {
   setExisting(stamp: string, signal: AbortSignal): Promise<ManagedEdit | undefined>;
   start(signal: AbortSignal): Promise<void>;
   /** Returns the log lines, oldest first, or an empty list if there is no log. */
-  log(signal: AbortSignal): Promise<readonly string[]>;
+  readLog(signal: AbortSignal): Promise<readonly string[]>;
   readonly commands: { readonly stop: string; readonly start: string };
 }
 

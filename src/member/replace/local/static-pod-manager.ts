@@ -41,8 +41,8 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
   return {
     name: manifest,
     commands: { stop: command('mv', manifest, held), start: command('mv', held, manifest) },
-    running: async () => (await locateManifest()) === 'inside',
-    async obstacle() {
+    isRunning: async () => (await locateManifest()) === 'inside',
+    async findObstacle() {
       if ((await locateManifest()) === 'outside') return undefined;
       const reasons = await Promise.all(
         [dirname(manifest), outside].map(async (directory) => [directory, await findWriteObstacle(directory)] as const),
@@ -53,7 +53,7 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
     async stop() {
       if ((await locateManifest()) === 'inside') await withDiskErrors(manifest, () => moveFile(manifest, held));
     },
-    async config() {
+    async readConfig() {
       const { path, content } = await readManifestFile();
       return readManifest(path, content);
     },
@@ -69,7 +69,7 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
     async start() {
       if ((await locateManifest()) === 'outside') await withDiskErrors(manifest, () => moveFile(held, manifest));
     },
-    log: () => readNewestLog(podLogs),
+    readLog: () => readNewestLog(podLogs),
   };
 }
 

@@ -40,12 +40,12 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
   return {
     name: unit,
     commands: { stop: shellCommand('systemctl', 'stop', unit), start: shellCommand('systemctl', 'start', unit) },
-    async running(signal) {
+    async isRunning(signal) {
       // `is-active` exits with code 3 for an inactive unit and 4 for an unknown unit, and always prints the state.
       const state = (await systemctl(['is-active', unit], signal, [1, 3, 4])).trim();
       return !['inactive', 'failed', 'unknown'].includes(state);
     },
-    async obstacle(signal) {
+    async findObstacle(signal) {
       const properties = propertiesOf(await systemctl(['show', unit, '--no-pager', '--property=RefuseManualStop'], signal));
       if (properties.get('RefuseManualStop') === 'yes') return `${unit} cannot be stopped manually (RefuseManualStop=yes)`;
       if (process.geteuid?.() === 0) return undefined;
@@ -62,7 +62,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
     async stop(signal) {
       await systemctl(['stop', unit], signal);
     },
-    config,
+    readConfig: config,
     async setExisting(stamp, signal) {
       if (environmentFile === undefined) return undefined;
       // If the setting comes from somewhere else, this file cannot change it.
@@ -80,7 +80,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       // Do not wait: etcd notifies systemd that it is ready only after it has joined.
       await systemctl(['start', '--no-block', unit], signal);
     },
-    async log(signal) {
+    async readLog(signal) {
       const text = await runCommand('journalctl', ['--unit', unit, '--lines', LOG_LINES, '--no-pager', '--output', 'cat'], signal).catch(
         () => '',
       );
