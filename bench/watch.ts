@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { discoverAllClusters } from '../src/backup/inventory/other-clusters.ts';
+import { discoverAllClusters } from '../src/backup/inventory/discovery.ts';
 import { loadConfig } from '../src/config/load/load.ts';
 import type { Logger } from '../src/telemetry/logger.ts';
 import { sampleManifest } from '../test/support/backups/manifests.ts';

@@ -1,7 +1,7 @@
 /** Reports the clusters that are known only through `watch`, evaluated with the same rules as in the daemon. */
-import { discoverAllClusters } from '../../backup/inventory/other-clusters.ts';
+import { discoverAllClusters } from '../../backup/inventory/discovery.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { discoveryGapsOf, type ScannedCluster } from '../../backup/inventory/found-clusters.ts';
+import { discoveryGapsOf, type ScannedCluster } from '../../backup/inventory/discovery-result.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Config } from '../../config/types.ts';

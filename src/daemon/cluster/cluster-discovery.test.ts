@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { clusterConfig, daemonConfig, fakeContext, NEVER, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
-import type { ScannedCluster, DiscoveryResult } from '../../backup/inventory/found-clusters.ts';
+import type { ScannedCluster, DiscoveryResult } from '../../backup/inventory/discovery-result.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';

@@ -2,7 +2,7 @@
  * Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
  * the daemon also evaluates, verifies and drills their backups.
  */
-import { discoveryGapsOf, madeProgress, hasInventory, type DiscoveryResult } from '../../backup/inventory/found-clusters.ts';
+import { discoveryGapsOf, madeProgress, hasInventory, type DiscoveryResult } from '../../backup/inventory/discovery-result.ts';
 import type { Config } from '../../config/types.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { asError, WardenError } from '../../errors.ts';

@@ -2,7 +2,7 @@
  * A cluster that is known only from its backups: it is not configured, and this daemon has no access to its etcd. With
  * `watch`, its backups are evaluated, verified and drilled like those of a configured cluster.
  */
-import type { ScannedCluster, InventoriedCluster } from '../../backup/inventory/found-clusters.ts';
+import type { ScannedCluster, InventoriedCluster } from '../../backup/inventory/discovery-result.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { newer } from './post-backup-tasks.ts';

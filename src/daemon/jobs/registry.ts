@@ -1,7 +1,7 @@
 /** The registry of all background jobs. A new job needs an entry here, the module that does the work, and a result type. */
 import { once } from 'node:events';
 import type { BackupRequest } from '../../backup/backup.ts';
-import type { DiscoveryOptions } from '../../backup/inventory/other-clusters.ts';
+import type { DiscoveryOptions } from '../../backup/inventory/discovery.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DoctorState } from '../../doctor/types.ts';
@@ -185,7 +185,7 @@ export const JOBS = {
     order: 1,
     exclusive: false,
     run: async (request: DiscoveryRequest, context) =>
-      (await import('../../backup/inventory/other-clusters.ts')).discoverClusters(request, context),
+      (await import('../../backup/inventory/discovery.ts')).discoverClusters(request, context),
   },
   /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
   host: {

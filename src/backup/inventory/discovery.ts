@@ -17,7 +17,7 @@ import { parseKey } from '../../format/object-keys.ts';
 import { openStores } from '../../store/stores.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
 import { inventoryOf, verificationPolicy } from './inventory.ts';
-import { madeProgress, type ScannedCluster, type DiscoveryResult } from './found-clusters.ts';
+import { madeProgress, type ScannedCluster, type DiscoveryResult } from './discovery-result.ts';
 
 export interface DiscoveryOptions {
   /** The configured clusters, which have their own inventories. */

@@ -6,8 +6,8 @@ import { keyOfManifest, seedBackup, seedCheck } from '../../../test/support/back
 import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import type { DiscoveryResult } from './found-clusters.ts';
-import { scanStores, type DiscoveryOptions } from './other-clusters.ts';
+import type { DiscoveryResult } from './discovery-result.ts';
+import { scanStores, type DiscoveryOptions } from './discovery.ts';
 
 const NOW = '2026-11-22T12:00:00.000Z';
 const LOCAL = { type: 'local', name: 'local', path: '/x' } as const;
