@@ -302,6 +302,17 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(fake.calls.filter((call) => call.startsWith('defrag'))).toEqual([]);
   });
 
+  test('counts the changes that another process caused when it gives up', async () => {
+    const fake = simulatedCluster();
+    fake.onStatus = () => {
+      throw new Error('connection closed');
+    };
+    expect((await runRound(fake.round())).failure).toMatchObject({
+      code: 'surprise',
+      message: expect.stringContaining('changed 64 times') as string,
+    });
+  });
+
   test('defragments no member if its endpoint reaches a different member', async () => {
     const fake = simulatedCluster();
     const { clusterId } = fake.state;

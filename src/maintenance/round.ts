@@ -116,9 +116,10 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
         continue;
       }
       events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster changed after the step was planned; replanning');
-      if (outcome.elsewhere === true ? ++elsewhere >= MAX_ACTIONS : ++stale >= MAX_STALE_PLANS)
+      const [changes, limit] = outcome.elsewhere === true ? [++elsewhere, MAX_ACTIONS] : [++stale, MAX_STALE_PLANS];
+      if (changes >= limit)
         throw unexpectedResult(
-          `the cluster kept changing between planning a step and running it: ${outcome.stale}`,
+          `the cluster changed ${changes} times between planning a step and running it: ${outcome.stale}`,
           'retry when the cluster is stable',
         );
     }
