@@ -33,7 +33,7 @@ function revisionRangeOf(compactRevision: bigint, revision: bigint): RevisionRan
  */
 export function chooseRevision(requested: bigint | undefined, held: RevisionRange, name: string): bigint {
   if (requested === undefined) return held.last;
-  const hint = `${name} holds revisions ${held.first} to ${held.last}; find another backup with \`etcd-warden list\``;
+  const hint = `${name} contains revisions ${held.first} to ${held.last}; find another backup with \`etcd-warden list\``;
   if (requested < held.first)
     throw new WardenError('revision-compacted', `revision ${requested} is already compacted in ${name}`, { hint });
   if (requested > held.last) throw new WardenError('revision-future', `revision ${requested} is newer than ${name}`, { hint });

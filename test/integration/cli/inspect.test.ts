@@ -177,7 +177,7 @@ describe('get', () => {
     expect((await call(at('get', second, '/app/settings', '--revision', before, '--json'))).json).toMatchObject({ version: '1' });
     const future = await call(at('get', 'latest', '/app/settings', '--revision', '999999', '--json'));
     expect(future).toMatchObject({ code: 10, json: { error: { code: 'revision-future' } } });
-    expect((future.json['error'] as { hint: string }).hint).toMatch(/(holds|contains) revisions 1 to \d+/u);
+    expect((future.json['error'] as { hint: string }).hint).toMatch(/contain revisions 1 to \d+/u);
     expect((await call(at('get', 'latest', '/app/settings', '--revision', '0'))).code).toBe(2);
   });
 

@@ -199,7 +199,7 @@ test.each(minorsUnderTest())('a stuck leadership transfer on etcd %s times out a
   const client = new MemberClient(cluster.access({ requestTimeoutMs: 60_000 }), leader.endpoint);
   await expect(client.moveLeader(memberId)).rejects.toMatchObject({
     code: 'timeout',
-    message: expect.stringContaining(`names ${leaderId.toString(16)} as the leader`) as string,
+    message: expect.stringContaining(`reports ${leaderId.toString(16)} as the leader`) as string,
   });
   client.close();
   hung!.resume();

@@ -78,7 +78,7 @@ export const SERVICES: readonly ServiceProfile[] = [
   },
   {
     // minio/minio#20845: FULL_OBJECT was added in 2025.
-    name: 'MinIO (2024)',
+    name: 'MinIO 2024',
     quirk: () => (request) =>
       request.headers['x-amz-checksum-type'] === 'FULL_OBJECT'
         ? { status: 400, code: 'InvalidArgument', message: 'Invalid checksum provided.' }
