@@ -305,7 +305,7 @@ describe.concurrent('a round with an unexpected result', () => {
   test('counts the changes that another process caused when it gives up', async () => {
     const fake = simulatedCluster();
     fake.onStatus = () => {
-      throw new Error('connection closed');
+      throw new WardenError('unreachable', 'connection closed');
     };
     expect((await runRound(fake.round())).failure).toMatchObject({
       code: 'surprise',

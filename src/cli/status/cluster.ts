@@ -22,7 +22,7 @@ export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'db
   readonly quotaSource?: Quota['source'] | undefined;
   /** The fraction of the quota that is used. */
   readonly used?: number | undefined;
-  /** The number of Raft entries by which this member trails the most advanced member. */
+  /** The number of raft entries by which this member trails the most advanced member. */
   readonly raftLag?: bigint;
   /** The latency of a linearizable read. Undefined for learners, and if the read failed. */
   readonly readLatencyMs?: number | undefined;

@@ -273,15 +273,15 @@ describe('rules for the cluster', () => {
     const state = clusterOf(count);
     for (const request of [ROUTINE, defragRequest(), defragRequest({ worthwhile: true })])
       expect(rulesOf(plan(state, POLICY, request))).toEqual(['single-member']);
-    for (const [policy, request] of [
-      [{ ...POLICY, allowSingleMember: true }, ROUTINE],
-      [POLICY, defragRequest({ yes: true })],
+    for (const [policy, request, override] of [
+      [{ ...POLICY, allowSingleMember: true }, ROUTINE, /; maintenance\.allowSingleMember allows this$/],
+      [POLICY, defragRequest({ yes: true }), /; --yes allows this$/],
     ] as const) {
       const result = plan(state, policy, request);
       expect(actionText(result)).toBe(count === 1 ? 'defrag 1a leading' : 'defrag 2a');
       expect(verdictOf(result, 'single-member')).toBe('overridden');
-      // A dry run plans as if an operator had confirmed. No check may claim that this happened.
-      expect(result.gates.filter(({ message }) => /yes was/.test(message))).toEqual([]);
+      // A dry run plans as if an operator had confirmed. The check must not claim that this happened.
+      expect(result.gates.find(({ rule }) => rule === 'single-member')?.message).toMatch(override);
     }
   });
 

@@ -103,7 +103,7 @@ export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Prom
       ...nothing,
       name: basename(dataDir),
       doubts: [
-        `its database cannot be read: ${error.message}. Its Raft log can still be applied to a backup: --from-data-dir ${dataDir} --onto latest`,
+        `its database cannot be read: ${error.message}. Its raft log can still be applied to a backup: --from-data-dir ${dataDir} --onto latest`,
       ],
       unfit: true,
     };

@@ -16,7 +16,7 @@ export interface DataSource {
   readonly host?: string | undefined;
   /** Undefined if the cluster ID cannot be determined. */
   readonly clusterId: string | undefined;
-  /** The term and index at the end of the Raft log. A backup has no term of its own. */
+  /** The term and index at the end of the raft log. A backup has no term of its own. */
   readonly term?: string | undefined;
   readonly index?: string | undefined;
   /** A disk can hold later revisions, because its log is applied only during the restore. */

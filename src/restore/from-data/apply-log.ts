@@ -1,4 +1,4 @@
-/** Starts etcd on a scratch member, and waits until it has applied its Raft log to the database. */
+/** Starts etcd on a scratch member, and waits until it has applied its raft log to the database. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
@@ -48,7 +48,7 @@ export async function applyLog(request: ApplyRequest): Promise<void> {
       const code = etcd.code();
       if (code !== undefined) throw etcdExitError(etcd, code);
       if (performance.now() - since > STALL_TIMEOUT_MS)
-        throw new WardenError('timeout', `etcd ${binary.version} has applied no Raft log entry for ${STALL_TIMEOUT_MS / 60_000} minutes`);
+        throw new WardenError('timeout', `etcd ${binary.version} has applied no raft log entry for ${STALL_TIMEOUT_MS / 60_000} minutes`);
       await delay(POLL_INTERVAL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   } finally {

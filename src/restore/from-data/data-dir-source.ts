@@ -1,5 +1,5 @@
 /**
- * Provides the data directory of a stopped member as a restore source: its database, plus every entry that its Raft log
+ * Provides the data directory of a stopped member as a restore source: its database, plus every entry that its raft log
  * still has. The directory is never modified.
  */
 import { createHash } from 'node:crypto';
@@ -88,7 +88,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     usedBy,
     noEtcd,
     notes: [
-      `${path} belongs to ${ownerText(log)}, whose Raft log ends at entry ${log.last.index} of term ${log.last.term}`,
+      `${path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`,
       ...directory.warnings,
       ...(noEtcd === undefined || unapplied === 0 || options.planned
         ? []
@@ -114,7 +114,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
 function withOntoHint(error: unknown): unknown {
   if (!(error instanceof WardenError) || !provesDamage(error.code)) return error;
   return new WardenError(error.code, `the member's database is damaged: ${error.message}`, {
-    hint: "the member's Raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
+    hint: "the member's raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
     cause: error,
   });
 }
@@ -127,7 +127,7 @@ function requireContinued({ name, backup }: RestoreSource, { path, applied }: Da
       'use a backup of the same cluster, or restore the backup alone',
     );
   if (log.last.index < applied.index)
-    throw refused(`the Raft log in ${path} ends before ${name}, so it has nothing to add`, `restore ${name} alone`);
+    throw refused(`the raft log in ${path} ends before ${name}, so it has nothing to add`, `restore ${name} alone`);
 }
 
 /** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */

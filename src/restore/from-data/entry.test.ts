@@ -8,7 +8,7 @@ function entry(type: number, data: Buffer): Buffer {
 
 const HEADER = bytesField(100, numberField(1, 5));
 
-describe('a Raft log entry', () => {
+describe('a raft log entry', () => {
   test.each([
     ['a put', bytesField(4, bytesField(1, Buffer.from('key')))],
     ['a lease', bytesField(8, numberField(1, 60))],

@@ -1,5 +1,5 @@
 /**
- * Decides which Raft log entries change data. The other entries change the membership, versions or the v2 store. The
+ * Decides which raft log entries change data. The other entries change the membership, versions or the v2 store. The
  * restored cluster has its own members, and etcd exits if an entry refers to an unknown member, so those entries are
  * replaced with empty ones.
  *
@@ -42,7 +42,7 @@ export function emptyEntry(term: number, index: number): Buffer {
 
 function changesClusterMetadata(request: Buffer): boolean {
   let found = false;
-  readFields({ bytes: request, at: 0, what: 'a request in the Raft log' }, (field, tag, cursor) => {
+  readFields({ bytes: request, at: 0, what: 'a request in the raft log' }, (field, tag, cursor) => {
     if (CLUSTER_METADATA_FIELDS.has(field) || (field === V2_REQUEST_FIELD && (tag & 7) === BYTES)) found = true;
     skipValue(cursor, tag);
   });

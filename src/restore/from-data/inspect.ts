@@ -71,7 +71,7 @@ export async function inspectDataDir(path: string, walDir: string | undefined, s
   };
 }
 
-/** Inspects only the Raft log. If a member's database is damaged, its log can still be applied to a backup of the same cluster. */
+/** Inspects only the raft log. If a member's database is damaged, its log can still be applied to a backup of the same cluster. */
 export async function inspectRaftLog(
   path: string,
   walDir: string | undefined,
@@ -96,10 +96,10 @@ export async function inspectRaftLog(
 function evaluateLog(log: RaftLog | string, applied: number): Pick<DataDirectory, 'log' | 'warnings'> {
   if (typeof log === 'string') return { log: undefined, warnings: [`${log}, so the member's latest writes are missing`] };
   if (log.entries.length > 0 && log.first !== applied + 1) {
-    const warning = `the database ends at Raft log entry ${applied}, but the log starts at entry ${log.first}: the changes in between are lost`;
+    const warning = `the database ends at raft log entry ${applied}, but the log starts at entry ${log.first}: the changes in between are lost`;
     return { log: undefined, warnings: [warning] };
   }
-  const damaged = `the Raft log is damaged and only usable up to entry ${log.last.index}: ${log.flaw?.message}`;
+  const damaged = `the raft log is damaged and only usable up to entry ${log.last.index}: ${log.flaw?.message}`;
   return { log, warnings: log.flaw?.kind === 'damaged' ? [damaged] : [] };
 }
 

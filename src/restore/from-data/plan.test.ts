@@ -47,7 +47,7 @@ describe("the plan to restore from a member's data directory", () => {
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
   });
 
-  test('copies the binary of an etcd that runs in a container, to apply the Raft log', () => {
+  test('copies the binary of an etcd that runs in a container, to apply the raft log', () => {
     const found = plan({ ...RUNNING, noEtcd: 'there is no etcd on the PATH' }, { platform: 'kubeadm' });
     expect(commandsOf(found, 'keep-program')).toContain('cp /proc/71/exe /var/tmp/etcd-warden-restore/etcd');
     expect(commandsOf(found, 'save')).toContain('--etcd /var/tmp/etcd-warden-restore/etcd');

@@ -85,7 +85,7 @@ function copyBinarySteps(survivor: PlannedSurvivor): PlanStep[] {
     step({
       name: 'keep-program',
       title: 'copy the running etcd binary',
-      why: `a later step needs the binary to apply the Raft log, and ${noEtcd}`,
+      why: `a later step needs the binary to apply the raft log, and ${noEtcd}`,
       where: 'this host',
       commands: [`(${MAKE_STAGING_DIR} && cp /proc/${process}/exe ${SAVED_BINARY} && chmod 0700 ${SAVED_BINARY})`],
     }),
@@ -133,7 +133,7 @@ function save({ name, dataDir, walDir, onto, usedBy, noEtcd, etcd = noEtcd && us
   return step({
     name: 'save',
     title: `save all data from ${name} to a file`,
-    why: "the member's Raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
+    why: "the member's raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
     where: 'this host',
     commands: [`(${MAKE_STAGING_DIR} && ${command(...args)})`],
     answer: `"saved ${dataDir} ..."`,

@@ -53,7 +53,7 @@ async function read(applied: number): Promise<RaftLog> {
   return log;
 }
 
-describe('the Raft log of a member', () => {
+describe('the raft log of a member', () => {
   test('spans several files, and has the member ID and cluster ID', async () => {
     write({ first: 0, records: [entry(1), entry(2), state(1)] }, { first: 3, records: [entry(3), entry(4), state(3)] });
     const log = await read(2);

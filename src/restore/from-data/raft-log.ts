@@ -1,5 +1,5 @@
 /**
- * Reads the Raft log in a member's data directory: which entries it still has, and up to which index the member knew
+ * Reads the raft log in a member's data directory: which entries it still has, and up to which index the member knew
  * them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
  */
 import { readdir } from 'node:fs/promises';

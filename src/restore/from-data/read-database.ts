@@ -24,7 +24,7 @@ export interface DataDirReadOptions {
   readonly scanFirst?: true | undefined;
 }
 
-/** Reads the member's database after etcd has applied the rest of the Raft log to a copy. */
+/** Reads the member's database after etcd has applied the rest of the raft log to a copy. */
 export async function readApplied(
   directory: DataDirectory & { readonly log: RaftLog },
   { etcd, options, base }: { readonly etcd: EtcdBinary; readonly options: DataDirReadOptions; readonly base: RestoreSource | undefined },
@@ -39,7 +39,7 @@ export async function readApplied(
   try {
     const dataDir = join(scratch.path, 'data');
     const database = directory.database ?? (await writeBase(base!, join(scratch.path, 'base.db'), signal));
-    const message = `etcd ${etcd.version} is applying the last ${log.entries.length === 1 ? 'Raft log entry' : `${log.entries.length} Raft log entries`} from ${path}`;
+    const message = `etcd ${etcd.version} is applying the last ${log.entries.length === 1 ? 'raft log entry' : `${log.entries.length} Raft log entries`} from ${path}`;
     progress({ step: 'build', message });
     const point = { index: BigInt(applied.index), term: BigInt(applied.term) };
     const copy = await makeScratchMember({ dataDir, database, applied: point, log, minor: etcd.minor, signal });

@@ -1,5 +1,5 @@
 /**
- * Creates a data directory on which etcd applies the rest of a Raft log and does nothing else.
+ * Creates a data directory on which etcd applies the rest of a raft log and does nothing else.
  *
  * The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
  * on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a

@@ -293,7 +293,7 @@ describe('a host without etcd-warden', () => {
   });
 
   test.each([
-    ['an older revision', { content: { ...FULL_CONTENT, revision: 11000n } }, 'newest revision'],
+    ['an older revision', { content: { ...FULL_CONTENT, revision: 11000n } }, 'latest revision'],
     ['only some keys', { content: { ...FULL_CONTENT, only: [Buffer.from('/a')] } }, 'all keys'],
     ['all keys but some', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, 'all keys'],
     ['with a revision bump', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
@@ -537,7 +537,7 @@ describe('the warnings of a plan', () => {
     expect(warned({}, 'm1=http://10.0.0.1:1,m2=http://10.0.0.2:1')).toContain(
       'a cluster of 2 members tolerates no more failures than a cluster of 1',
     );
-    expect(warned({})).not.toContain('survives');
+    expect(warned({})).not.toContain('use an odd number');
   });
 
   test('note that members on localhost are not reachable from other hosts', () => {
