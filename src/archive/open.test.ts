@@ -154,7 +154,10 @@ describe('reading archives', () => {
   test('errors name a missing object, a missing file and a directory', async () => {
     await expect(openObject(store, 'none', { signal })).rejects.toMatchObject({ code: 'object-missing' });
     await expect(openPath(join(directory, 'none'), { signal })).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(openPath(directory, { signal })).rejects.toThrow(/not a file/);
+    await expect(openPath(directory, { signal })).rejects.toMatchObject({
+      code: 'disk-failed',
+      message: expect.stringMatching(/not a file/),
+    });
   });
 
   test('reading an encrypted object without an identity has exit code 12', async () => {
@@ -214,24 +217,35 @@ describe('damage', () => {
     const tableLength = encodeSeekTable(Array.from({ length: 6 }, () => ({ storedLength: 1, plainLength: 1 }))).length;
     const at = body.length - tableLength + 8;
     body.writeUInt32LE(body.readUInt32LE(at + 4) + 1, at + 4); // plain length of frame 0
-    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toThrow(
-      /seek table lists different lengths for frame 0/,
-    );
+    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/seek table lists different lengths for frame 0/),
+    });
     await store.put('lie.zst', body, { signal });
     const open = await openObject(store, 'lie.zst', { signal });
-    await expect(open.read(10, 10)).rejects.toThrow(/frame 0 contains/);
+    await expect(open.read(10, 10)).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/frame 0 contains/),
+    });
     body.writeUInt32LE(body.readUInt32LE(at) + 1, at); // stored length: does not add up
-    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toThrow(
-      /all frames are intact, but the seek table adds up/,
-    );
+    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/all frames are intact, but the seek table adds up/),
+    });
     body.writeUInt32LE(0xffffffff, body.length - 9);
     await store.put('claim.zst', body, { signal });
     await expect(openObject(store, 'claim.zst', { signal })).rejects.toMatchObject({ code: 'not-seekable' });
   });
 
   test('refuses a file whose content does not match its suffix', async () => {
-    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst', { signal }))).rejects.toThrow(/does not start with a zstd header/);
-    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst.age', { signal }))).rejects.toThrow(/does not start with an age header/);
+    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst', { signal }))).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/does not start with a zstd header/),
+    });
+    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst.age', { signal }))).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/does not start with an age header/),
+    });
     await expect(collect(decodeBytes(inChunks(Buffer.alloc(0)), 'x.db.zst', { signal }))).rejects.toMatchObject({
       code: 'verification-failed',
     });
@@ -256,8 +270,8 @@ describe('damage', () => {
 
   test('refuses garbage after the frames, a reserved block and an oversized skippable frame', async () => {
     const frame = zstdCompressSync(Buffer.alloc(1000));
-    await expect(collect(decodeBytes(inChunks(Buffer.concat([frame, Buffer.from('rubbish')])), 'x.zst', { signal }))).rejects.toThrow(
-      /frame 1 is damaged: it does not start/,
+    await expect(collect(decodeBytes(inChunks(Buffer.concat([frame, Buffer.from('rubbish')])), 'x.zst', { signal }))).rejects.toMatchObject(
+      { code: 'verification-failed', message: expect.stringMatching(/frame 1 is damaged: it does not start/) },
     );
     const reserved = Buffer.from('28b52ffd200506000000', 'hex');
     await expect(collect(decodeBytes(inChunks(reserved), 'x.zst', { signal }))).rejects.toThrow(/reserved/);

@@ -134,7 +134,10 @@ describe('intake', () => {
     const messages = messagesOf(database);
     await expect(receive([messages[0]!, ...messages.slice(2)])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
     await expect(receive([...messages, { blob: Buffer.alloc(1), remaining: 0 }])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
-    await expect(receive([{ blob: Buffer.alloc(100), remaining: 0 }])).rejects.toThrow(/announced 100 bytes/);
+    await expect(receive([{ blob: Buffer.alloc(100), remaining: 0 }])).rejects.toMatchObject({
+      code: 'snapshot-wrong-length',
+      message: expect.stringMatching(/announced 100 bytes/),
+    });
     await expect(receive([{ blob: Buffer.alloc(0), remaining: 0 }])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
   });
 

@@ -91,8 +91,14 @@ describe('spool', () => {
       message: expect.stringContaining('already exists') as string,
     });
     await expect(createSpool(join(directory, 'link'), 10)).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(createSpool(join(directory, 'none', 'x'), 10)).rejects.toThrow(/no such directory/);
-    await expect(createSpool(join(taken, 'x'), 10)).rejects.toThrow(/not a directory/);
+    await expect(createSpool(join(directory, 'none', 'x'), 10)).rejects.toMatchObject({
+      code: 'disk-failed',
+      message: expect.stringMatching(/no such directory/),
+    });
+    await expect(createSpool(join(taken, 'x'), 10)).rejects.toMatchObject({
+      code: 'disk-failed',
+      message: expect.stringMatching(/not a directory/),
+    });
     expect(readFileSync(taken, 'utf8')).toBe('mine');
   });
 

@@ -58,7 +58,10 @@ describe('tar archives', () => {
     ['changed', Buffer.concat([Buffer.from('X'), archive().subarray(1)]), 'checksum'],
     ['in a different format', Buffer.alloc(2048, 'a'), 'no number'],
   ])('an archive that is %s is refused', async (_, bytes, reason) => {
-    await expect(Array.fromAsync(readTar(pieces(bytes), 1000))).rejects.toThrow(reason);
+    await expect(Array.fromAsync(readTar(pieces(bytes), 1000))).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringContaining(reason),
+    });
   });
 
   test('an oversized file is refused before it is read into memory', async () => {

@@ -322,8 +322,14 @@ describe('errors identify the damaged page', () => {
     bytes.writeBigUInt64LE(BigInt(first + 70), 56);
     seal(0);
     const db = await openBolt(inMemory(Buffer.concat([bytes, ...chain])));
-    await expect(db.bucketNames()).rejects.toThrow(/more than 64 levels deep/);
-    await expect(db.bucket('key')).rejects.toThrow(/more than 64 levels deep/);
+    await expect(db.bucketNames()).rejects.toMatchObject({
+      code: 'bolt-damaged',
+      message: expect.stringMatching(/more than 64 levels deep/),
+    });
+    await expect(db.bucket('key')).rejects.toMatchObject({
+      code: 'bolt-damaged',
+      message: expect.stringMatching(/more than 64 levels deep/),
+    });
   });
 
   test('a run that declares half a gigabyte only costs what its elements need', async () => {

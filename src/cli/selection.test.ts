@@ -87,6 +87,6 @@ describe('selection', () => {
   test('a backup needs a store', () => {
     const cluster = (flags: Record<string, unknown>): ClusterConfig => load(flags).config.clusters['default']!;
     expect(() => requireStore(cluster({ to: ['x'] }))).not.toThrow();
-    expect(() => requireStore(cluster({}))).toThrow('no store was specified');
+    expect(() => requireStore(cluster({}))).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 });

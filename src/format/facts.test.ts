@@ -98,7 +98,10 @@ describe('acceptances', () => {
     expect(decodeAcceptance(json({ ...announced, restore: { schema: 2, shape: 'another' } }), at)).toEqual(bare);
     expect(decodeAcceptance(json(bare), at)).toEqual(bare);
     expect(() => encodeAcceptance({ ...announced, clusterId: 'c' })).toThrow(
-      /restore.clusterId is "b0c4e1f2a3d4c5b6", expected the acceptance's cluster ID c/,
+      expect.objectContaining({
+        code: 'manifest-invalid',
+        message: expect.stringMatching(/restore.clusterId is "b0c4e1f2a3d4c5b6", expected the acceptance's cluster ID c/),
+      }),
     );
     expect(() => encodeAcceptance({ ...announced, kind: 'accept' })).toThrow(/expected nothing in an acceptance of kind accept/);
     expect(() => encodeAcceptance({ ...announced, restore: { ...restore, members: [] } })).toThrow(/restore.members is a list of 0/);

@@ -142,7 +142,9 @@ describe('manifest', () => {
   });
 
   test('bytes that are not UTF-8 are rejected', () => {
-    expect(() => decodeManifest(Buffer.from([0x22, 0xff, 0x22]))).toThrow(/\(3 bytes\) is not valid JSON/);
+    expect(() => decodeManifest(Buffer.from([0x22, 0xff, 0x22]))).toThrow(
+      expect.objectContaining({ code: 'manifest-invalid', message: expect.stringMatching(/\(3 bytes\) is not valid JSON/) }),
+    );
   });
 
   test('a manifest of more than 8 KiB is rejected', () => {
@@ -205,7 +207,9 @@ describe('writing a manifest', () => {
 
   test('an invalid object is not written', () => {
     expect(() => encodeManifest({ ...full, revision: '-1' })).toThrow(/revision is "-1"/);
-    expect(() => encodeManifest({ ...full, time: '2026-11-22T10:00:00.000Z' })).toThrow(/the time in the ID/);
+    expect(() => encodeManifest({ ...full, time: '2026-11-22T10:00:00.000Z' })).toThrow(
+      expect.objectContaining({ code: 'manifest-invalid', message: expect.stringMatching(/the time in the ID/) }),
+    );
   });
 
   test('the paths of stored files are dropped rather than failing the backup', () => {

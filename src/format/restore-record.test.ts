@@ -65,7 +65,9 @@ describe('the restore record', () => {
     ],
     [{ token: 'two\nlines' }, 'token is "two\\nlines"'],
   ])('%j is rejected', (fields, expected) => {
-    expect(() => decodeRestoreRecord(json({ ...full, ...fields }))).toThrow(expected);
+    expect(() => decodeRestoreRecord(json({ ...full, ...fields }))).toThrow(
+      expect.objectContaining({ code: 'manifest-invalid', message: expect.stringContaining(expected) }),
+    );
   });
 
   test('unknown fields are ignored, and a newer schema is reported', () => {
@@ -74,7 +76,7 @@ describe('the restore record', () => {
       expect.objectContaining({ code: 'newer-schema', hint: expect.stringContaining('the version of etcd-warden') }),
     );
     expect(() => decodeRestoreRecord(Buffer.from(`${JSON.stringify(full)}${' '.repeat(RESTORE_RECORD_MAX_BYTES)}`))).toThrow(
-      /at most 8192/,
+      expect.objectContaining({ code: 'manifest-invalid', message: expect.stringMatching(/at most 8192/) }),
     );
     expect(() => decodeRestoreRecord(Buffer.alloc(2 ** 20, 0x20))).toThrow(/at most 8192/);
   });

@@ -22,6 +22,9 @@ describe('manifests that users supply', () => {
 
   test('other input is refused with an error that names the file', () => {
     expect(() => kinds('kind: [')).toThrow(/^etcd\.yaml is neither YAML nor JSON: /);
-    for (const text of ['', 'hello', 'a: b']) expect(() => kinds(text)).toThrow('etcd.yaml contains no Kubernetes object');
+    for (const text of ['', 'hello', 'a: b'])
+      expect(() => kinds(text)).toThrow(
+        expect.objectContaining({ code: 'usage', message: expect.stringContaining('etcd.yaml contains no Kubernetes object') }),
+      );
   });
 });

@@ -174,7 +174,10 @@ describe.concurrent('a round with an unexpected result', () => {
       return Promise.reject(new WardenError('unreachable', 'read ECONNRESET'));
     };
     const result = await runRound(fake.round({ pace: { deadMs: 5 } }));
-    expect(result.failure?.message).toMatch(/m\d is no longer running: connect ECONNREFUSED/);
+    expect(result.failure).toMatchObject({
+      code: 'surprise',
+      message: expect.stringMatching(/m\d is no longer running: connect ECONNREFUSED/),
+    });
     expect(fake.notes).toMatchObject([{ kind: 'ended', member: '2a' }, { kind: 'failed' }]);
   });
 
@@ -185,7 +188,7 @@ describe.concurrent('a round with an unexpected result', () => {
       await hangUntilAborted(signal);
     };
     const result = await runRound(fake.round({ pace: { overdueMs: 5, deadMs: 5 } }));
-    expect(result.failure?.message).toMatch(/m2 is no longer running: no connection to/);
+    expect(result.failure).toMatchObject({ code: 'surprise', message: expect.stringMatching(/m2 is no longer running: no connection to/) });
   });
 
   test('waits for a single-member cluster, which fails every probe in the meantime', async () => {
@@ -322,7 +325,10 @@ describe.concurrent('a round with an unexpected result', () => {
     fake.onProbe = () => {
       fake.state = { ...fake.state, clusterId };
     };
-    expect((await runRound(fake.round())).failure?.message).toContain('reaches a different member');
+    expect((await runRound(fake.round())).failure).toMatchObject({
+      code: 'surprise',
+      message: expect.stringContaining('reaches a different member'),
+    });
     expect(fake.calls).toEqual([]);
   });
 
@@ -646,7 +652,7 @@ describe.concurrent('NOSPACE recovery', () => {
     const fake = noSpaceCluster();
     fake.onDisarm = async () => {};
     const result = await runRound(fake.round());
-    expect(result.failure?.message).toContain('raised NOSPACE again for m1');
+    expect(result.failure).toMatchObject({ code: 'surprise', message: expect.stringContaining('raised NOSPACE again for m1') });
     expect(fake.notes.slice(-2).map(({ kind }) => kind)).toEqual(['disarmed', 'failed']);
     expect(fake.calls.filter((call) => call.startsWith('disarm'))).toHaveLength(1);
   });

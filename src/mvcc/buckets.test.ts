@@ -32,7 +32,10 @@ describe('leases', () => {
     const read = async (key: Buffer, value: Buffer): Promise<unknown> =>
       Array.fromAsync(readLeaseIds(await open({ lease: [[key, value]] })));
     await expect(read(Buffer.from('abc'), encode([1, 5]))).rejects.toMatchObject({ code: 'not-etcd' });
-    await expect(read(id(255n), encode([1, 5]))).rejects.toThrow(/the entry for lease ff contains lease ID 5/);
+    await expect(read(id(255n), encode([1, 5]))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/the entry for lease ff contains lease ID 5/),
+    });
     await expect(read(id(5n), Buffer.from([0x0a, 1, 5]))).rejects.toThrow(/a lease cannot be read: field 1 has wire type 2/);
     await expect(read(id(5n), Buffer.from([0x08]))).rejects.toThrow(/ends inside/);
   });
@@ -70,7 +73,10 @@ describe('members', () => {
     [`{"id":${largeId},"peerURLs":[7]}`, /peerURLs that are not a list of strings/],
     [`{"id":${largeId},"clientURLs":"http://a"}`, /clientURLs that are not a list of strings/],
   ])('%s is refused', async (text, reason) => {
-    await expect(json(text).then((db) => readStoredMembers(db))).rejects.toThrow(reason);
+    await expect(json(text).then((db) => readStoredMembers(db))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(reason),
+    });
   });
 
   test('whose key is not an ID are refused', async () => {
@@ -115,11 +121,18 @@ describe('users and roles', () => {
     const error = await readAuth(await open({ authUsers: [['root', cut]] })).catch((thrown: Error) => thrown);
     expect(error).toMatchObject({ code: 'not-etcd', message: expect.stringContaining('a user cannot be read') as string });
     expect((error as Error).message).not.toContain('$2a');
-    await expect(readAuth(await open({ authRoles: [['r', encode([1, 5])]] }))).rejects.toThrow(/a role cannot be read: field 1/);
-    await expect(readAuth(await open({ authRoles: [['r', encode([2, Buffer.from([8])])]] }))).rejects.toThrow(
-      /a permission cannot be read/,
-    );
-    await expect(readAuth(await open({ authUsers: [['r', encode([3, 5])]] }))).rejects.toThrow(/a user cannot be read/);
+    await expect(readAuth(await open({ authRoles: [['r', encode([1, 5])]] }))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/a role cannot be read: field 1/),
+    });
+    await expect(readAuth(await open({ authRoles: [['r', encode([2, Buffer.from([8])])]] }))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/a permission cannot be read/),
+    });
+    await expect(readAuth(await open({ authUsers: [['r', encode([3, 5])]] }))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/a user cannot be read/),
+    });
   });
 });
 

@@ -108,11 +108,18 @@ describe('head', () => {
       code: 'not-etcd',
       message: expect.stringContaining('bucket "meta" is missing') as string,
     });
-    await expect(headOf({ meta: [] })).rejects.toThrow(/bucket "key" is missing/);
-    await expect(headOf({ key: [['hello', 'x']], meta: [] })).rejects.toThrow(/the last record \(5 bytes\) is not a revision$/);
-    await expect(headOf({ key: [], meta: [['scheduledCompactRev', 'x']] })).rejects.toThrow(
-      /scheduledCompactRev \(1 bytes\) is not a revision$/,
-    );
+    await expect(headOf({ meta: [] })).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/bucket "key" is missing/),
+    });
+    await expect(headOf({ key: [['hello', 'x']], meta: [] })).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/the last record \(5 bytes\) is not a revision$/),
+    });
+    await expect(headOf({ key: [], meta: [['scheduledCompactRev', 'x']] })).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringMatching(/scheduledCompactRev \(1 bytes\) is not a revision$/),
+    });
     await expect(headOf({ key: [], meta: [['term', 'x']] })).rejects.toThrow(/term has 1 bytes/);
     await expect(headOf({ key: [], meta: [], alarm: [['x', '']] })).rejects.toThrow(/bucket alarm/);
   });

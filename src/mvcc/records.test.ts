@@ -36,7 +36,7 @@ describe('the records of a database', () => {
   });
 
   test('must exist, and their keys must be revisions', async () => {
-    await expect(sourceOf({ meta: [] })).rejects.toThrow(/bucket "key" is missing/);
+    await expect(sourceOf({ meta: [] })).rejects.toMatchObject({ code: 'not-etcd' });
     const bad = await sourceOf({ key: [...entries, ['hello', 'x']], meta: [] });
     await expect(mains(bad)).rejects.toMatchObject({
       code: 'not-etcd',

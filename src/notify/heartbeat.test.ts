@@ -13,7 +13,7 @@ async function ping(...responses: string[]) {
 
 test('a ping that the service ignores is a failure, although the status is 200', async () => {
   const { error, calls } = await ping('OK (not found)');
-  expect(error?.message).toMatch(/^127\.0\.0\.1:\d+ ignored the ping: not found$/);
+  expect(error).toMatchObject({ code: 'failed', message: expect.stringMatching(/^127\.0\.0\.1:\d+ ignored the ping: not found$/) });
   expect(calls).toBe(1);
 });
 

@@ -51,7 +51,7 @@ describe('the initial cluster', () => {
     ['m1=http://a:2380,m2=http://a:2380', /m1 and m2 have the same peer URL/],
     ['m1=http://a:2380,m1=HTTP://a:2380', /m1 has the peer URL .* twice/],
   ])('refuses %j', (text, message) => {
-    expect(() => parseInitialCluster(text)).toThrow(message);
+    expect(() => parseInitialCluster(text)).toThrow(expect.objectContaining({ code: 'usage', message: expect.stringMatching(message) }));
   });
 });
 

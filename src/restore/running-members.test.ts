@@ -110,6 +110,7 @@ describe('evaluating what runs at the addresses of the new cluster', () => {
   test('the member of a single-member cluster cannot be replaced, only stopped', () => {
     const one = newCluster(parseInitialCluster('m1=http://10.0.0.1:2380'), 'restore-1');
     expect(evaluateRunningMembers(one, ['m1'], { peers: [peer(1, OTHER)], endpoints: [], ownUrls: [] }).refusal).toMatchObject({
+      code: 'refused',
       message: expect.stringMatching(/^the member is already running: m1/),
       hint: expect.stringContaining('stop that etcd first'),
     });

@@ -111,7 +111,9 @@ describe('the target directories', () => {
 
   test('a name that points to a different directory is refused, unless the path does not contain it', () => {
     for (const name of ['../victim', 'a/b', '..'])
-      expect(() => resolveTargets([name], '/srv/{member}', undefined, '/')).toThrow(/would point to a different directory/);
+      expect(() => resolveTargets([name], '/srv/{member}', undefined, '/')).toThrow(
+        expect.objectContaining({ code: 'usage', message: expect.stringMatching(/would point to a different directory/) }),
+      );
     expect(resolveTargets(['a/b'], '/srv/etcd', undefined, '/')).toMatchObject([{ dataDir: '/srv/etcd' }]);
   });
 

@@ -34,7 +34,8 @@ describe('object keys', () => {
 
   test('a prefix may end anywhere, but must not escape the store', () => {
     for (const prefix of ['', 'prod', 'prod/', 'prod/2026']) expect(validPrefix(prefix)).toBe(prefix);
-    for (const prefix of ['/', '../', 'a//', '.tmp/']) expect(() => validPrefix(prefix)).toThrow(/is not a valid object key/);
+    for (const prefix of ['/', '../', 'a//', '.tmp/'])
+      expect(() => validPrefix(prefix)).toThrow(expect.objectContaining({ code: 'refused' }));
   });
 
   test('the prefix of a bucket may have spaces and Unicode, but no `..`', () => {

@@ -185,6 +185,9 @@ describe('age', () => {
     const error = await parseIdentities(`\n${broken}\n`, '/etc/key').catch((thrown: unknown) => thrown as Error);
     expect(error).toMatchObject({ code: 'key-missing', message: 'line 2 of /etc/key is not an age identity' });
     expect(JSON.stringify(error, Object.getOwnPropertyNames(error))).not.toContain(broken.slice(20));
-    await expect(parseIdentities('# nothing\n', '/etc/key')).rejects.toThrow(/contains no age identity/);
+    await expect(parseIdentities('# nothing\n', '/etc/key')).rejects.toMatchObject({
+      code: 'key-missing',
+      message: expect.stringMatching(/contains no age identity/),
+    });
   });
 });

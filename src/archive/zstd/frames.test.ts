@@ -42,7 +42,7 @@ describe('frames', () => {
   test('a closed compressor throws', async () => {
     const instance = compressor(1);
     instance.close();
-    await expect(instance.compress(Buffer.from('late'))).rejects.toThrow(/destroyed/);
+    await expect(instance.compress(Buffer.from('late'))).rejects.toMatchObject({ code: 'ERR_STREAM_DESTROYED' });
   });
 
   test('any flipped bit and any truncation is an error that names the frame', async () => {

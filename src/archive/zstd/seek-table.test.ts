@@ -32,7 +32,9 @@ describe('seek table', () => {
 
   test('refuses a table that does not match the length of the file', () => {
     const table = encodeSeekTable([{ storedLength: 10, plainLength: 100 }]);
-    expect(() => parseSeekTable(table, 11)).toThrow(/adds up to 10 bytes, but the file has 11/);
+    expect(() => parseSeekTable(table, 11)).toThrow(
+      expect.objectContaining({ code: 'not-seekable', message: expect.stringMatching(/adds up to 10 bytes, but the file has 11/) }),
+    );
   });
 
   test('refuses a truncated table, and one with a different magic number', () => {

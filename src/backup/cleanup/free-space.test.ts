@@ -74,8 +74,9 @@ test('nothing is removed if the newest verified backup cannot be re-verified', a
   const { store, ids, make: freeUp } = await fullDisk(1);
   const newest = (await readCatalog([store], 'prod', { signal: new AbortController().signal })).backups.at(-1)!;
   store.objects.set(keyOfData(newest.manifest), { body: Buffer.alloc(5, 2), modified: store.now });
-  await expect(freeUp(MIB)).rejects.toThrow(
-    `nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`,
-  );
+  await expect(freeUp(MIB)).rejects.toMatchObject({
+    code: 'disk-full',
+    message: expect.stringContaining(`nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`),
+  });
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

@@ -128,7 +128,9 @@ describe('the lineage of a backup', () => {
     expect(assignment).toMatchObject({ parent: undefined, announced: true, accepts: undefined });
     expect(assignment.opens).toContain(`it was restored on 2026-11-22T11:00:00.000Z from ${id}`);
     expect(assignment.lineage).not.toBe(LINEAGE_ONE);
-    expect(() => assignLineage(catalog, view([status({ clusterId: 6n })]), baseRequest, random)).toThrow(/cluster ID is 6/i);
+    expect(() => assignLineage(catalog, view([status({ clusterId: 6n })]), baseRequest, random)).toThrow(
+      expect.objectContaining({ code: 'refused', message: expect.stringMatching(/cluster ID is 6/i) }),
+    );
   });
 
   test('a cluster that an operator accepted before its first backup is not reported as restored', async () => {
@@ -154,7 +156,9 @@ describe('the lineage of a backup', () => {
 
   test('a CLI backup refuses a history that moved back, if the cluster has quorum', async () => {
     const catalog = await catalogOfOne();
-    expect(() => assignLineage(catalog, view([status({ revision: 3n })]), baseRequest, random)).toThrow(/moved back/);
+    expect(() => assignLineage(catalog, view([status({ revision: 3n })]), baseRequest, random)).toThrow(
+      expect.objectContaining({ code: 'refused', message: expect.stringMatching(/moved back/) }),
+    );
   });
 
   test('without quorum, a lower revision only makes the history uncertain, because the member may lag', async () => {
@@ -164,7 +168,9 @@ describe('the lineage of a backup', () => {
 
   test('without quorum, a different cluster ID still means a different cluster', async () => {
     const catalog = await catalogOfOne();
-    expect(() => assignLineage(catalog, view([status({ clusterId: 5n })], false), baseRequest, random)).toThrow(/cluster ID is 5/i);
+    expect(() => assignLineage(catalog, view([status({ clusterId: 5n })], false), baseRequest, random)).toThrow(
+      expect.objectContaining({ code: 'refused', message: expect.stringMatching(/cluster ID is 5/i) }),
+    );
   });
 });
 

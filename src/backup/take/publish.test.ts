@@ -193,6 +193,7 @@ describe('the stores of a backup', () => {
 
   test('report that no store is configured, if there is none', async () => {
     await expect(new Destinations([], silentLogger).check(1, signal)).rejects.toMatchObject({
+      code: 'failed',
       message: 'no store accepted the backup, because none is configured',
       hint: expect.stringContaining('--to') as string,
     });

@@ -130,7 +130,10 @@ describe('completing a copy', () => {
     const { backups } = await readCatalog([a, b], 'prod', context());
     const { stream } = a;
     a.stream = (...given) => (a.objects.delete(keyOfManifest(manifest)), stream(...given));
-    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow(`${manifest.id} was removed from a`);
+    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toMatchObject({
+      code: 'object-exists',
+      message: expect.stringContaining(`${manifest.id} was removed from a`),
+    });
     expect(b.objects.has(keyOfData(manifest))).toBe(true);
   });
 
@@ -140,7 +143,10 @@ describe('completing a copy', () => {
     const { backups } = await readCatalog([a, b], 'prod', context());
     const { upload } = b;
     b.upload = (...given) => (a.objects.delete(keyOfManifest(manifest)), upload(...given));
-    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow('was removed from a during the copy');
+    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toMatchObject({
+      code: 'nothing-found',
+      message: expect.stringContaining('was removed from a during the copy'),
+    });
     expect((await readCatalog([a, b], 'prod', context())).backups).toEqual([]);
   });
 

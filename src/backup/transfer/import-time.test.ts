@@ -54,7 +54,10 @@ describe('the time of a snapshot from another tool', () => {
   });
 
   test('refuses invalid times, and those in the future', () => {
-    for (const text of ['yesterday', '', '22', '1763805600']) expect(() => parseTimeOption(text, NOW)).toThrow(/is not a time/);
+    for (const text of ['yesterday', '', '22', '1763805600'])
+      expect(() => parseTimeOption(text, NOW)).toThrow(
+        expect.objectContaining({ code: 'usage', message: expect.stringMatching(/is not a time/) }),
+      );
     expect(() => parseTimeOption('2026-11-23', NOW)).toThrow(
       expect.objectContaining({ code: 'usage', hint: expect.stringContaining('--time') }),
     );

@@ -219,14 +219,16 @@ describe('a written database', () => {
     const bucket = createBoltWriter(memorySink(), { pageSize: 1024 }).bucket('key');
     const add = (key: string): void | Promise<void> => bucket.add(Buffer.from(key), 0, key.length, 0);
     for (const key of keys.slice(0, -1)) void add(key);
-    expect(() => add(keys.at(-1)!)).toThrow(pattern);
+    expect(() => add(keys.at(-1)!)).toThrow(expect.objectContaining({ code: 'failed', message: expect.stringMatching(pattern) }));
   });
 
   test('refuses a duplicate bucket name, and a new bucket while the previous one is still open', async () => {
     const writer = createBoltWriter(memorySink(), { pageSize: 1024 });
     const first = writer.bucket('first');
-    expect(() => writer.bucket('second')).toThrow(/is still open/);
-    await expect(writer.finish()).rejects.toThrow(/is still open/);
+    expect(() => writer.bucket('second')).toThrow(
+      expect.objectContaining({ code: 'failed', message: expect.stringMatching(/is still open/) }),
+    );
+    await expect(writer.finish()).rejects.toMatchObject({ code: 'failed', message: expect.stringMatching(/is still open/) });
     await first.end();
     expect(() => writer.bucket('first')).toThrow(/already exists/);
   });

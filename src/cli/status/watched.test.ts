@@ -89,9 +89,15 @@ describe('watched clusters', () => {
     const { json, text } = await watched();
     expect(json).toMatchObject({ watched: [{ cluster: 'payments' }] });
     expect(render(text, Infinity)).toContain('\npayments ');
-    await expect(watched({ cluster: 'main' })).rejects.toThrow('main is a configured cluster, not a watched cluster');
+    await expect(watched({ cluster: 'main' })).rejects.toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining('main is a configured cluster, not a watched cluster'),
+    });
     writeFileSync(join(directory, 'config.yaml'), JSON.stringify({ ...configured, watch: false }));
-    await expect(watched()).rejects.toThrow('the configuration does not watch other clusters');
+    await expect(watched()).rejects.toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining('the configuration does not watch other clusters'),
+    });
   });
 
   test('a mistyped name gets a hint with the existing names', async () => {

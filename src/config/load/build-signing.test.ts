@@ -33,14 +33,24 @@ test('trusted keys are lines or files', () => {
 });
 
 test('an invalid key is refused with the reason', () => {
-  expect(() => signing('trusted: [missing.pub]')).toThrow('there is no such file');
-  expect(() => signing('trusted: [key]')).toThrow('not a private one');
-  expect(() => signing(`trusted: ['${OPENSSH_PUBLIC.split(' ')[1]}']`)).toThrow('starts with ssh-ed25519');
-  expect(() => signing('keyFile: locked')).toThrow('without a passphrase');
+  expect(() => signing('trusted: [missing.pub]')).toThrow(
+    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining('there is no such file') }),
+  );
+  expect(() => signing('trusted: [key]')).toThrow(
+    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining('not a private one') }),
+  );
+  expect(() => signing(`trusted: ['${OPENSSH_PUBLIC.split(' ')[1]}']`)).toThrow(
+    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining('starts with ssh-ed25519') }),
+  );
+  expect(() => signing('keyFile: locked')).toThrow(
+    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining('without a passphrase') }),
+  );
 });
 
 test('a signer must trust its own key, and a host that only restores needs no key', () => {
-  expect(() => signing(`keyFile: key, trusted: ['${untrustedSigner.publicKey}']`)).toThrow(OPENSSH_PUBLIC);
+  expect(() => signing(`keyFile: key, trusted: ['${untrustedSigner.publicKey}']`)).toThrow(
+    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining(OPENSSH_PUBLIC) }),
+  );
   expect(signing('keyFile: key, trusted: [keys.pub]').key!.read()).toContain('OPENSSH');
   expect(signing(`keyFile: gone, trusted: [keys.pub]`, { uses: ['stores'] }).trusted).toHaveLength(2);
 });

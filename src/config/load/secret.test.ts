@@ -115,7 +115,7 @@ describe('a secret', () => {
     }
     writeFileSync(join(directory, 'utf16.yaml'), Buffer.from(config, 'utf16le'));
     expect(() => loadConfig({ flags: { config: join(directory, 'utf16.yaml') }, env: {} })).toThrow(
-      /UTF-8, or in UTF-16 with a byte order mark/,
+      expect.objectContaining({ code: 'usage', message: expect.stringMatching(/UTF-8, or in UTF-16 with a byte order mark/) }),
     );
   });
 

@@ -125,7 +125,10 @@ describe('clusters that are known only from the stores', () => {
     const { pass, looks: scans, others } = await watch([{ clusters: [found('a', HOUR)], isCut: true }, { isCut: true }, []]);
     await pass(1);
     expect(scans()).toHaveLength(2);
-    expect(others.findings()[0]!.measured).toMatch('could not be listed completely');
+    expect(others.findings()[0]).toMatchObject({
+      code: 'watch-incomplete',
+      measured: expect.stringContaining('could not be listed completely'),
+    });
     await pass(1);
     expect(scans()).toHaveLength(2);
     await pass(MINUTE);

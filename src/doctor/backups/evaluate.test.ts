@@ -65,10 +65,10 @@ describe('stores', () => {
       { code: 'copies-missing', subject: 's3', measured: 'store s3 lacks 30 backups; its newest backup is 1d6h old' },
     ]);
     expect(evaluate({ inventory: s3({ missing: 1, newestVerifiedMs: NOW - 30 * HOUR }) })).toMatchObject([
-      { measured: 'store s3 lacks 1 backup; its newest backup is 1d6h old' },
+      { code: 'copies-missing', measured: 'store s3 lacks 1 backup; its newest backup is 1d6h old' },
     ]);
     expect(evaluate({ inventory: s3({ missing: 30, newestVerifiedMs: undefined }) })).toMatchObject([
-      { measured: 'store s3 lacks 30 backups; it has no verified backup' },
+      { code: 'copies-missing', measured: 'store s3 lacks 30 backups; it has no verified backup' },
     ]);
   });
 });
@@ -91,7 +91,9 @@ describe('proofs', () => {
         steps: [{ title: 'show the reason', commands: ['etcd-warden show b1 --cluster prod'] }],
       },
     ]);
-    expect(proof(undefined, '')).toMatchObject([{ measured: 'no member has ever confirmed a backup; b1 has no proof yet' }]);
+    expect(proof(undefined, '')).toMatchObject([
+      { code: 'backup-unproved', measured: 'no member has ever confirmed a backup; b1 has no proof yet' },
+    ]);
   });
 
   test('are not reported as missing if no backup awaits one, as with weekly backups or with proofs disabled', () => {

@@ -58,7 +58,10 @@ test('a certificate that only etcd-warden rejects does not need to be reissued',
     remedy: expect.stringContaining('`tls.caFile` (--cacert)') as string,
   });
   const [theirs] = evaluate(seen(365 * DAY, 300 * DAY, { unfit }));
-  expect(theirs?.measured).toMatch(/^members or clients reject the certificate of m1/);
+  expect(theirs).toMatchObject({
+    code: 'certificate-unfit',
+    measured: expect.stringMatching(/^members or clients reject the certificate of m1/),
+  });
   expect(theirs).not.toHaveProperty('remedy');
 });
 

@@ -184,12 +184,21 @@ describe('bad input', () => {
     ['hello\n', 'text without etcd log lines'],
     ['PK\u0003\u0004abc', 'a zip file'],
   ])('refuses %j', async (text, name) => {
-    await expect(read(text)).rejects.toThrow(`this is not an etcd log, but ${name}`);
+    await expect(read(text)).rejects.toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining(`this is not an etcd log, but ${name}`),
+    });
   });
 
   it('refuses a database and a WAL, and identifies them', async () => {
     const data = join(SAMPLES, '../release-0.1.0/etcd/member');
-    await expect(read(readFileSync(join(data, 'snap/db')))).rejects.toThrow('an etcd database');
-    await expect(read(readFileSync(join(data, 'wal/0000000000000000-0000000000000000.wal')))).rejects.toThrow('an etcd WAL file');
+    await expect(read(readFileSync(join(data, 'snap/db')))).rejects.toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining('an etcd database'),
+    });
+    await expect(read(readFileSync(join(data, 'wal/0000000000000000-0000000000000000.wal')))).rejects.toMatchObject({
+      code: 'usage',
+      message: expect.stringContaining('an etcd WAL file'),
+    });
   });
 });

@@ -130,7 +130,7 @@ test('a CORRUPT alarm is reported whether or not it names a member', () => {
       measured: 'the CORRUPT alarm is active for m2',
     },
   ]);
-  expect(alarmed(0n)).toMatchObject([{ measured: 'the CORRUPT alarm is active, but names no member' }]);
+  expect(alarmed(0n)).toMatchObject([{ code: 'corrupt-alarm', measured: 'the CORRUPT alarm is active, but names no member' }]);
 });
 
 describe('members that should be consistent', () => {

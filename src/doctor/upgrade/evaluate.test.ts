@@ -41,13 +41,17 @@ describe('releases', () => {
   test('a required intermediate update names the oldest release, its bugs and the release to install first', () => {
     const [finding] = evaluateReleases(factsOf('3.6', ['3.5.20', '3.5.9', '3.5.35']));
     expect(finding).toMatchObject({
+      code: 'upgrade-bugs',
       subject: 'm1 and m2',
       measured: expect.stringMatching(/^etcd 3\.5\.9 .*#20967, fixed in 3\.5\.26/),
       evidence: [expect.stringContaining('#19557')],
       remedy: 'update all members to etcd 3.5.32 or later before upgrading any of them to etcd 3.6',
     });
     const [guide] = evaluateReleases(factsOf('3.7', ['3.6.10']));
-    expect(guide?.measured).toBe("etcd's upgrade guide does not allow upgrading from etcd 3.6.10 to etcd 3.7");
+    expect(guide).toMatchObject({
+      code: 'upgrade-bugs',
+      measured: "etcd's upgrade guide does not allow upgrading from etcd 3.6.10 to etcd 3.7",
+    });
   });
 
   test('running releases are reported only if they lose data', () => {

@@ -30,8 +30,12 @@ test('a downgrade is refused, even of a single member', () => {
     () =>
       requireUpgrade(parseTarget(text), versions);
   for (const fine of [to('3.6', '3.5.35', '3.6.16'), to('3.6.16', '3.6.16'), to('3.5', '3.4.23', '')]) expect(fine).not.toThrow();
-  expect(to('3.5', '3.5.35', '3.6.16')).toThrow(/already runs etcd 3\.6\.16/);
-  expect(to('3.6.4', '3.6.16')).toThrow(/--upgrade 3\.6\.4: .*downgrade/);
+  expect(to('3.5', '3.5.35', '3.6.16')).toThrow(
+    expect.objectContaining({ code: 'usage', message: expect.stringMatching(/already runs etcd 3\.6\.16/) }),
+  );
+  expect(to('3.6.4', '3.6.16')).toThrow(
+    expect.objectContaining({ code: 'usage', message: expect.stringMatching(/--upgrade 3\.6\.4: .*downgrade/) }),
+  );
 });
 
 test('the next minor version requires at least 3.5.26 or 3.6.11', () => {

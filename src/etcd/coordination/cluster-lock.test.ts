@@ -224,7 +224,7 @@ describe('with the lock', () => {
     const { lock } = createFixture('backup', { outcome: 'held', lock: heldLock() });
     await lock.acquire(signal);
     lock.requireCluster(0xaan);
-    expect(() => lock.requireCluster(0xbbn)).toThrow('cluster aa, but a majority of the endpoints now belong to bb');
+    expect(() => lock.requireCluster(0xbbn)).toThrow(expect.objectContaining({ code: 'cluster-ids-disagree' }));
   });
 
   test('the lock is acquired as soon as etcd can grant it again, and a new holder is detected', async () => {

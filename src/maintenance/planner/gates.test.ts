@@ -222,7 +222,10 @@ describe('rules for the cluster', () => {
       rule: 'member-slow',
       message: expect.stringContaining('timed out'),
     });
-    expect(plan(second({ readMs: undefined, error: 'it is blocked' }), POLICY, ROUTINE).refusals[0]?.message).toContain('it is blocked');
+    expect(plan(second({ readMs: undefined, error: 'it is blocked' }), POLICY, ROUTINE).refusals[0]).toMatchObject({
+      rule: 'member-slow',
+      message: expect.stringContaining('it is blocked'),
+    });
     expect(
       plan(second({ raftAppliedIndex: 1000n }, { each: () => ({ raftIndex: 2001n, raftAppliedIndex: 2001n }) }), POLICY, ROUTINE)
         .refusals[0],

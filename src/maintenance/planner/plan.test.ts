@@ -189,8 +189,8 @@ describe('a predicted pause', () => {
     const state = clusterOf(3, { each: (number) => ({ rate: { bytesPerSecond: number === 3 ? 200e6 : 10e6, learned: number === 2 } }) });
     const result = plan(state, POLICY, ROUTINE);
     expect(actionText(result)).toBe('defrag 3a');
-    expect(result.refusals[0]?.message).toContain('at a typical speed');
-    expect(result.refusals[1]?.message).toContain('at its measured speed');
+    expect(result.refusals[0]).toMatchObject({ rule: 'freeze-too-long', message: expect.stringContaining('at a typical speed') });
+    expect(result.refusals[1]).toMatchObject({ rule: 'freeze-too-long', message: expect.stringContaining('at its measured speed') });
   });
 
   test('waits for the window in routine rounds, but not with --yes or near the quota', () => {

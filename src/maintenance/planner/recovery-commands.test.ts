@@ -35,7 +35,9 @@ describe('the command that clears NOSPACE', () => {
     const live = { keys: 900_000, bytes: 64 * MIB, whole: false };
     const full = fullCluster(3, { live: { ...live, estimatedBytes: 1900 * MIB } });
     expect(adviceFor(full)).toBe('space');
-    expect(recoveryAdviceOf(full, POLICY)).toMatchObject({ refusals: [{ message: expect.stringContaining('about 1.86 GiB') as string }] });
+    expect(recoveryAdviceOf(full, POLICY)).toMatchObject({
+      refusals: [{ rule: 'live-data', message: expect.stringContaining('about 1.86 GiB') as string }],
+    });
     expect(plan(full, POLICY, ROUTINE).action).toBeDefined();
     expect(adviceFor(fullCluster(3, { live: { ...live, estimatedBytes: 100 * MIB } }))).toBe('defrag --all --yes --no-coordinate');
   });

@@ -32,7 +32,7 @@ test('the --survivor argument is a single shell word that round-trips the facts 
   expect(disk).toBeUndefined();
   expect(facts).toEqual({ ...DISK, disk: undefined, host: undefined });
   for (const wrong of ['', 'm1', 'name=m1,place=x,host=y,term=5,index=x,revision=1', `${arg},name=a%0Ab`])
-    expect(() => parseSurvivorArg(wrong)).toThrow(/--survivor/);
+    expect(() => parseSurvivorArg(wrong)).toThrow(expect.objectContaining({ code: 'usage', message: expect.stringMatching(/--survivor/) }));
 });
 
 test('members are candidates only while they have no quorum', () => {

@@ -227,45 +227,52 @@ describe('the build fails and leaves no files', () => {
     damaged.fill(0xff, 1024 * 4, 1024 * 4 + 4);
   });
 
-  test.each<readonly [string, () => Buffer, BuildOptions, string | RegExp]>([
-    ['for a damaged page', () => damaged, {}, /damaged|not an etcd database/],
-    ['if the members reported a different hash', snapshot, { source: { proof } }, /members? ?.*reported 0|a reported 0/],
-    ['for a snapshot of a corrupt member', () => snapshot({ alarm: [alarmOf(2)] }), {}, /CORRUPT alarm of member 5/],
+  const refusal = (reason: RegExp): object => ({ code: 'refused', message: expect.stringMatching(reason) });
+
+  test.each<readonly [string, () => Buffer, BuildOptions, object]>([
+    ['for a damaged page', () => damaged, {}, { code: 'bolt-damaged' }],
+    [
+      'if the members reported a different hash',
+      snapshot,
+      { source: { proof } },
+      { code: 'verification-failed', message: expect.stringMatching(/members? ?.*reported 0|a reported 0/) },
+    ],
+    ['for a snapshot of a corrupt member', () => snapshot({ alarm: [alarmOf(2)] }), {}, refusal(/CORRUPT alarm of member 5/)],
     [
       'for an etcd that is older than the storage version',
       () => snapshot({ meta: { storageVersion: Buffer.from('3.7.0') } }),
       {},
-      /storage version is 3.7.0/,
+      refusal(/storage version is 3.7.0/),
     ],
     [
       'for an etcd that is older than the cluster version',
       () => snapshot({ cluster: { clusterVersion: '3.6.0' } }),
       { minor: '3.5' },
-      /cluster version is 3.6.0/,
+      refusal(/cluster version is 3.6.0/),
     ],
-    ['for etcd 3.4 and a 3.5 schema', () => snapshot({ meta: { term: Buffer.alloc(8, 1) } }), { minor: '3.4' }, /schema is 3.5.0/],
+    ['for etcd 3.4 and a 3.5 schema', () => snapshot({ meta: { term: Buffer.alloc(8, 1) } }), { minor: '3.4' }, refusal(/schema is 3.5.0/)],
     [
       'for a snapshot from an unknown, newer etcd',
       () => snapshot({ meta: { storageVersion: Buffer.from('3.9.0') } }),
       { minor: '3.7' },
-      /would not be reliable/,
+      { code: 'newer-schema' },
     ],
     [
       'for a compacted revision',
       snapshot,
       { content: { ...FULL_CONTENT, revision: history.compactRevision - 1n } },
-      /is no longer available/,
+      { code: 'revision-compacted' },
     ],
-    ['for a future revision', snapshot, { content: { ...FULL_CONTENT, revision: history.revision + 1n } }, /is newer than the newest/],
+    ['for a future revision', snapshot, { content: { ...FULL_CONTENT, revision: history.revision + 1n } }, { code: 'revision-future' }],
     [
       'for a bump beyond the highest etcd revision',
       snapshot,
       { content: { ...FULL_CONTENT, bump: { by: 2n ** 63n - 1n } } },
-      /beyond 9223372036854775807/,
+      refusal(/beyond 9223372036854775807/),
     ],
-    ['for a copy with a different byte order', () => snapshot({ bigEndian: true }), {}, /big-endian host/],
-  ])('%s', async (_, file, options, message) => {
-    await expect(build(file(), options)).rejects.toThrow(message);
+    ['for a copy with a different byte order', () => snapshot({ bigEndian: true }), {}, refusal(/big-endian host/)],
+  ])('%s', async (_, file, options, expected) => {
+    await expect(build(file(), options)).rejects.toMatchObject(expected);
   });
 
   test('if the manifest does not match the database', async () => {
@@ -331,7 +338,7 @@ describe('the revision bump', () => {
     expect(bumped('auto')).toBeUndefined();
     expect(bumped('auto', true)).toBe(1_000_000_005n);
     expect(bumped({ by: 3n })).toBe(8n);
-    expect(() => bumped({ by: 0n })).toThrow(/by 0/);
+    expect(() => bumped({ by: 0n })).toThrow(expect.objectContaining({ code: 'usage' }));
     expect(bumped({ by: 2n ** 63n - 6n })).toBe(2n ** 63n - 1n);
   });
 });

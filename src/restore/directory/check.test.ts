@@ -51,7 +51,10 @@ describe('a target directory', () => {
     });
     await check([target('m1', at('m1'))], true);
     for (const name of ['a', 'b', 'c', 'd']) writeFileSync(join(at('m1/member/wal'), name), '');
-    await expect(check([target('m1', at('new'), at('m1/member/wal'))])).rejects.toThrow(/is not empty: it contains .*, .*, .*, \.\.\./);
+    await expect(check([target('m1', at('new'), at('m1/member/wal'))])).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringMatching(/is not empty: it contains .*, .*, .*, \.\.\./),
+    });
   });
 
   test('that does not look like an etcd directory is not replaced', async () => {
@@ -62,6 +65,7 @@ describe('a target directory', () => {
       message: expect.stringContaining('is not an etcd data directory'),
     });
     await expect(check([target('m1', at('m1'), at('logs'))], true)).rejects.toMatchObject({
+      code: 'refused',
       message: expect.stringContaining('is not an etcd WAL directory'),
     });
   });
@@ -71,7 +75,10 @@ describe('a target directory', () => {
     symlinkSync(at('real'), at('link'));
     symlinkSync(at('nowhere'), at('dangling'));
     await expect(check([target('m1', at('link'))])).rejects.toThrow(`${at('real')} is not empty`);
-    await expect(check([target('m1', at('dangling'))])).rejects.toThrow(/is a dangling symbolic link/);
+    await expect(check([target('m1', at('dangling'))])).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringMatching(/is a dangling symbolic link/),
+    });
     mkdirSync(at('logs'));
     symlinkSync(at('logs'), at('real/wal'));
     // The link would be replaced together with its parent directory, and etcd would start without a WAL.
@@ -85,7 +92,10 @@ describe('a target directory', () => {
     await expect(check([target('m1', at('file'))])).rejects.toThrow(/is a file/);
     await expect(check([target('m1', at('no/such/m1'))])).rejects.toMatchObject({ code: 'refused', hint: `mkdir -p ${at('no/such')}` });
     await expect(check([target('m1', at('m1'), at('m1'))])).rejects.toThrow(/is also the data directory/);
-    await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toThrow(/the parent directory .* of the data directory/);
+    await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringMatching(/the parent directory .* of the data directory/),
+    });
     mkdirSync(at('wal'));
     await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toThrow(/is inside the WAL directory/);
   });

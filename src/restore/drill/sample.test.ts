@@ -59,7 +59,10 @@ describe('a sample of a backup', () => {
     expect(await sample([], 5)).toEqual([]);
     expect(await sample([put(2, 0, true)], 5)).toEqual([]);
     expect(await sample([put(2)], 0)).toEqual([]);
-    await expect(Array.fromAsync(sampleRecords(inMemory(boltFile({ meta: [] }).bytes), 1, signal))).rejects.toThrow('no bucket named key');
+    await expect(Array.fromAsync(sampleRecords(inMemory(boltFile({ meta: [] }).bytes), 1, signal))).rejects.toMatchObject({
+      code: 'not-etcd',
+      message: expect.stringContaining('no bucket named key'),
+    });
     const foreign = inMemory(boltFile({ key: [['x', 'y']] }).bytes);
     await expect(Array.fromAsync(sampleRecords(foreign, 1, signal))).rejects.toThrow('not a revision');
   });

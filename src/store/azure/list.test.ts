@@ -61,7 +61,10 @@ describe('a blob listing', () => {
       code: 'store-misbehaves',
     });
     const endless = new Proxy({}, { get: (_, marker) => ({ names: [], next: `${String(marker)}+` }) });
-    await expect(keys(containerWith(endless))).rejects.toThrow('does not terminate');
+    await expect(keys(containerWith(endless))).rejects.toMatchObject({
+      code: 'store-misbehaves',
+      message: expect.stringContaining('does not terminate'),
+    });
   });
 });
 

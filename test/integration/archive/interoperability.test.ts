@@ -112,6 +112,9 @@ describe('interoperability with the age and zstd tools', () => {
   test('a file with a window larger than 128 MiB is rejected instead of exhausting memory', async () => {
     const path = join(directory, 'window.zst');
     await run('/bin/sh', ['-c', `head -c 300000000 /dev/zero | ${zstd} -q --ultra --long=28 -c > ${path}`]);
-    await expect(decode(path)).rejects.toThrow(/declares more than 128 MiB/);
+    await expect(decode(path)).rejects.toMatchObject({
+      code: 'verification-failed',
+      message: expect.stringMatching(/declares more than 128 MiB/),
+    });
   });
 });

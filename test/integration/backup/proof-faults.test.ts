@@ -212,7 +212,7 @@ describe('a member that returns no hash', () => {
     const { verdict } = await prove(await startFakeCluster({ memberId: 77n }, {}));
     expect(verdict).toMatchObject({
       proof: { members: ['m2'] },
-      warnings: [{ message: expect.stringContaining('leads to a different member') as string }],
+      warnings: [{ code: 'proof-member-failed', message: expect.stringContaining('leads to a different member') as string }],
     });
   });
 

@@ -26,7 +26,10 @@ test('a watch on an idle cluster stays alive if it starts at the newest revision
   const endpoint = cluster.endpoints[0]!;
   const { revision } = await withMember(cluster.access(), endpoint, (client) => client.status());
   await watch(endpoint, revision, 3_000);
-  await expect(watch(endpoint, revision + 1n, 500)).rejects.toThrow('did not respond to a watch progress request within 1000 ms');
+  await expect(watch(endpoint, revision + 1n, 500)).rejects.toMatchObject({
+    code: 'unreachable',
+    message: expect.stringContaining('did not respond to a watch progress request within 1000 ms'),
+  });
 });
 
 test('a watch through etcd grpc-proxy fails, and the hint lists the member endpoints', async () => {

@@ -150,7 +150,10 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
         message: 'user warden may not read compact_rev_key',
         hint: 'etcdctl role grant-permission ROLE read compact_rev_key',
       });
-      await expect(maintenanceClient.provePut('/other')).rejects.toMatchObject({ message: 'user warden may not write /other' });
+      await expect(maintenanceClient.provePut('/other')).rejects.toMatchObject({
+        code: 'permission-denied',
+        message: 'user warden may not write /other',
+      });
     });
     // The user may not read keys under a different prefix, so the compact revision is unknown there.
     const otherPrefix = openMaintenanceClient(cluster.access({ user: 'warden', password: () => 'secret' }), { keyPrefix: '/elsewhere' });

@@ -119,7 +119,7 @@ describe('with fake members', () => {
     expect(names(view)).toEqual(['here']);
     expect(view.members[1]).toMatchObject({
       reachable: false,
-      error: { message: expect.stringContaining('a different member responds at') as string },
+      error: { code: 'unreachable', message: expect.stringContaining('a different member responds at') as string },
     });
   });
 

@@ -240,6 +240,7 @@ describe('probes', () => {
       message: `http.listen: cannot listen on 127.0.0.1:${port}: the address is already in use`,
     });
     await expect(start({ address: { host: '192.0.2.1', port: 0 } })).rejects.toMatchObject({
+      code: 'address-unusable',
       message: expect.stringMatching(/this host has no such address/),
     });
   });

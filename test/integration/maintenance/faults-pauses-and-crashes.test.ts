@@ -73,7 +73,10 @@ describe('three members', () => {
       pace: { overdueMs: 1_500, progressIntervalMs: 500 },
     });
     expectOutcome(round, 'failed');
-    expect(round.failure!.message).toContain('never responded to the defragmentation request');
+    expect(round.failure).toMatchObject({
+      code: 'surprise',
+      message: expect.stringContaining('never responded to the defragmentation request'),
+    });
     expect(errors).toContainEqual(expect.stringContaining('taking much longer than predicted; waiting for the member'));
     expect(progress).toContainEqual(expect.stringContaining('much longer than the predicted'));
     expect(calls() - before).toBe(1);

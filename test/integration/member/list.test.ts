@@ -116,7 +116,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
       expect(view.strays[0]!.clusterId).not.toBe(view.clusterId);
       expect(view.members.find(({ id }) => id === memberId)).toMatchObject({
         reachable: false,
-        error: { message: expect.stringContaining('a different member responds') },
+        error: { code: 'unreachable', message: expect.stringContaining('a different member responds') },
       });
     }
     // The output does not show the stray as a leader, and prints the command that brings the member back.

@@ -151,8 +151,8 @@ describe('etcdutl', () => {
   test('is refused if it was requested explicitly and the full read shows that it cannot do the restore', async () => {
     const requested = { etcdutl: program('etcdutl', '3.6'), builder: 'etcdutl' } as const;
     await expect(build({ ...requested, snapshot: snapshots.alarmed })).rejects.toMatchObject({ code: 'refused' });
-    await expect(build({ ...requested, snapshot: snapshots.kubernetes, content: { ...FULL_CONTENT, bump: 'auto' } })).rejects.toThrow(
-      /bumps revisions/,
+    await expect(build({ ...requested, snapshot: snapshots.kubernetes, content: { ...FULL_CONTENT, bump: 'auto' } })).rejects.toMatchObject(
+      { code: 'refused', message: expect.stringMatching(/bumps revisions/) },
     );
     expect(leftovers()).toEqual([]);
   });

@@ -295,9 +295,18 @@ describe('with one shared cluster', () => {
       expect(await now.compareValue({ ...record, modRevision: at, version: 1n, value: Buffer.from('one') })).toBe(true);
       expect(await now.compareValue({ ...record, modRevision: 1n })).toBe(false);
       for (const wrong of [{ value: Buffer.from('three') }, { version: 3n }, { lease: 5n }, { createRevision: 1n }])
-        await expect(now.compareValue({ ...record, ...wrong })).rejects.toThrow(`changed at revision ${later}`);
-      await expect(now.compareValue({ ...record, modRevision: later + 1n })).rejects.toThrow(/different data/);
-      await expect(now.compareValue({ ...record, key: Buffer.from('nowhere') })).rejects.toThrow('is missing the change');
+        await expect(now.compareValue({ ...record, ...wrong })).rejects.toMatchObject({
+          code: 'verification-failed',
+          message: expect.stringContaining(`changed at revision ${later}`),
+        });
+      await expect(now.compareValue({ ...record, modRevision: later + 1n })).rejects.toMatchObject({
+        code: 'verification-failed',
+        message: expect.stringMatching(/different data/),
+      });
+      await expect(now.compareValue({ ...record, key: Buffer.from('nowhere') })).rejects.toMatchObject({
+        code: 'verification-failed',
+        message: expect.stringContaining('is missing the change'),
+      });
       // The key did not exist yet at the revision of the first record.
       await expect(compared.compareValue(record)).resolves.toBe(true);
       await now.checkWrite();

@@ -378,6 +378,7 @@ describe('the service', () => {
       message: expect.stringContaining('the container does not exist'),
     });
     await expect(absent.put('x', small, { signal })).rejects.toMatchObject({
+      code: 'store-unavailable',
       message: expect.stringContaining('the container does not exist'),
     });
     await absent.close();

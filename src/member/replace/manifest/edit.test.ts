@@ -81,7 +81,9 @@ describe('initial-cluster-state of a static pod', () => {
     ['invalid YAML', 'kind: [Pod\n', /not valid YAML/],
     ['nothing', '', /exactly one YAML document/],
   ])('is not edited in a manifest with %s', (_, text, reason) => {
-    expect(() => setExistingInManifest('etcd.yaml', text)).toThrow(reason);
+    expect(() => setExistingInManifest('etcd.yaml', text)).toThrow(
+      expect.objectContaining({ code: 'refused', message: expect.stringMatching(reason) }),
+    );
   });
 
   test('is read along with the other start settings', () => {
@@ -124,7 +126,9 @@ describe('initial-cluster-state of an environment file', () => {
     ['it is empty', 'ETCD_INITIAL_CLUSTER_STATE=\n', /is empty/],
     ['neither environment variable is set', 'ETCD_NAME=m3\n', /neither/],
   ])('is not edited if %s', (_, text, reason) => {
-    expect(() => setExistingInEnvironment('etcd.env', text)).toThrow(reason);
+    expect(() => setExistingInEnvironment('etcd.env', text)).toThrow(
+      expect.objectContaining({ code: 'refused', message: expect.stringMatching(reason) }),
+    );
   });
 
   test('values are read without their quotes, the last assignment wins, and comments are ignored', () => {

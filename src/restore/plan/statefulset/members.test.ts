@@ -67,7 +67,12 @@ command:
   test('are found after it was scaled to zero', () => {
     const text = bitnamiManifest().replace('replicas: 3', 'replicas: 0');
     expect(podsIn(text).members).toHaveLength(3);
-    expect(() => podsIn(customManifest(script, { replicas: 0 }))).toThrow('the StatefulSet kv has no replicas, so its members are unknown');
+    expect(() => podsIn(customManifest(script, { replicas: 0 }))).toThrow(
+      expect.objectContaining({
+        code: 'usage',
+        message: expect.stringContaining('the StatefulSet kv has no replicas, so its members are unknown'),
+      }),
+    );
     const three = { initialCluster: 'kv-0=http://a:1,kv-1=http://b:1,kv-2=http://c:1' };
     expect(podsIn(customManifest(script, { replicas: 0 }), {}, three).members.map(({ pod }) => pod.name)).toEqual(['kv-0', 'kv-1', 'kv-2']);
   });
@@ -81,7 +86,10 @@ command:
       ['m2', 'kv-1', '/var/run/etcd/m2'],
     ]);
     expect(() => podsIn(customManifest('command: [/start]'), {}, { ...given, initialCluster: 'm1=http://10.0.0.1:2380' })).toThrow(
-      '--initial-cluster lists member m1, which is not a pod of the StatefulSet kv',
+      expect.objectContaining({
+        code: 'usage',
+        message: expect.stringContaining('--initial-cluster lists member m1, which is not a pod of the StatefulSet kv'),
+      }),
     );
   });
 });
@@ -98,28 +106,32 @@ describe('the error for an incomplete manifest names what is missing', () => {
   test.each([
     [
       [urls, '--data-dir=/var/run/etcd/a'],
+      'usage',
       /determine the name of kv-0 from the manifest: it depends on --name, which the pod does not set/,
       /--initial-cluster kv-0=http:\/\/kv-0\.kv:2380,/,
     ],
     [
       [name, '--data-dir=/var/run/etcd/a', '--initial-advertise-peer-urls=http://$(IP):2380'],
+      'usage',
       /comes from status\.podIP/,
       /--initial-cluster /,
     ],
     [
       [name, urls, '--data-dir=$(PLACE)'],
+      'usage',
       /data-dir of kv-0 from the manifest: it depends on the environment variable PLACE, which comes from the ConfigMap settings/,
       /--data-dir PATH/,
     ],
     [
       [name, urls, '--data-dir=kv.etcd'],
+      'usage',
       /the data-dir of kv-0 is the relative path kv\.etcd, and the manifest does not set a working directory/,
       /--data-dir PATH/,
     ],
-    [[name, urls, '--data-dir=/data'], /\/data of kv-0 is not in a volume: Kubernetes deletes it with the pod/, /--data-dir/],
-  ])('%j', (args, message, hint) => {
+    [[name, urls, '--data-dir=/data'], 'refused', /\/data of kv-0 is not in a volume: Kubernetes deletes it with the pod/, /--data-dir/],
+  ])('%j', (args, code, message, hint) => {
     expect(() => podsIn(flags(...args))).toThrow(
-      expect.objectContaining({ message: expect.stringMatching(message) as string, hint: expect.stringMatching(hint) as string }),
+      expect.objectContaining({ code, message: expect.stringMatching(message) as string, hint: expect.stringMatching(hint) as string }),
     );
   });
 
@@ -127,14 +139,26 @@ describe('the error for an incomplete manifest names what is missing', () => {
     const text = flags(name, urls, '--data-dir=/var/run/etcd/a')
       .replace('volumeClaimTemplates: [{ metadata: { name: data } }]', '')
       .replace('      containers:', '      volumes: [{ name: data, emptyDir: {} }]\n      containers:');
-    expect(() => podsIn(text)).toThrow('/var/run/etcd/a of kv-0 is in the volume data, which is of type emptyDir, not a PVC');
+    expect(() => podsIn(text)).toThrow(
+      expect.objectContaining({
+        code: 'refused',
+        message: expect.stringContaining('/var/run/etcd/a of kv-0 is in the volume data, which is of type emptyDir, not a PVC'),
+      }),
+    );
   });
 
   test('a manifest with no etcd StatefulSet, or with two, is refused', () => {
-    expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow('the manifest contains no StatefulSet, only Deployment');
-    expect(() => podsIn(customManifest('').replaceAll('etcd', 'redis'))).toThrow('no container of the StatefulSet kv runs etcd');
+    expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow(
+      expect.objectContaining({ code: 'usage', message: expect.stringContaining('the manifest contains no StatefulSet, only Deployment') }),
+    );
+    expect(() => podsIn(customManifest('').replaceAll('etcd', 'redis'))).toThrow(
+      expect.objectContaining({ code: 'usage', message: expect.stringContaining('no container of the StatefulSet kv runs etcd') }),
+    );
     expect(() => podsIn(`${sidecarManifest()}---\n${bitnamiManifest()}`)).toThrow(
-      'several StatefulSets in the manifest run etcd: etcd, db',
+      expect.objectContaining({
+        code: 'usage',
+        message: expect.stringContaining('several StatefulSets in the manifest run etcd: etcd, db'),
+      }),
     );
   });
 });
