@@ -67,10 +67,10 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
   });
 
-  test('the newest data that was found is named', () => {
+  test('the newest available data is named', () => {
     const newest = { sources: [], best: undefined, open: [], why: 'the data of m1, which still runs, is 3h newer than the backup B' };
     const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-1);
-    expect(step?.notes).toEqual([`the newest data that was found: ${newest.why}`]);
+    expect(step?.notes).toEqual([`the newest available data: ${newest.why}`]);
   });
 
   test('starting etcd is a manual step if the platform is unknown', () => {
@@ -158,7 +158,7 @@ describe('a member that is down', () => {
     expect(stepLines({ view })).toEqual([
       '! start member m3 @ m3 (10.0.0.3)',
       '! only if the data or the host of m3 is lost: stop member m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
-      `! only after that: replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
+      `! then replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
     ]);
   });
 

@@ -13,7 +13,7 @@ const UNQUOTED =
 const HARMLESS = [
   /\[etcd-warden \$\{resolved/,
   /process\.title = /,
-  /etcd-warden \$\{(?:version|watched|observed|duration)/,
+  /etcd-warden \$\{(?:version|observed|duration)/,
   /etcd-warden compacted up to/,
   /a newer etcd-warden wrote/,
   /etcd-warden is not permitted to read/,
@@ -24,12 +24,11 @@ const HARMLESS = [
   /check for v2 data with etcdutl /,
   /all steps use the current kubectl /,
   /a mount point hides /,
-  /defrag --all --yes\$\{flags\}/,
-  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|folder|directory|MANIFESTS|PARKED)\}/,
-  /mkdir -p \$\{(?:folder|directory)\}/,
+  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|directory|MANIFESTS|PARKED)\}/,
+  /mkdir -p \$\{directory\}/,
   /mount (?:that|the) disk /,
   // Both values are quoted in the preceding lines of the source.
-  /--reference=\$\{(?:away|oldDir)\} \$\{(?:made|restoredPaths)\}/,
+  /--reference=\$\{oldDir\} \$\{restoredPaths\}/,
 ];
 
 test('every command that is printed for the user is built with the quoting functions', () => {

@@ -240,7 +240,7 @@ function putText({ plan, from, clusterId, warnings }: Result, puts: readonly Put
       rows.map((put) => rowOf(put.change, put)),
     ),
     !shown && labelled('warning', warnings),
-    `from ${from} to cluster ${clusterId}: ${countOf(puts, 'put')} of ${puts.length} put${details.join('')}`,
+    `from ${from} to cluster ${clusterId}: ${countOf(puts, 'put')} of ${puts.length} restored${details.join('')}`,
     countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'rerun the same command to put the remaining keys',
   ];
 }

@@ -133,7 +133,7 @@ describe('before the first step', () => {
   test('reports the outage even without a terminal', async () => {
     const { result } = await runCase({ observation: observationOf(['m1', 'm2']), plan: planOf([defragOf('m2'), defragOf('m1')]) });
     expect((result as WardenError).message).toBe(
-      'not confirmed: defrag m2 and 1 more step; the whole cluster is unavailable for about 1.6s (m2), then about 1.6s (m1): ' +
+      'confirmation required: defrag m2 and 1 more step; the whole cluster is unavailable for about 1.6s (m2), then about 1.6s (m1): ' +
         'no writes, no reads, no lease renewals, because it needs 2 of 2 voters, and 2 are reachable',
     );
   });

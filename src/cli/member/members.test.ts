@@ -36,7 +36,7 @@ test('lists all members, and foreign etcd instances at their addresses', () => {
   expect(rows).toEqual([
     ['1', 'm1', 'started', 'leader'],
     ['2', 'm2', 'started', 'voter'],
-    ['3', 'm3', 'silent', 'voter'],
+    ['3', 'm3', 'unreachable', 'voter'],
     ['4', 'm4', 'started', 'learner'],
     ['6', 'm6', 'no quorum', 'voter'],
     ['5', '-', 'unstarted', 'learner'],

@@ -36,7 +36,7 @@ function rowOf(member: Member, leader: bigint | undefined) {
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'ID', value: 'id' },
   { title: 'NAME', value: 'name' },
-  { title: 'STATUS', value: 'status' },
+  { title: 'STATUS', value: ({ status }) => (status === 'silent' ? 'unreachable' : status) },
   { title: 'ROLE', value: 'role' },
   { title: 'VERSION', spare: 4, value: 'version' },
   { title: 'SIZE', type: 'bytes', spare: 5, value: 'dbSize' },

@@ -19,7 +19,7 @@ export async function confirm(
 ): Promise<void> {
   if (options['yes'] === true) return;
   if (prompt === undefined || json)
-    throw new WardenError('refused', `not confirmed: ${what}`, { hint: `check the plan with ${preview}, then add --yes` });
+    throw new WardenError('refused', `confirmation required: ${what}`, { hint: `check the plan with ${preview}, then add --yes` });
   if (!(await prompt(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');
 }
 

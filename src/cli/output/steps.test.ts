@@ -27,7 +27,7 @@ test('a step shows its host, reason, notes, commands and expected output, and ne
     systemctl start etcd
     ${long}
 
-   prints: "active"
+   expected output: "active"
 
 2. look again
      etcd-warden status
@@ -46,7 +46,7 @@ test('the same step on several hosts has one number', () => {
 
     stop m2
 
-   prints: nothing
+   expected output: nothing
 
 2. start it`);
 });

@@ -46,7 +46,8 @@ function groupText(group: readonly Step[], number: number): Text {
             .map(noteText),
           commandsText(step.commands),
           // Expected output that is the same for all members is printed once, at the end.
-          step.answer !== undefined && (step.answer !== lastExpectedOutput || index === group.length - 1) && ['', `prints: ${step.answer}`],
+          step.answer !== undefined &&
+            (step.answer !== lastExpectedOutput || index === group.length - 1) && ['', `expected output: ${step.answer}`],
         ]),
       ],
       INDENT,

@@ -28,7 +28,7 @@ export function candidatesText(
   const backup = sources.find(({ kind }) => kind === 'backup');
   const isMember = best?.kind === 'member' || best?.kind === 'disk';
   return [
-    `This plan uses the newest data that was found: ${why}.`,
+    `This plan uses the newest available data: ${why}.`,
     open.map(({ name, place }) => [
       `warning: the disk of ${name} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',

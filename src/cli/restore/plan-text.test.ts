@@ -44,7 +44,7 @@ describe('the plan text', () => {
           systemctl stop etcd
           ! systemctl is-active etcd
 
-         prints: "inactive"
+         expected output: "inactive"
 
       3. restore, on this host (m1)
          the restore builds the new data directory next to the old one and verifies the backup. Only then
@@ -52,7 +52,7 @@ describe('the plan text', () => {
 
           etcd-warden restore 20261122T100000123Z-k3f9qa --from /var/backups/etcd --member m1 --initial-cluster m1=http://10.0.0.1:2380 --data-dir /var/lib/etcd --etcd-version 3.6 --replace
 
-         prints: "m1 is ready in /var/lib/etcd"
+         expected output: "m1 is ready in /var/lib/etcd"
 
       4. check that etcd starts with these settings, on this host (m1)
          etcd reads the initial-* settings only if it does not find the restored data directory. In that
@@ -83,7 +83,7 @@ describe('the plan text', () => {
 
           etcd-warden restore --check --endpoints http://10.0.0.1:2379 --record /var/lib/etcd.restore.json
 
-         prints: "restored: the member of cluster ...", and exit code 0
+         expected output: "restored: the member of cluster ...", and exit code 0
 
       7. start the clients, wherever they run
          do this only after the check, which cannot distinguish new writes from incorrect data

@@ -61,7 +61,9 @@ function compactionText({ observation: { state } }: MaintenanceReport, nowMs: nu
   const { past, compactRevision, revision, kubernetes } = state;
   const reached =
     compactRevision === undefined ? 'unknown' : compactRevision > 0n ? `to revision ${compactRevision} of ${revision}` : 'never';
-  const own = past.compaction && `last by etcd-warden ${duration(nowMs - past.compaction.atMs)} ago, to ${past.compaction.revision}`;
+  const own =
+    past.compaction &&
+    `last compacted by etcd-warden ${duration(nowMs - past.compaction.atMs)} ago, to revision ${past.compaction.revision}`;
   return `compacted: ${[reached, own, kubernetes === true ? 'Kubernetes compacts this cluster' : undefined].filter(Boolean).join('; ')}`;
 }
 

@@ -122,8 +122,11 @@ function drillText({ store, last, success, failure }: Protection['drills'][numbe
   if (failure !== undefined) return `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`;
   const inconclusive =
     last?.outcome === 'inconclusive' ? `the last drill (${ago(last)}) could not run: ${last.reason ?? 'no reason is recorded'}` : undefined;
-  if (success === undefined) return `newest drill of ${store}: none; ${inconclusive ?? 'test a restore with `etcd-warden drill`'}`;
+  if (success === undefined)
+    return `last successful drill (store ${store}): none; ${inconclusive ?? 'test a restore with `etcd-warden drill`'}`;
   const took = success.recoveryMs === undefined ? '' : `, recovered in ${formatDurationShort(success.recoveryMs)}`;
   const offline = success.level === 'offline' ? ', offline' : '';
-  return [`newest drill of ${store}: ${success.id ?? ''}, ${ago(success)}${took}${offline}`, inconclusive].filter(Boolean).join('; ');
+  return [`last successful drill (store ${store}): ${success.id ?? ''}, ${ago(success)}${took}${offline}`, inconclusive]
+    .filter(Boolean)
+    .join('; ');
 }

@@ -179,7 +179,7 @@ describe('maintenance', () => {
       refusals: [{ rule: 'cooldown', member: 'm1', message: 'defragmented 2 h ago', hint: 'wait' }],
     });
     expect(lines({ plan }, { past, kubernetes: true, compactRevision: undefined })).toEqual([
-      'compacted: unknown; last by etcd-warden 2h ago, to 4000; Kubernetes compacts this cluster',
+      'compacted: unknown; last compacted by etcd-warden 2h ago, to revision 4000; Kubernetes compacts this cluster',
       'maintenance: defrag m2, then defrag m3 (m2 blocked for about 1.6s)',
       'not now (cooldown): m1: defragmented 2 h ago',
       'hint: wait',

@@ -75,7 +75,7 @@ function restoreStep({ hasStore, newest, warden, host }: AdviceFacts): Step[] {
       commands: [pods === undefined ? planner : planCommand(pods, planner)],
       answer: 'the restore plan; the command changes nothing',
       notes: [
-        ...(newest === undefined ? [] : [`the newest data that was found: ${newest.why}`]),
+        ...(newest === undefined ? [] : [`the newest available data: ${newest.why}`]),
         ...(pods === undefined || hasSidecar
           ? []
           : ['if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan']),
@@ -124,7 +124,7 @@ export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
         return [recovery, ...promotions(member, facts)];
       const last = [replacement, ...others].map((step, index) => ({
         ...step,
-        title: index === 0 ? `only if the data or the host of ${labelOf(member)} is lost: ${step.title}` : `only after that: ${step.title}`,
+        title: index === 0 ? `only if the data or the host of ${labelOf(member)} is lost: ${step.title}` : `then ${step.title}`,
         why: undefined,
         decision: true,
       }));

@@ -28,8 +28,8 @@ export const backups: Check = {
     const { cluster, context, by } = checkContext;
     const stores = cluster.backup.stores.flatMap((name) => context.config.stores[name] ?? []);
     if (stores.length === 0) {
-      const gap = 'the backups, because the command has no store; add --from or a configuration file';
-      return reportOf('backups', { measured: 'unknown', findings: [], gaps: [gap] });
+      const gap = 'the backups, because no store was specified; add --from or a configuration file';
+      return reportOf('backups', { measured: 'not checked', findings: [], gaps: [gap] });
     }
     if (by === 'operator') {
       const found = await checkContext.stored.read().catch(asError);

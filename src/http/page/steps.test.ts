@@ -11,7 +11,7 @@ test('the page shows every part of a step, and escapes it', () => {
     .replaceAll(/\s+/g, ' ')
     .trim();
   expect(text).toBe(
-    'Start etcd on m2 It is &lt;down&gt; Set this A=&lt;1&gt; start it Prints: &quot;active&quot; Restart them wherever they run',
+    'Start etcd on m2 It is &lt;down&gt; Set this A=&lt;1&gt; start it Expected output: &quot;active&quot; Restart them wherever they run',
   );
   expect(stepList([])).toBeUndefined();
 });

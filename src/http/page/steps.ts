@@ -15,7 +15,7 @@ function stepItem({ title, why, where, commands: lines, answer, notes = [] }: St
   return html`<li>
     ${prose(capitalize(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}
     ${why !== undefined && html`<p class="why">${prose(reason)}</p>`} ${notes.map(noteItem)} ${lines.length > 0 && commands(lines)}
-    ${answer !== undefined && html`<p class="why">Prints: ${prose(answer)}</p>`}
+    ${answer !== undefined && html`<p class="why">Expected output: ${prose(answer)}</p>`}
   </li>`;
 }
 

@@ -123,7 +123,7 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
   const label = labelOf(old);
   if (symptoms.length > 0 && symptoms.every(({ code }) => code === 'down'))
     return [
-      gate('not-broken', 'warned', `${label} does not respond, for an unknown reason`, {
+      gate('not-broken', 'warned', `${label} is unreachable, but its data may be intact`, {
         hint: 'if its etcd process or its host is merely stopped, start it instead: that is faster, because it keeps its data',
       }),
     ];

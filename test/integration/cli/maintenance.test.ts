@@ -100,7 +100,7 @@ describe('three members', () => {
     const refused = await warden(cluster, ['compact', '--keep', '100']);
     expect(refused).toMatchObject({ code: 14, printed: [] });
     expect(refused.errLines.join('\n')).toMatch(
-      /STEP +ACTION[^]*1 +compact[^]*not confirmed: compact to revision \d+\nhint: check the plan with --dry-run, then add --yes/,
+      /STEP +ACTION[^]*1 +compact[^]*confirmation required: compact to revision \d+\nhint: check the plan with --dry-run, then add --yes/,
     );
     const revision = await cluster.revision();
     const done = await warden(cluster, ['compact', '--keep', '100', '--yes', '--json']);
@@ -198,7 +198,7 @@ describe('three members', () => {
     expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /);
     expect(text).toMatch(/^m1 .* 64\.0 MiB +\d+% .* ago +-$/m);
     expect(text).toContain('quota: reported by the members');
-    expect(text).toMatch(/^compacted: to revision \d+ of \d+; last by etcd-warden \S+ ago, to \d+$/m);
+    expect(text).toMatch(/^compacted: to revision \d+ of \d+; last compacted by etcd-warden \S+ ago, to revision \d+$/m);
     expect(text).toMatch(/^maintenance: nothing is due$/m);
     expect(text).toMatch(/^forecast: /m);
   });

@@ -367,13 +367,13 @@ describe('get --put and --put-prefix', () => {
     expect([
       unconfirmed.code,
       unconfirmed.stderr.includes('spoilt -> one'),
-      unconfirmed.stderr.includes('not confirmed: put 2 keys'),
+      unconfirmed.stderr.includes('confirmation required: put 2 keys'),
     ]).toEqual([14, true, true]);
     expect(await get(cluster, '/app/a')).toBe('spoilt');
 
     const yes = await warden(args, true);
     expect(yes.code, yes.stderr).toBe(0);
-    expect(yes.stdout).toContain('2 of 2 put, 1 already identical');
+    expect(yes.stdout).toContain('2 of 2 restored, 1 already identical');
     expect(await get(cluster, '/app/a')).toBe('one');
     expect(await get(cluster, '/app/b')).toBe('two\u001b[31m');
     expect((await warden([...args, '--yes'])).stdout).toContain('nothing to put: all 3 keys are identical');

@@ -96,7 +96,7 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (min
     const printed = await runWarden(['member', 'list', '--endpoints', m1.endpoint, '--request-timeout', '2s', '--dial-timeout', '2s']);
     expect(printed).toMatchObject({ code: 0 });
     expect(printed.stdout).toMatch(/NO QUORUM, 0 of 3 voters respond, 2 are needed/);
-    expect(printed.stdout).toMatch(/m2 +silent/);
+    expect(printed.stdout).toMatch(/m2 +unreachable/);
     expect(printed.stdout).toContain('the member list may be out of date');
     await Promise.all([m2.restart({ wait: false }), m3.restart({ wait: false })]);
     await Promise.all(cluster.members.map((member) => member.waitHealthy()));

@@ -52,7 +52,9 @@ describe('etcd 3.6: members are removed', () => {
     });
     const unconfirmed = await member(cluster, 'remove', 'm5');
     expect(unconfirmed).toMatchObject({ code: 14 });
-    expect(unconfirmed.json()).toMatchObject({ error: { code: 'refused', message: expect.stringContaining('not confirmed: remove m5') } });
+    expect(unconfirmed.json()).toMatchObject({
+      error: { code: 'refused', message: expect.stringContaining('confirmation required: remove m5') },
+    });
     const prompts: string[] = [];
     const args = ['member', 'remove', 'm5', '--endpoints', cluster.endpoints.join(',')];
     const declined = await runInProcess(args, { ask: (prompt) => Promise.resolve(prompts.push(prompt) === 0) });

@@ -165,7 +165,7 @@ describe('the commands of a plan', () => {
     expect(commandsOf(plan, 'restore')).toHaveLength(1);
 
     expect(await paste(line('etcd-warden restore ')[0]!)).toContain(expectedOutputOf(plan, 'restore'));
-    expect(text.replaceAll(/\s+/g, ' ')).toContain(`prints: "${expectedOutputOf(plan, 'check')}`);
+    expect(text.replaceAll(/\s+/g, ' ')).toContain(`expected output: "${expectedOutputOf(plan, 'check')}`);
     renameSync(join(workDir, 'm3'), join(workDir, 'elsewhere'));
     const [first, second, missing] = line('etcd --name');
     for (const each of [first!, second!]) launch(each);

@@ -169,7 +169,7 @@ function backupText(result: BackupResult, newStores: readonly string[]): Text {
         `revision ${revision} from ${member} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
         proofText(result),
         result.stores.map(({ store, outcome: stored, error }) => [
-          `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
+          `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' (directory created)' : ''}` : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
         result.files !== undefined &&
@@ -191,6 +191,6 @@ function backupText(result: BackupResult, newStores: readonly string[]): Text {
 function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
   const keys = keyCount === undefined ? '' : `${count(keyCount, 'key')}, `;
   if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was queried'}`;
-  const took = stall?.longestMs === undefined ? '' : `, in ${formatDurationShort(Math.max(1, stall.longestMs))}`;
-  return `${keys}proved equal to ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
+  const took = stall?.longestMs === undefined ? '' : ` (${formatDurationShort(Math.max(1, stall.longestMs))})`;
+  return `${keys}proved: the hash matches ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
 }
