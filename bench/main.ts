@@ -47,7 +47,7 @@ const USAGE = `npm run bench -- NAME
   sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
   changes [--rounds 5] [--seconds 180]     revisions per second of point-in-time recovery; cost of change log recording
     [--only building|recording]        only one of the two parts
-  index [--rounds 3]                 time and memory of the key index against a backup without it
+  index [--rounds 5]                 time and memory of the key index against a backup without it
 
 The databases are created once and kept in the cache directory. A benchmark exits with code 1 if it misses a limit.`;
 
