@@ -4,6 +4,8 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
+import type { LogApplier, SearchOptions } from '../../restore/candidates/choose.ts';
+import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import type { DataDirOptions } from '../../restore/from-data/data-dir-source.ts';
 import type { RestoreOptions } from '../../restore/prepare.ts';
 import type { Content } from '../../restore/types.ts';
@@ -63,6 +65,11 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
   };
 }
 
+/** @throws WardenError `usage` */
+export function searchOptionsOf(invocation: Invocation): SearchOptions {
+  return { isAssumed: !invocation.loaded.hasConnection, elsewhere: listOption(invocation, 'survivor').map(parseSurvivorArg) };
+}
+
 /** A name without a slash is looked up on the PATH. */
 function resolveBinary(name: string | undefined): string | undefined {
   return name?.includes('/') === true ? resolve(name) : name;
@@ -101,11 +108,7 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
  * Returns the etcd binary that applies a member's WAL, and its scratch directory.
  * @param named the binary that the user specified
  */
-export function etcdFor(
-  named: string | undefined,
-  cluster: ClusterConfig | undefined,
-  stateDir: string,
-): Pick<DataDirOptions, 'etcd' | 'etcdRequired' | 'directory'> {
+export function etcdFor(named: string | undefined, cluster: ClusterConfig | undefined, stateDir: string): LogApplier {
   return {
     etcd: resolveBinary(named ?? cluster?.drill.etcd),
     etcdRequired: named !== undefined,

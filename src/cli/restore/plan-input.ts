@@ -1,11 +1,9 @@
-/** Collects the input for a restore plan. */
+/** Collects the flags that the commands in a restore plan repeat. */
 import { resolve } from 'node:path';
-import type { Backup } from '../../catalog/types.ts';
 import { flagOptions } from '../../config/options/flags.ts';
-import { dataKey, manifestKey } from '../../format/object-keys.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
-import type { PlanInput, PlanSource } from '../../restore/plan/types.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
+import type { PlanFlags } from '../../restore/flows/plan-input.ts';
+import type { RestoreInputs } from '../../restore/prepare.ts';
 import type { Store } from '../../store/types.ts';
 import type { Invocation } from '../command.ts';
 
@@ -13,97 +11,19 @@ import type { Invocation } from '../command.ts';
 export const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
 export const ETCD_ACCESS_FLAGS = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
 
-export function planInput(
-  { options, context, loaded }: Pick<Invocation, 'options' | 'context' | 'loaded'>,
-  restoreOptions: RestoreOptions,
-  prepared: PreparedRestore,
-  inputs: RestoreInputs,
-): PlanInput {
-  const { request, minor, builder, platform, everyTarget } = prepared;
+export function planFlagsOf({ options, loaded }: Pick<Invocation, 'options' | 'loaded'>, { stores }: RestoreInputs): PlanFlags {
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
-    givenFlags(options, scope, names, { directory: restoreOptions.directory, stores: inputs.stores });
-  // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
-  const hasLocalMember = everyTarget.some(({ here }) => here);
+    givenFlags(options, scope, names, { directory: process.cwd(), stores });
   return {
-    time: context.now().toISOString(),
-    source: planSource(restoreOptions, prepared, inputs),
-    cluster: request.cluster,
-    tokenGiven: restoreOptions.token !== undefined,
-    attempt: restoreOptions.attempt,
-    // Every host must apply the same changes.
-    content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
-    minor: minor.minor,
-    minorReason: minor.reason,
-    builder: { name: builder.name, reason: builder.reason },
-    requestedBuilder: restoreOptions.builder,
-    platform: platform.platform,
-    platformReason: platform.reason,
-    unit: platform.unit,
-    units: platform.local?.flatMap(({ unit }) => unit ?? []),
-    apiServer: platform.apiServer,
-    settings: platform.settings,
-    form: platform.form,
-    targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
-    endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.foreign.includes(endpoint)),
-    owner: restoreOptions.owner,
-    acceptSuspect: restoreOptions.acceptSuspect,
-    skipHashCheck: restoreOptions.skipHashCheck && request.source.backup === undefined,
-    sourceFlags: [
+    source: [
       ...given('call'),
       ...given('store'),
       ...given('cluster', BACKUP_READ_FLAGS),
       ...(options['acceptUnsigned'] === true ? ['--accept-unsigned'] : []),
     ],
-    configured: context.config.file !== undefined,
-    accessFlags: [
-      ...given('call', ['config', 'cluster']),
-      ...given('cluster', ETCD_ACCESS_FLAGS),
-      ...(loaded.local !== undefined && platform.local !== undefined ? tlsFlagsOf(loaded.local) : []),
-    ],
+    access: [...given('call', ['config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
+    detectedTls: loaded.local === undefined ? [] : tlsFlagsOf(loaded.local),
   };
-}
-
-function planSource(restoreOptions: RestoreOptions, { request, chosen, summary }: PreparedRestore, { stores }: RestoreInputs): PlanSource {
-  const { backup, name, databaseBytes, kubernetes, encrypted } = request.source;
-  const manifest = backup?.manifest;
-  const storesWithCopy = backup?.copies.filter((copy) => copy.manifest === 'present' && copy.data === 'present').map(({ store }) => store);
-  return {
-    kind: backup === undefined ? 'file' : 'backup',
-    name: backup?.id ?? resolve(restoreOptions.directory, name),
-    time: manifest?.time,
-    askedTime: chosen?.requested?.time,
-    cluster: backup?.cluster,
-    revision: manifest?.revision ?? (summary && String(summary.head.revision)),
-    compactRevision: manifest?.compactRevision ?? (summary && String(summary.head.compactRevision)),
-    databaseBytes,
-    storedBytes: manifest?.stored.bytes,
-    etcdVersion: manifest?.etcdVersion,
-    kubernetes,
-    auth: summary?.auth,
-    suspect: backup?.suspect,
-    alarms: [...new Set(summary?.head.alarms.map(({ type }) => type))],
-    encrypted,
-    ...(manifest?.files === undefined ? {} : { files: manifest.files }),
-    ...(manifest?.kubernetes === undefined ? {} : { apiServer: manifest.kubernetes }),
-    ...(chosen?.leftOut === undefined ? {} : { leftOut: chosen.leftOut }),
-    stores: stores
-      .filter((store) => storesWithCopy?.includes(store.name))
-      .map((store) => ({
-        name: store.name,
-        address: store.location,
-        local: store.kind === 'local',
-        objects: [...objectsOf(chosen?.recoveryPoint?.backup ?? backup!), ...segmentsOn(store.name, chosen)],
-      })),
-  };
-}
-
-function objectsOf({ cluster, id, manifest }: Backup): string[] {
-  return [dataKey(cluster, id, manifest.stored.encryption), manifestKey(cluster, id, manifest.revision)];
-}
-
-function segmentsOn(store: string, chosen: PreparedRestore['chosen']): string[] {
-  const { segments = [], others = [] } = chosen?.recoveryPoint ?? {};
-  return [...segments, ...others].filter(({ stores }) => stores.includes(store)).map(({ key }) => key);
 }
 
 /** These flags affect the members, their paths, or the data. */

@@ -3,11 +3,12 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/shell.ts';
-import type { PreparedRestore, RestoreInputs } from '../../restore/prepare.ts';
+import type { PreviewOptions } from '../../restore/flows/preview.ts';
+import type { RestoreInputs } from '../../restore/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects, total } from '../../restore/preview/tally.ts';
-import { durationOption, numberOption, textOption } from '../options.ts';
+import { durationOption, numberOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
@@ -26,25 +27,21 @@ type Command = (args: readonly string[]) => string;
 const PREVIEW_TIMEOUT_MS = { names: 60_000, summary: 20_000 };
 const DEFAULT_NAME_LIMIT = 10;
 
-export async function runPreview(
-  detail: Detail,
-  invocation: Invocation,
-  settings: ClusterConfig | undefined,
-  prepared: PreparedRestore,
-  inputs: RestoreInputs,
-): Promise<{ readonly exitCode: number; readonly json: Record<string, unknown>; readonly text: Text }> {
-  const { options, context } = invocation;
-  const { previewRestore } = await import('../../restore/preview/preview.ts');
+export function previewOptionsOf(detail: Detail, invocation: Invocation, settings: ClusterConfig | undefined): PreviewOptions {
   const limit = numberOption(invocation, 'limit', 0) ?? DEFAULT_NAME_LIMIT;
-  const wanted = {
-    ...inputs,
-    changeStores: inputs.changeStores ?? inputs.stores,
-    store: textOption(invocation, 'store'),
+  return {
     keyPrefix: settings?.keyPrefix,
-    names: detail === 'summary' ? 0 : options['full'] === true ? Infinity : limit,
+    names: detail === 'summary' ? 0 : invocation.options['full'] === true ? Infinity : limit,
     timeoutMs: durationOption(invocation, 'timeout') ?? PREVIEW_TIMEOUT_MS[detail],
   };
-  const preview = await previewRestore(prepared, wanted, context);
+}
+
+export function previewResult(
+  detail: Detail,
+  { options }: Invocation,
+  preview: Preview,
+  inputs: RestoreInputs,
+): { readonly exitCode: number; readonly json: Record<string, unknown>; readonly text: Text } {
   const given = { directory: process.cwd(), stores: inputs.stores };
   const flags = (['call', 'store', 'cluster'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given));
   const command: Command = (args) => shellCommand('etcd-warden', 'restore', ...args, ...flags, '--preview');

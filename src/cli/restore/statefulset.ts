@@ -27,7 +27,7 @@ import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
 import { listOption, textOption } from '../options.ts';
 import type { Invocation } from '../command.ts';
-import { commandBuilderFor } from './newest.ts';
+import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
 import { type PortableSource, readPortableSource } from './portable-flags.ts';
 

@@ -1,0 +1,33 @@
+/** Builds the commands that a plan prints, with the flags of the current invocation. */
+import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import type { RestoreInputs } from '../../restore/prepare.ts';
+import { command } from '../../util/quote.ts';
+import type { Invocation } from '../command.ts';
+import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
+
+export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): string[] {
+  const given = { directory: process.cwd(), stores };
+  const own = (['call', 'store'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given));
+  return [...own, ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
+}
+
+/** Returns a function that builds another command of the plan with the flags of the current invocation. */
+export function commandBuilderFor(
+  { options, loaded }: Invocation,
+  { stores }: RestoreInputs,
+  platform?: Platform,
+): (...args: readonly string[]) => string {
+  const given = { directory: process.cwd(), stores };
+  const accessFlags = givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given);
+  const { certificates } = platform === undefined ? {} : PLATFORM_TABLE[platform];
+  const defaultTlsFlags =
+    loaded.local !== undefined || certificates === undefined
+      ? []
+      : ['--cacert', certificates.ca, '--cert', certificates.cert, '--key', certificates.key];
+  const flags = [
+    ...(['call', 'store'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given)),
+    ...givenFlags(options, 'cluster', ['endpoints', ...BACKUP_READ_FLAGS], given),
+    ...(loaded.config.file === undefined && accessFlags.length === 0 ? defaultTlsFlags : accessFlags),
+  ];
+  return (...args) => command('etcd-warden', ...args, ...flags);
+}

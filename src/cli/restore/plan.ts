@@ -1,0 +1,116 @@
+/** Implements `restore --plan`. */
+import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { errorDetails, type WardenError } from '../../errors.ts';
+import type { Platform } from '../../platform/platform-table.ts';
+import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import { chooseData } from '../../restore/candidates/choose.ts';
+import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
+import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
+import { STAGING_DIR } from '../../restore/plan/commands.ts';
+import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { labelled, type Text } from '../output/text.ts';
+import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost } from './candidates-report.ts';
+import { commandBuilderFor, storeFlags } from './commands.ts';
+import { localDataJson, remoteDataJson } from './member-data-json.ts';
+import { etcdFor, searchOptionsOf } from './options.ts';
+import { ownFlags, planFlagsOf } from './plan-input.ts';
+import { leftOutHeadline, planText } from './plan-text.ts';
+import { previewOptionsOf, previewResult } from './preview.ts';
+import type { GivenStatefulSet } from './statefulset.ts';
+
+export interface RestoreCall {
+  readonly invocation: Invocation;
+  readonly settings: ClusterConfig | undefined;
+  readonly inputs: RestoreInputs;
+  /** Set if the plan is for a StatefulSet. */
+  readonly pods: GivenStatefulSet | undefined;
+}
+
+/** The etcd-warden image does not contain etcdutl. */
+const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
+
+/** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
+export async function printPlan(call: RestoreCall, given: RestoreOptions, noBackupError?: WardenError): Promise<CommandResult> {
+  const { invocation, settings, inputs, pods } = call;
+  const { context } = invocation;
+  const inPods = pods?.podRestoreFor(given);
+  const search = { ...searchOptionsOf(invocation), applier: etcdFor(undefined, settings, context.config.stateDir) };
+  const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
+  const { ranked } = choice;
+  const memberData = { best: ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
+  if (choice.kind === 'elsewhere') {
+    const { json, ...result } = planElsewhere(call, choice.ranked, choice.best);
+    return { ...result, json: { ...remoteDataJson(memberData), ...(json as object) } };
+  }
+  const { options } = choice;
+  if (noBackupError !== undefined && !('member' in options.source)) throw noBackupError;
+  const { prepared, plan, preview } = await runPlan(
+    options,
+    inputs,
+    {
+      flags: planFlagsOf(invocation, inputs),
+      preview: previewOptionsOf('summary', invocation, settings),
+      findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
+      survivorCommands: (platform) => survivorCommandsOf(call, platform),
+      async adapt(input, prepared) {
+        if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
+        if (invocation.inPod !== true) return input;
+        return (await import('./from-pod.ts')).adaptToHosts(input, invocation, settings, prepared, inputs);
+      },
+    },
+    context,
+  );
+  const compared = preview && previewResult('summary', invocation, preview, inputs);
+  return {
+    json: {
+      outcome: 'planned',
+      ...plan,
+      notes: prepared.notes,
+      refusals: prepared.refusals.map(errorDetails),
+      ...(compared === undefined ? localDataJson(plan, prepared, memberData) : { preview: compared.json }),
+      ...(ranked === undefined ? {} : { newest: candidatesJson(ranked) }),
+    },
+    text: [
+      leftOutHeadline(plan),
+      ranked && candidatesText(ranked, commandBuilderFor(invocation, inputs), pods === undefined),
+      refusalsAndNotesText(prepared),
+      compared?.text,
+      '',
+      planText(plan),
+    ],
+  };
+}
+
+function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: RankedSources, best: DataSource): CommandResult {
+  const warden = commandBuilderFor(invocation, inputs);
+  if (pods === undefined) return planOnOtherHost(ranked, best, warden);
+  const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));
+  return planBackupFirst(
+    ranked,
+    best,
+    viaKubectlExec(pods.unit, warden('backup')),
+    planCommand(pods.unit, planner, undefined, pods.beside),
+  );
+}
+
+function survivorCommandsOf({ invocation, inputs }: RestoreCall, platform: Platform): SurvivorCommands {
+  const { config, selected } = invocation.loaded;
+  const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
+  const warden = commandBuilderFor(invocation, inputs, platform);
+  return {
+    storeFlags: storeFlags(invocation, inputs),
+    backup: hasStore ? warden('backup') : warden('backup', '--to', STAGING_DIR),
+    accept: hasStore ? warden('accept-cluster') : undefined,
+  };
+}
+
+function refusalsAndNotesText({ notes, refusals }: PreparedRestore): Text {
+  if (notes.length + refusals.length === 0) return undefined;
+  return [
+    refusals.map(({ message, hint }) => `this restore would currently be refused: ${message}${hint === undefined ? '' : ` (${hint})`}`),
+    labelled('note', notes),
+    '',
+  ];
+}

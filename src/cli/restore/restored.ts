@@ -1,0 +1,117 @@
+/** Formats the result of a restore, as text and JSON. */
+import type { TimeMark } from '../../changes/point-in-time.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { Manifest, Proof } from '../../format/types.ts';
+import type { PerformedRestore } from '../../restore/perform.ts';
+import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
+import type { RestorePlan } from '../../restore/plan/types.ts';
+import type { PreparedRestore } from '../../restore/prepare.ts';
+import type { BuiltDatabase } from '../../restore/types.ts';
+import type { Store } from '../../store/types.ts';
+import { formatBytes } from '../../util/units.ts';
+import { pick } from '../output/json.ts';
+import { commandsText } from '../output/steps.ts';
+import { count, indented, labelled, type Text } from '../output/text.ts';
+import { remainingSteps, remainingText } from './plan-text.ts';
+
+export function restoredText(
+  prepared: PreparedRestore,
+  { built, announced, warnings }: PerformedRestore,
+  plan: RestorePlan,
+  stores: readonly Store[],
+): Text {
+  // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
+  const locationOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
+  const { database, targets, builder, record } = built;
+  const { cluster, minor, source } = prepared.request;
+  const { revision, keyCount, bytes, hash, compactRevision, raisedFrom, droppedAlarms, orphanedLeases } = database;
+  const members = targets.map(({ member }) => member);
+  const bumped =
+    raisedFrom === undefined ? '' : ` (bumped from ${raisedFrom}; older revisions are marked as compacted, so that watchers resync)`;
+  const compacted = String(compactRevision) === '-1' ? 'never compacted' : `compacted to revision ${compactRevision}`;
+  return [
+    targets.map(({ member, dataDir, walDir, kept, stayed, rollback, record: path }) => [
+      `${member} is ready in ${dataDir}${walDir === undefined ? '' : `, its WAL in ${walDir}`}`,
+      kept.map((keptPath) => `  old data: ${keptPath}`),
+      stayed.length > 0 && `  left in place: ${stayed.join(', ')}`,
+      `  restore record: ${path} (used by \`restore --check\`)`,
+      rollback.length > 0 && ['  to roll back, stop etcd on all members, and run:', indented(commandsText(rollback), 2), ''],
+    ]),
+    `from ${source.name}${database.source.store === undefined ? '' : ` in ${locationOf(database.source.store)}`}: ${comparedText(database, prepared)}`,
+    `revision ${revision}${bumped}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}, HashKV ${hash}, ${compacted}`,
+    `cluster ${hex(cluster.clusterId)}, token ${cluster.token}, attempt ${record.attempt}, for etcd ${minor}`,
+    `built by ${builder.name}: ${builder.reason}`,
+    droppedAlarms > 0 && `dropped: ${count(droppedAlarms, 'alarm')}`,
+    orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
+    announced.length > 0 && `recorded in ${announced.map(locationOf).join(', ')}, so that backups of the new cluster are accepted`,
+    labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
+    '',
+    plan.platform.name === 'statefulset'
+      ? 'NOT FINISHED: do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
+      : [
+          `NOT FINISHED: do not let clients connect until \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
+          '',
+          remainingText(plan, members),
+        ],
+  ];
+}
+
+function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: PreparedRestore): string {
+  if (survivor !== undefined) return `the data of ${survivor.name}, as found on its disk`;
+  const revision = chosen?.recoveryPoint?.revision;
+  if (revision !== undefined)
+    return `its SHA-256 matches, and all changes up to revision ${revision} are present${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the data matches the last HashKV recorded from a member before that point`}`;
+  if (!source.compared) return `its SHA-256 is ${source.databaseSha256}, but there was no checksum to compare it with`;
+  const { proof, backup } = request.source;
+  const proved = proof !== undefined && backup !== undefined && proofMatchesFile(proof, backup.manifest);
+  return `the SHA-256 matches${proved ? `, and the HashKV matches that of ${proof.members.join(', ')}` : ''}`;
+}
+
+/** Checks whether the proof applies to this file. A member may have compacted past the backup revision before it computed its hash. */
+function proofMatchesFile(proof: Proof, manifest: Manifest): boolean {
+  const [revision, own, proofCompacted] = [BigInt(manifest.revision), BigInt(manifest.compactRevision), BigInt(proof.compactRevision)];
+  return proof.revision === manifest.revision && proofCompacted <= revision && (proofCompacted >= own || own === 0n);
+}
+
+function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Record<string, unknown> {
+  if (chosen?.recoveryPoint === undefined) return {};
+  const { recoveryPoint: point, timeBracket } = chosen;
+  const timeOf = (mark: TimeMark | undefined): string | null => (mark === undefined ? null : new Date(mark.timeMs).toISOString());
+  const { before, after } = timeBracket ?? {};
+  return { changes: { revision: point.revision, seen: timeOf(before), nextSeen: timeOf(after), provedAt: source.provedAt ?? null } };
+}
+
+export function restoredJson(
+  prepared: PreparedRestore,
+  { built, announced, warnings }: PerformedRestore,
+  plan: RestorePlan,
+): Record<string, unknown> {
+  const { database, targets, builder, record } = built;
+  const { source, cluster, minor } = prepared.request;
+  return {
+    outcome: 'built',
+    source: {
+      kind: source.backup === undefined ? 'file' : 'backup',
+      name: source.name,
+      time: source.backup?.manifest.time ?? null,
+      ...pick(database.source, 'store', 'databaseBytes', 'databaseSha256', 'compared'),
+      ...changesJson(prepared, database),
+    },
+    clusterId: hex(cluster.clusterId),
+    token: cluster.token,
+    attempt: record.attempt,
+    members: cluster.members.map(({ id, name, peerUrls }) => ({ id: hex(id), name, peerUrls })),
+    etcd: minor,
+    builder: pick(builder, 'name', 'reason'),
+    databaseBytes: database.bytes,
+    ...pick(database, 'revision', 'compactRevision', 'hash', 'keyCount', 'raisedFrom', 'kubernetes', 'droppedAlarms', 'orphanedLeases'),
+    targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null })),
+    announced,
+    notes: prepared.notes,
+    warnings,
+    steps: remainingSteps(
+      plan,
+      targets.map(({ member }) => member),
+    ),
+  };
+}

@@ -1,0 +1,74 @@
+/** Plans a restore for all hosts. Nothing is changed. */
+import type { Backup } from '../../catalog/types.ts';
+import type { JobContext } from '../../context.ts';
+import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { readRancherNode } from '../../platform/rancher-node.ts';
+import { refused } from '../errors.ts';
+import { type PlannedSurvivor, withSurvivor } from '../from-data/plan.ts';
+import { planRestore } from '../plan/plan.ts';
+import type { PlanInput, RestorePlan } from '../plan/types.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import type { Preview } from '../preview/preview.ts';
+import { inspectOldData } from './old-data.ts';
+import { type PlanFlags, planInputOf } from './plan-input.ts';
+import { type PreviewOptions, previewPrepared } from './preview.ts';
+
+export interface SurvivorCommands extends Pick<PlannedSurvivor, 'backup' | 'accept'> {
+  /** The flags that `--onto` needs. */
+  readonly storeFlags: readonly string[];
+}
+
+export interface PlanOptions {
+  readonly flags: PlanFlags;
+  readonly preview: PreviewOptions;
+  /** Finds further warnings about the chosen backup. */
+  findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
+  /** Called only if the source is a member's data. */
+  survivorCommands(platform: Platform): SurvivorCommands;
+  /** Adapts the input of a plan that is for pods, or is printed in one. */
+  adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;
+}
+
+export interface PlannedRestore {
+  /** Its source is closed. */
+  readonly prepared: PreparedRestore;
+  readonly plan: RestorePlan;
+  /** Undefined for a member's data, which is the current state. */
+  readonly preview: Preview | undefined;
+}
+
+export async function runPlan(
+  options: RestoreOptions,
+  inputs: RestoreInputs,
+  planning: PlanOptions,
+  context: JobContext,
+): Promise<PlannedRestore> {
+  const prepared = await prepareRestore(options, inputs, context);
+  try {
+    if (prepared.doubt !== undefined) throw prepared.doubt;
+    const { platform } = prepared.platform;
+    const old = await inspectOldData(prepared, inputs, context.signal);
+    const [foreign] = old.warnings;
+    const replacesUnnamed = options.dataDir === undefined && options.inPods === undefined && PLATFORM_TABLE[platform].rancher === undefined;
+    if (foreign !== undefined && replacesUnnamed)
+      throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
+    const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
+    const plan = await completePlan(input, [...old.warnings, ...(await planning.findWarnings(prepared.request.source.backup))]);
+    if (!('member' in options.source))
+      return { prepared, plan, preview: await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context) };
+    const { path, walDir, etcd, onto } = options.source.member;
+    const { storeFlags, ...commands } = planning.survivorCommands(platform);
+    const ontoFlags = onto === undefined ? [] : ['--onto', onto, ...storeFlags];
+    const survivor = { ...prepared.survivor!, ...commands, dataDir: path, walDir, etcd, onto: ontoFlags };
+    return { prepared, plan: withSurvivor(plan, survivor), preview: undefined };
+  } finally {
+    await prepared.close();
+  }
+}
+
+/** Adds what only this host knows about Rancher, and puts the given warnings first. */
+export async function completePlan(input: PlanInput, warnings: readonly string[]): Promise<RestorePlan> {
+  const { rancher } = PLATFORM_TABLE[input.platform];
+  const plan = planRestore({ ...input, rancherNode: rancher && (await readRancherNode(rancher)) });
+  return { ...plan, warnings: [...warnings, ...plan.warnings] };
+}

@@ -1,0 +1,31 @@
+/** Shows what a restore would undo. Nothing is changed. */
+import type { JobContext } from '../../context.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import type { Preview, PreviewInputs } from '../preview/preview.ts';
+
+export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;
+
+export async function runPreview(
+  options: RestoreOptions,
+  inputs: RestoreInputs,
+  { note, ...preview }: PreviewOptions & { readonly note: (text: string) => void },
+  context: JobContext,
+): Promise<Preview> {
+  const prepared = await prepareRestore(options, inputs, context);
+  try {
+    for (const text of prepared.chosen?.notes ?? []) note(text);
+    return await previewPrepared(prepared, inputs, { ...preview, store: options.store }, context);
+  } finally {
+    await prepared.close();
+  }
+}
+
+export async function previewPrepared(
+  prepared: PreparedRestore,
+  inputs: RestoreInputs,
+  options: PreviewOptions & Pick<RestoreOptions, 'store'>,
+  context: JobContext,
+): Promise<Preview> {
+  const { previewRestore } = await import('../preview/preview.ts');
+  return previewRestore(prepared, { ...inputs, changeStores: inputs.changeStores ?? inputs.stores, ...options }, context);
+}

@@ -1,0 +1,67 @@
+/** Builds the data directories of the members on this host. */
+import type { JobContext } from '../../context.ts';
+import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
+import { type PerformedRestore, performRestore } from '../perform.ts';
+import type { RestorePlan } from '../plan/types.ts';
+import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
+import { inspectOldData, type OldData } from './old-data.ts';
+import { completePlan, type PlanOptions } from './plan.ts';
+import { planInputOf } from './plan-input.ts';
+
+/** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
+interface NewerData {
+  readonly dataDir: string;
+  readonly why: string;
+}
+
+export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> {
+  readonly search: SearchOptions;
+  note(text: string): void;
+  /** Called before existing data is moved aside. Throws to refuse. */
+  confirm(old: OldData, source: string, newer: NewerData | undefined): Promise<void>;
+}
+
+export interface FinishedRestore {
+  /** Its source is closed. */
+  readonly prepared: PreparedRestore;
+  readonly performed: PerformedRestore;
+  /** Contains the steps that remain. */
+  readonly plan: RestorePlan;
+}
+
+/** @throws WardenError the first refusal, before anything is changed */
+export async function runRestore(
+  options: RestoreOptions,
+  inputs: RestoreInputs,
+  run: RunOptions,
+  context: JobContext,
+): Promise<FinishedRestore> {
+  const prepared = await prepareRestore(options, inputs, context);
+  try {
+    if (prepared.doubt !== undefined) throw prepared.doubt;
+    const { source } = prepared.request;
+    const old = await inspectOldData(prepared, inputs, context.signal);
+    const warnings = await run.findWarnings(source.backup);
+    const plan = await completePlan(planInputOf(options, prepared, inputs, run.flags, context), [...old.warnings, ...warnings]);
+    const [refusal, ...others] = prepared.refusals;
+    for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
+    if (refusal !== undefined) throw refusal;
+    for (const text of [...prepared.notes, ...warnings]) run.note(text);
+    if (old.directories.length > 0) await run.confirm(old, source.name, await findNewerData(options, inputs, run.search, context));
+    const done = await performRestore(prepared, inputs.stores, context);
+    return { prepared, performed: { ...done, warnings: [...old.warnings, ...done.warnings] }, plan };
+  } finally {
+    await prepared.close();
+  }
+}
+
+async function findNewerData(
+  options: RestoreOptions,
+  inputs: RestoreInputs,
+  search: SearchOptions,
+  context: JobContext,
+): Promise<NewerData | undefined> {
+  if (!asksForNewest(options)) return undefined;
+  const ranked = await rankData(options, { ...inputs, access: undefined }, search, context);
+  return ranked?.best?.kind === 'disk' ? { dataDir: ranked.best.place, why: ranked.why } : undefined;
+}
