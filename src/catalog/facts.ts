@@ -104,7 +104,7 @@ export async function releaseBackup(
 export async function writeAcceptance(
   stores: readonly Store[],
   cluster: string,
-  fields: Pick<Acceptance, 'kind' | 'lineage' | 'clusterId'> & Partial<Pick<Acceptance, 'backup' | 'reason' | 'restore'>>,
+  fields: Pick<Acceptance, 'kind' | 'lineage' | 'clusterId'> & Partial<Pick<Acceptance, 'backup' | 'reason' | 'restore' | 'succession'>>,
   context: FactContext,
 ): Promise<readonly FactOutcome[]> {
   const { now, tool, random, signer } = context;

@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { sampleAcceptance, sampleCheck, sampleManifest, sampleRestore } from '../../test/support/backups/manifests.ts';
+import { sampleSuccession } from '../../test/support/backups/successions.ts';
 import { ACCEPTANCE_FIELDS, CHECK_FIELDS } from './facts.ts';
 import { decodeManifest, encodeManifest, MANIFEST_FIELDS, MANIFEST_MAX_BYTES } from './manifest.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_FIELDS, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from './restore-record.ts';
 import { MAX_TEXT_LENGTH } from './json-readers.ts';
+import { SUCCESSION_FIELDS } from './succession.ts';
 import type { Acceptance, Check, Manifest } from './types.ts';
 
 const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');
@@ -62,6 +64,7 @@ const fullAcceptance: Required<Acceptance> = {
   backup: fullManifest.id,
   reason: 'x',
   restore: fullRestore,
+  succession: sampleSuccession(),
   cluster: 'prod',
   signature: 'x',
 };
@@ -94,6 +97,11 @@ describe('docs/formats.md', () => {
       ...tableOf(RESTORE_RECORD_FIELDS).flatMap(({ path, present }) => (present === 'optional' ? [path] : [])),
     ]);
     expect(RESTORE_RECORD_MAX_BYTES).toBe(MANIFEST_MAX_BYTES);
+  });
+
+  test('lists the fields of a succession record in order', () => {
+    const listed = tableUnder('Succession record').map(({ path }) => path.split(/[.[]/)[0]);
+    expect([...new Set(listed)]).toEqual(Object.keys(SUCCESSION_FIELDS));
   });
 
   test('states the size limit of a manifest', () => {

@@ -4,6 +4,7 @@ import { parseKey } from './object-keys.ts';
 import { parseJson, readProof, serialize, sanitizeText } from './manifest.ts';
 import { readEmbeddedRecord } from './restore-record.ts';
 import { signJson } from './signed-json.ts';
+import { readEmbeddedSuccession } from './succession.ts';
 import type { Signer } from './sshsig.ts';
 import {
   decimal,
@@ -31,7 +32,7 @@ export const FACT_SCHEMA = 1;
 
 export const FACT_MAX_BYTES = 4096;
 
-/** An acceptance may contain a restore record of up to 8 KiB. */
+/** An acceptance may contain a restore record or a succession record of up to 8 KiB. */
 export const ACCEPTANCE_MAX_BYTES = 12_288;
 
 /** This many digests fit into one fact. */
@@ -75,6 +76,7 @@ export const ACCEPTANCE_FIELDS: Fields<Acceptance> = {
   backup: optional(id),
   reason: optional(text),
   restore: optional(readEmbeddedRecord as Reader<NonNullable<Acceptance['restore']>>),
+  succession: optional(readEmbeddedSuccession as Reader<NonNullable<Acceptance['succession']>>),
   cluster: optional(name),
   signature: optional(text),
 };

@@ -232,13 +232,13 @@ export interface DrillStats {
   readonly etcd?: string;
 }
 
-export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended'] as const;
+export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended', 'succession'] as const;
 
 /**
  * A fact about a generation, stored as `checks/generations/<UTC>-<kind>-<random>.json`. Retention never deletes it.
  * `accept`: an operator accepted the generation. `restore`: a restore created the generation. `release`: the generation
  * is no longer protected. `ended`: the cluster was permanently decommissioned, so the age of its backups is not a
- * problem.
+ * problem. `succession`: the cluster runs in place of another.
  */
 export interface Acceptance {
   readonly schema: number;
@@ -255,9 +255,53 @@ export interface Acceptance {
   readonly reason?: string;
   /** For `restore`. Also absent when the record has a newer schema than this version reads. */
   readonly restore?: RestoreRecord;
+  /** For `succession`, on the same terms. */
+  readonly succession?: Succession;
   /** Present in signed facts, because the signature does not cover the object key. */
   readonly cluster?: string;
   readonly signature?: string;
+}
+
+/** Records that one cluster runs in place of another. Cluster and member IDs are in hex. See src/format/succession.ts. */
+export interface Succession {
+  readonly schema: number;
+  /** Has the form of a backup ID. */
+  readonly id: string;
+  /** The name under which the cluster is backed up. */
+  readonly cluster: string;
+  readonly predecessor: string;
+  readonly successor: string;
+  /** When the successor began to run, by the clock of `host`. */
+  readonly time: string;
+  readonly host: string;
+  readonly source: {
+    /** `survivor`, `data-dir`, `changes`, `backup` or `file`. Readers accept other kinds. */
+    readonly kind: string;
+    /** The last revision of the predecessor that the successor has. */
+    readonly revision: string;
+    readonly backup?: string;
+    readonly time?: string;
+  };
+  /** The revision at which the successor started. It is higher than the source's if revisions were bumped. */
+  readonly revision: string;
+  /** The members of the predecessor. */
+  readonly members: readonly {
+    readonly name: string;
+    readonly id: string;
+    readonly peerUrls: readonly string[];
+    readonly clientUrls: readonly string[];
+    readonly voter: boolean;
+  }[];
+  /** The members that the operator declared lost. */
+  readonly lost: readonly string[];
+  /** The number of voters of the predecessor. */
+  readonly voters: number;
+  /** The predecessor kept its quorum during the recovery. */
+  readonly contested?: true;
+  /** The cluster that an operator accepted. The highest serial counts. */
+  readonly choice?: { readonly clusterId: string; readonly serial: number; readonly time: string };
+  /** The recovery was undone. This is final. */
+  readonly withdrawn?: true;
 }
 
 /** Describes a restored cluster. See src/format/restore-record.ts. */

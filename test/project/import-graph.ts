@@ -15,7 +15,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['doctor'],
   ['backup', 'member'],
   ['restore', 'maintenance'],
-  ['verify', 'writers'],
+  ['verify', 'writers', 'succession'],
   ['inspect', 'platform', 'changes'],
   ['catalog', 'etcd', 'retention', 'local-data'],
   ['archive'],

@@ -6,11 +6,15 @@
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const prefix = keyPrefix.replace(/\/+$/, '');
   // `advance` is no longer written, but may still exist.
-  const exactKeys = ['lock', 'identity', 'advance', 'probe'].map((name) => Buffer.from(`${prefix}/${name}`));
+  const exactKeys = ['lock', 'identity', 'advance', 'probe', 'succession'].map((name) => Buffer.from(`${prefix}/${name}`));
   const prefixes = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
   return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
 }
 
 export function identityKey(keyPrefix: string): string {
   return `${keyPrefix.replace(/\/+$/, '')}/identity`;
+}
+
+export function successionKey(keyPrefix: string): string {
+  return `${keyPrefix.replace(/\/+$/, '')}/succession`;
 }

@@ -1,0 +1,74 @@
+/**
+ * Decides whether the old cluster kept its quorum during a recovery. etcd keeps no history of its quorum, so the evidence
+ * is that the old cluster has a leader, and that a majority of its voters have been running since before the recovery.
+ * Uptimes are compared, not timestamps, because the hosts' clocks may differ.
+ */
+import { WardenError } from '../errors.ts';
+import type { ClusterAccess } from '../etcd/types.ts';
+import { mergeSuccessions, type Succession, winnerOf } from '../format/succession.ts';
+import type { Store } from '../store/types.ts';
+import { listSuccessions, type StoresContext } from './in-stores.ts';
+import { fetchMemberClock, type Sighting, sightMembers } from './sightings.ts';
+
+/** Both the start time of a process and the `Date` header can be off by a second. */
+const MARGIN_MS = 2_000;
+
+/**
+ * @param sightings the members of both clusters that respond
+ * @returns undefined if the old cluster has a quorum, but too few of its voters report their uptime
+ */
+export async function probeKeptQuorum(
+  access: ClusterAccess,
+  succession: Succession,
+  sightings: readonly Sighting[],
+  { signal, now }: Pick<StoresContext, 'signal' | 'now'>,
+): Promise<boolean | undefined> {
+  const old = sightings.filter(({ clusterId, status }) => clusterId === succession.predecessor && status?.role !== 'learner');
+  const voters = [...new Map(old.map((each) => [each.memberId, each])).values()];
+  const majority = Math.floor(succession.voters / 2) + 1;
+  if (voters.length < majority || voters.every(({ status }) => status?.leader === 0n)) return false;
+  const successor = sightings.find(({ clusterId }) => clusterId === succession.successor);
+  const [reference, ...clocks] = await Promise.all(
+    [successor, ...voters].map(async (each) => each && fetchMemberClock(access, each.endpoint, signal)),
+  );
+  // The time in the record comes from the successor's side.
+  const ageMs = (reference?.nowMs ?? now().getTime()) - Date.parse(succession.time);
+  const running = clocks.filter((clock) => clock !== undefined && clock.uptimeMs > ageMs + MARGIN_MS).length;
+  if (running >= majority) return true;
+  return running + clocks.filter((clock) => clock === undefined).length >= majority ? undefined : false;
+}
+
+/**
+ * Returns why old members must not join the successor: the succession is contested and undecided, or it was decided
+ * against the successor. Call it before an old member is stopped, because running members are the evidence.
+ * @param access reaches the successor
+ * @param succession as the successor serves it
+ */
+export async function findJoinRefusal(
+  { access, keyPrefix, stores }: { readonly access: ClusterAccess; readonly keyPrefix: string; readonly stores: readonly Store[] },
+  succession: Succession,
+  context: StoresContext,
+): Promise<WardenError | undefined> {
+  const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
+  const [stored, sightings] = await Promise.all([
+    listSuccessions(stores, succession.cluster, context),
+    sightMembers(access, urls, { keyPrefix, signal: context.signal }),
+  ]);
+  const copies = [succession, ...stored.records, ...sightings.flatMap(({ records = [] }) => records)];
+  const merged = mergeSuccessions(copies).find(({ id }) => id === succession.id)!;
+  const { predecessor, successor, host, choice, withdrawn } = merged;
+  const winner = winnerOf(merged);
+  if (winner === predecessor) {
+    const why = withdrawn === true ? 'was undone' : `was overruled: an operator accepted the old cluster ${predecessor}`;
+    return new WardenError('refused', `the recovery on ${host} ${why}`, {
+      hint: `keep this member as it is, and run \`etcd-warden recover --undo\` on the hosts of cluster ${successor}`,
+    });
+  }
+  const kept = winner === undefined || (choice === undefined && (await probeKeptQuorum(access, merged, sightings, context)));
+  if (kept === false) return undefined;
+  return new WardenError(
+    'refused',
+    `the old cluster ${predecessor} ${kept === true ? 'kept' : 'may have kept'} its quorum during the recovery on ${host}, so the recovery may have been the mistake`,
+    { hint: '`etcd-warden doctor` shows the writes of both clusters. Run `etcd-warden accept-cluster` on a host of the one to keep' },
+  );
+}

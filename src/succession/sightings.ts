@@ -1,0 +1,89 @@
+/** Asks the addresses of former peers which cluster runs there. They were advertised, so the rule for advertised addresses applies. */
+import { WardenError } from '../errors.ts';
+import { credentialsOf } from '../etcd/client/credentials.ts';
+import { withMember } from '../etcd/client/member-client.ts';
+import { metricsTls, metricsUrl } from '../etcd/client/metrics-address.ts';
+import { createMetricsParser, fetchMetricsPage } from '../etcd/client/metrics-page.ts';
+import { hex } from '../etcd/ids.ts';
+import { dialRefusalReason } from '../etcd/transport/endpoint.ts';
+import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
+import type { Succession } from '../format/succession.ts';
+import { type KeyOptions, readSuccession } from './in-etcd.ts';
+
+/** A member that responds. IDs are in hex. */
+export interface Sighting {
+  readonly endpoint: string;
+  readonly clusterId: string;
+  readonly memberId: string;
+  /** Undefined if the member demands a password, which only configured endpoints receive. */
+  readonly status: MemberStatus | undefined;
+  /** Undefined if the key cannot be read. */
+  readonly records: readonly Succession[] | undefined;
+}
+
+/** Lost hosts never respond, and every check waits for them. */
+const CALL_TIMEOUT_MS = 2_000;
+
+/** Omits addresses that do not respond, or must not be dialed. */
+export async function sightMembers(access: ClusterAccess, urls: readonly string[], options: KeyOptions): Promise<Sighting[]> {
+  const endpoints = [...new Set(urls.flatMap((url) => dialable(access, url) ?? []))];
+  const sightings = await Promise.all(endpoints.map((endpoint) => sight(access, endpoint, options)));
+  options.signal.throwIfAborted();
+  return sightings.filter((each) => each !== undefined);
+}
+
+/** Returns the address in its normal form, or undefined if it must not be dialed. */
+export function dialable(access: ClusterAccess, url: string): string | undefined {
+  const credentials = credentialsOf(access);
+  try {
+    const endpoint = credentials.parse(url);
+    return dialRefusalReason(endpoint, credentials.endpoints) === undefined ? endpoint.url : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+async function sight(access: ClusterAccess, endpoint: string, { keyPrefix, signal }: KeyOptions): Promise<Sighting | undefined> {
+  const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
+  // A token of this cluster is not valid in another, so the first calls go without one.
+  const found = await withMember({ ...access, user: undefined, password: undefined }, endpoint, async (client) => {
+    try {
+      const status = await client.status(limited());
+      return { ...status, status };
+    } catch (error) {
+      if (!(error instanceof WardenError) || ['unreachable', 'timeout', 'interrupted', 'tls-failed'].includes(error.code)) throw error;
+      return { ...(await client.identity(limited())), status: undefined };
+    }
+  }).catch(() => undefined);
+  if (found === undefined) return undefined;
+  const [served, status] = await Promise.all([
+    readSuccession(access, endpoint, { keyPrefix, signal: limited() }).catch(() => undefined),
+    found.status ?? withMember(access, endpoint, (client) => client.status(limited())).catch(() => undefined),
+  ]);
+  return { endpoint, clusterId: hex(found.clusterId), memberId: hex(found.memberId), status, records: served?.records };
+}
+
+export interface MemberClock {
+  /** The member's own clock, in whole seconds. */
+  readonly nowMs: number;
+  readonly uptimeMs: number;
+}
+
+/** Returns undefined if the member's metrics cannot be read. */
+export async function fetchMemberClock(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<MemberClock | undefined> {
+  let started: number | undefined;
+  const parser = createMetricsParser({
+    wanted: /^process_start_time_seconds /,
+    series: (_name, _labels, value) => void (started = value),
+    end: () => started,
+  });
+  try {
+    const { metrics = {} } = access;
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
+    const { content, date } = await fetchMetricsPage(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), parser, limited);
+    const nowMs = Date.parse(date ?? '');
+    return Number.isNaN(nowMs) ? undefined : { nowMs, uptimeMs: nowMs - content * 1000 };
+  } catch {
+    return undefined;
+  }
+}
