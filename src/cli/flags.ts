@@ -25,7 +25,7 @@ export const FROM_WAL_DIR = [
 ] as const;
 export const WAL_REPLAY_ETCD = [
   '--etcd <path>',
-  'with a data directory: etcd binary of the same release, used to replay the WAL (default: drill.etcd, else etcd on the PATH)',
+  'with a data directory: etcd binary of the same release, used to replay the WAL (default: drill.etcd, else etcd on the PATH, else that of a unit or static pod); `auto` searches there too, but fails without one',
 ] as const;
 export const ONTO_BACKUP = [
   '--onto <id>',

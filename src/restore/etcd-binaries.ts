@@ -30,15 +30,19 @@ export async function readInstalledEtcdVersion(signal: AbortSignal): Promise<str
 /**
  * Finds the etcd binary that a drill starts.
  * @param configured a path or name; undefined means `etcd` on the PATH
+ * @param label names a temporary copy in the reason
  * @returns the binary, or the reason why none is usable
  */
-export async function findEtcd(configured: string | undefined, signal: AbortSignal): Promise<EtcdBinary | string> {
+export async function findEtcd(configured: string | undefined, signal: AbortSignal, label?: string): Promise<EtcdBinary | string> {
   const path = configured ?? 'etcd';
   const output = await runVersionCommand(path, '--version', signal);
   const version = typeof output === 'string' ? ETCD_VERSION.exec(output)?.[1] : undefined;
-  if (version === undefined) return configured === undefined ? 'there is no etcd on the PATH' : `${configured} is not a working etcd`;
+  if (version === undefined)
+    return configured === undefined ? 'there is no etcd on the PATH' : `${label ?? configured} is not a working etcd`;
   const minor = minorOf(version);
-  return minor === undefined ? `${path} is etcd ${version}, and only ${ETCD_MINORS.join(', ')} are supported` : { path, version, minor };
+  return minor === undefined
+    ? `${label ?? path} is etcd ${version}, and only ${ETCD_MINORS.join(', ')} are supported`
+    : { path, version, minor };
 }
 
 export function restoreTool(minor: EtcdMinor): 'etcdctl' | 'etcdutl' {

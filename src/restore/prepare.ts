@@ -313,8 +313,8 @@ async function openSource(options: RestoreOptions, inputs: RestoreInputs, contex
     const { member } = options.source;
     const base = member.onto === undefined ? undefined : await openBase(member.onto, inputs, context);
     const source = await openDataDirSource(member, context, base);
-    const { summary, notes, directory, usedBy, noEtcd } = source;
-    const survivor = { name: factsOf(directory).name, usedBy, noEtcd };
+    const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries } = source;
+    const survivor = { name: factsOf(directory).name, usedBy, noEtcd, etcdOrigin, lostEntries };
     return {
       source,
       chosen: undefined,

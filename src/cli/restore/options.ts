@@ -7,6 +7,7 @@ import { PLATFORMS } from '../../platform/platform-table.ts';
 import type { LogApplier, SearchOptions } from '../../restore/candidates/choose.ts';
 import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import type { DataDirOptions } from '../../restore/from-data/data-dir-source.ts';
+import { ANY_ETCD } from '../../restore/from-data/plan.ts';
 import type { RestoreOptions } from '../../restore/prepare.ts';
 import type { Content } from '../../restore/types.ts';
 import { choiceOption, flagOf, listOption, numberOption, revisionOption, textOption } from '../options.ts';
@@ -110,7 +111,7 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
  */
 export function etcdFor(named: string | undefined, cluster: ClusterConfig | undefined, stateDir: string): LogApplier {
   return {
-    etcd: resolveBinary(named ?? cluster?.drill.etcd),
+    etcd: named === ANY_ETCD ? undefined : resolveBinary(named ?? cluster?.drill.etcd),
     etcdRequired: named !== undefined,
     directory: cluster?.drill.folder ?? stateDir,
   };

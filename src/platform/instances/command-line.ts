@@ -34,7 +34,7 @@ export async function findEtcdCommand(
 ): Promise<EtcdCommand | undefined> {
   const [binary = '', ...args] = argv;
   const name = basename(binary);
-  if (isEtcdBinary(binary)) return isServer(args) ? { ...context, args } : undefined;
+  if (isEtcdBinary(binary)) return isServer(args) ? { ...context, args, binary } : undefined;
   if (SHELLS.has(name)) return inShell(args, context);
   if (CONTAINER_RUNTIMES.has(name)) return inContainer(args, context, root);
   if (!WRAPPERS.has(name)) return undefined;
@@ -117,7 +117,7 @@ export function inImage(
   const isEtcdImage = /(?:^|\/)(?:[a-z]+-)*etcd(?:-(?:amd64|arm64))?(?:[:@][^/]*)?$/.test(image);
   const usesEntrypoint = argv.length === 0 || argv[0]!.startsWith('-');
   const environment = new Map([['HOSTNAME', unknown('the host name of its container')], ...context.environment]);
-  return findEtcdCommand(usesEntrypoint && isEtcdImage ? ['etcd', ...argv] : argv, { ...context, environment }, root);
+  return findEtcdCommand(usesEntrypoint && isEtcdImage ? ['etcd', ...argv] : argv, { ...context, environment, image }, root);
 }
 
 /** `SOURCE:TARGET[:OPTIONS]`. A source that is not a path names a volume, whose location only the runtime knows. */

@@ -40,6 +40,8 @@ export async function readLaunch(command: EtcdCommand): Promise<Launch> {
     listenClientUrls: urls('listen-client-urls'),
     ...(opaque === undefined ? directoriesOf(used, view, gap) : unknownDirectories(opaque)),
     certificates: certificatesOf(value, command),
+    binary: command.binary,
+    image: command.image,
   };
 }
 

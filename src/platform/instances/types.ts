@@ -62,6 +62,10 @@ export interface Launch extends UsedSettings {
   readonly readAt: Directories | undefined;
   /** Possible client credentials, best first, as paths of the host. The files may not exist. */
   readonly certificates: readonly Certificates[];
+  /** The binary as the command names it. Undefined behind a shell, and for a running process. */
+  readonly binary?: string | undefined;
+  /** The container image that holds the binary. */
+  readonly image?: string | undefined;
 }
 
 export interface Directories {
@@ -87,7 +91,7 @@ export interface FileView {
 }
 
 /** An etcd command line, after shells and other wrappers are resolved. */
-export interface EtcdCommand {
+export interface EtcdCommand extends Pick<Launch, 'binary' | 'image'> {
   readonly args: readonly string[];
   readonly environment: ReadonlyMap<string, string>;
   readonly view: FileView;

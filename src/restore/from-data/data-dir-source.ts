@@ -12,11 +12,10 @@ import { releaseOf } from '../../mvcc/head.ts';
 import { command } from '../../util/quote.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { refused } from '../errors.ts';
-import { type EtcdBinary, findEtcd } from '../etcd-binaries.ts';
 import type { SnapshotSummary } from '../snapshot-summary.ts';
 import type { SourceContext } from '../snapshot-source.ts';
 import type { RestoreSource } from '../types.ts';
-import { findBinarySupply } from './binary-supply.ts';
+import { findBinarySupply, findLogEtcd } from './binary-supply.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
 import { type DataDirectory, lastPoint, inspectDataDir, inspectRaftLog, ownerText } from './inspect.ts';
 import { SAVED_DATA, type Survivor } from './plan.ts';
@@ -26,9 +25,9 @@ import { readApplied, readFile, type DataDirReadOptions } from './read-database.
 export interface DataDirOptions extends DataDirReadOptions {
   /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
-  /** The etcd binary that applies the log. Defaults to the one on the PATH. */
+  /** The etcd binary that applies the log. Defaults to the one on the PATH, or else that of a unit or static pod. */
   readonly etcd: string | undefined;
-  /** `etcd` was given for this command, so it must work. */
+  /** A missing binary is an error. If `etcd` is set too, no other binary is used. */
   readonly etcdRequired?: boolean;
   /** The ID of a backup to use instead of the database. */
   readonly onto?: string | undefined;
@@ -42,6 +41,8 @@ export interface DataDirSource extends RestoreSource {
   /** The process that is currently writing to the directory. */
   readonly usedBy: UsingProcess | undefined;
   readonly noEtcd: Survivor['noEtcd'];
+  readonly etcdOrigin: Survivor['etcdOrigin'];
+  readonly lostEntries: number;
   readonly notes: readonly string[];
 }
 
@@ -83,7 +84,13 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
   const release = releaseOf(summary.head);
   // By the time a running member is stopped, its log may have more entries. A plan passes a configured binary on as --etcd.
   const isNeeded = unapplied > 0 || usedBy !== undefined || (options.planned && options.etcd !== undefined);
-  const binary = isNeeded || options.etcdRequired === true ? await findCompatibleEtcd(options.etcd, release, signal) : undefined;
+  const search = {
+    configured: options.etcd,
+    isExclusive: options.etcdRequired === true && options.etcd !== undefined,
+    release,
+    dataDir: path,
+  };
+  const binary = isNeeded || options.etcdRequired === true ? await findLogEtcd(search, signal) : undefined;
   if (typeof binary === 'string' && options.etcdRequired === true)
     throw refused(
       `cannot use --etcd: ${binary}`,
@@ -107,6 +114,8 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     directory,
     usedBy,
     noEtcd,
+    etcdOrigin: typeof binary === 'object' ? binary.origin : undefined,
+    lostEntries: noEtcd === undefined ? 0 : unapplied,
     notes: [
       `${path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`,
       ...directory.warnings,
@@ -122,7 +131,10 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
       const reading =
         etcd === undefined
           ? readFile(directory.database!, options, sink, readContext)
-          : readApplied({ ...directory, log }, { etcd, options, base: base?.source }, sink, readContext);
+          : etcd.use(
+              (found) => readApplied({ ...directory, log }, { etcd: found, options, base: base?.source }, sink, readContext),
+              readSignal,
+            );
       return reading.catch((error: unknown) => {
         throw base === undefined ? withOntoHint(error) : error;
       });
@@ -187,14 +199,4 @@ function missingLogError({ path, database, warnings }: DataDirectory): WardenErr
 
 function findProcessUsing(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
-}
-
-/** @returns an error message if there is no etcd binary of the release that wrote the data */
-async function findCompatibleEtcd(configured: string | undefined, release: string, signal: AbortSignal): Promise<EtcdBinary | string> {
-  const found = await findEtcd(configured, signal);
-  if (typeof found === 'string') return found;
-  const written = /^3\.\d+/.exec(release)?.[0] ?? release;
-  // During an upgrade, the data records the older release until all members run the newer one.
-  const step = Number(found.minor.slice(2)) - Number(written.slice(2));
-  return step === 0 || step === 1 ? found : `etcd ${written} wrote the data, but ${found.path} is etcd ${found.version}`;
 }

@@ -8,6 +8,8 @@ const STOPPED: PlannedSurvivor = {
   name: 'm1',
   usedBy: undefined,
   noEtcd: undefined,
+  etcdOrigin: undefined,
+  lostEntries: 0,
   dataDir: '/var/lib/etcd',
   walDir: undefined,
   etcd: undefined,
@@ -62,6 +64,17 @@ describe("the plan to restore from a member's data directory", () => {
     expect(found.steps.find(({ name }) => name === 'keep-program')).toMatchObject({ title: 'get an etcd 3.6 binary', decision: true });
     expect(commandsOf(found, 'keep-program')).not.toContain('/proc');
     expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
+  });
+
+  test('needs no step for a binary in an image, but fails if that is gone by the time of the export', () => {
+    const found = plan({ ...STOPPED, etcdOrigin: 'example.org/etcd:3.6.4-0' }, { platform: 'kubeadm' });
+    expect(names(found)).not.toContain('keep-program');
+    expect(commandsOf(found, 'save')).toContain('--etcd auto');
+  });
+
+  test('says how many entries are lost without a binary', () => {
+    const { steps } = plan({ ...STOPPED, noEtcd: NO_ETCD, lostEntries: 17 });
+    expect(steps.find(({ name }) => name === 'save')?.notes.join()).toContain('currently 17 raft log entries');
   });
 
   test('with Rancher, saves the data before any node is deleted', () => {

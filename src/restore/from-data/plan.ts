@@ -11,6 +11,9 @@ import type { PlanStep, RestorePlan } from '../plan/types.ts';
 /** The file in the plan's working directory to which the member's data is saved. */
 export const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
 
+/** The value of `--etcd` that searches as usual, but makes a missing binary an error. */
+export const ANY_ETCD = 'auto';
+
 /** How a plan gets an etcd binary if the host has none. */
 export interface BinarySupply {
   /** A private directory on a file system that allows execution. */
@@ -27,6 +30,10 @@ export interface Survivor {
   readonly usedBy: UsingProcess | undefined;
   /** Why no etcd binary on this host can apply the log. */
   readonly noEtcd: ({ readonly reason: string } & BinarySupply) | undefined;
+  /** The container image, or the path in a unit, if the binary comes from there. */
+  readonly etcdOrigin: string | undefined;
+  /** How many raft log entries a restore omits for lack of a binary. A running member may still write more. */
+  readonly lostEntries: number;
 }
 
 export interface PlannedSurvivor extends Survivor {
@@ -81,7 +88,7 @@ function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
   });
 }
 
-/** If etcd runs in a container, the host has no etcd binary. The step tests the binary before anything is stopped. */
+/** The step tests the binary before anything is stopped. */
 function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
   if (noEtcd === undefined) return [];
   const { reason, directory, running, release } = noEtcd;
@@ -148,9 +155,10 @@ function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[
     : [others];
 }
 
-function save({ name, dataDir, walDir, onto, noEtcd, etcd: named }: PlannedSurvivor): PlanStep {
+function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, etcd: named }: PlannedSurvivor): PlanStep {
   // With --etcd, the export fails instead of omitting the end of the log.
-  const etcd = noEtcd === undefined ? named : binaryIn(noEtcd);
+  const etcd = noEtcd !== undefined ? binaryIn(noEtcd) : etcdOrigin === undefined ? named : ANY_ETCD;
+  const lost = lostEntries === 0 ? '' : `: currently ${lostEntries === 1 ? '1 raft log entry' : `${lostEntries} raft log entries`}`;
   const args = [
     'etcd-warden',
     'export',
@@ -170,7 +178,8 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcd: named }: PlannedSurvi
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
-      ...(noEtcd === undefined ? [] : ['if you cannot get an etcd binary, omit --etcd. The latest writes may then be lost']),
+      ...(noEtcd === undefined ? [] : [`if you cannot get an etcd binary, omit --etcd. The latest writes may then be lost${lost}`]),
+      ...(etcdOrigin === undefined ? [] : [`the etcd binary is taken from ${etcdOrigin}`]),
     ],
   });
 }

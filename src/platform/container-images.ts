@@ -1,0 +1,125 @@
+/**
+ * Copies a binary out of a container image that this host already has. No image is pulled, and no container is started.
+ * The image is always looked up by name: any pod can put a file with the same path into another layer.
+ */
+import { execFile } from 'node:child_process';
+import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { asError } from '../errors.ts';
+import { isWithin } from '../local-data/mounts.ts';
+import { exists, readText } from './instances/files.ts';
+
+export interface ImageFile {
+  /** As a manifest names it. */
+  readonly image: string;
+  /** The possible absolute paths in the image, best first. */
+  readonly paths: readonly string[];
+}
+
+const CTR_TIMEOUT_MS = 60_000;
+
+/**
+ * @param target a new file in a private directory
+ * @param root replaces `/` in tests
+ * @throws Error with the reason why the file cannot be copied
+ */
+export async function copyFromImage({ image, paths }: ImageFile, target: string, signal: AbortSignal, root = '/'): Promise<void> {
+  const name = qualifiedName(image);
+  const layers = await listStoredLayers(name, root);
+  if (layers.length > 0) return copyFirst(layers, paths, target);
+  // containerd keeps the names of its layers in a private database, so only it can assemble an image.
+  const mountPoint = `${target}.image`;
+  const { address, snapshotter } = await readContainerdSettings(root);
+  const ctr = (args: readonly string[], cancel?: AbortSignal): Promise<void> =>
+    runCtr([...(address === undefined ? [] : ['--address', address]), '--namespace', 'k8s.io', 'images', ...args], cancel);
+  const flags = snapshotter === undefined ? [] : ['--snapshotter', snapshotter];
+  await mkdir(mountPoint);
+  try {
+    await ctr(['mount', ...flags, '--', name, mountPoint], signal);
+    await copyFirst([mountPoint], paths, target);
+  } finally {
+    // An interrupted command may have mounted the image. containerd drops a forgotten snapshot after a day.
+    await ctr(['unmount', '--rm', ...flags, mountPoint]).catch(() => undefined);
+    await rmdir(mountPoint).catch(() => undefined);
+  }
+}
+
+/** Returns the name under which container runtimes store an image. A digest replaces the tag. */
+export function qualifiedName(image: string): string {
+  const [tagged = '', digest] = image.split('@');
+  const repository = tagged.replace(/:[^/]*$/, '');
+  const hasRegistry = /^(?:[^/]*[.:][^/]*|localhost)\//.test(repository);
+  const name = (hasRegistry ? repository : `docker.io/${repository}`).replace(/^(?:index\.)?docker\.io\/(?=[^/]+$)/, 'docker.io/library/');
+  return digest === undefined ? `${name}${tagged.slice(repository.length) || ':latest'}` : `${name}@${digest}`;
+}
+
+/** @param layers the top one first */
+async function copyFirst(layers: readonly string[], paths: readonly string[], target: string): Promise<void> {
+  for (const path of paths)
+    for (const layer of layers) {
+      const source = await realpath(join(layer, path)).catch(() => undefined);
+      // An absolute link would lead to a file of the host.
+      if (source === undefined || !isWithin(source, await realpath(layer))) continue;
+      await copyFile(source, target, constants.COPYFILE_EXCL);
+      return chmod(target, 0o700);
+    }
+  throw new Error(`it has no ${paths.join(' or ')}`);
+}
+
+/** kubeadm writes the kubelet's socket to one of three files, depending on its release. */
+async function readContainerdSettings(
+  root: string,
+): Promise<{ readonly address?: string | undefined; readonly snapshotter?: string | undefined }> {
+  const files = ['kubeadm-flags.env', 'instance-config.yaml', 'config.yaml'];
+  const kubelet = (await Promise.all(files.map((file) => readText(join(root, 'var/lib/kubelet', file))))).join('\n');
+  const containerd = (await readText(join(root, 'etc/containerd/config.toml'))) ?? '';
+  return {
+    address: /(?:container-runtime-endpoint=|containerRuntimeEndpoint: *["']?)unix:\/\/(\/[^\s"']*containerd[^\s"']*)/.exec(kubelet)?.[1],
+    snapshotter: /^\s*snapshotter\s*=\s*["'](\w[\w.-]*)["']/m.exec(containerd)?.[1],
+  };
+}
+
+async function runCtr(args: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+  try {
+    await promisify(execFile)('ctr', args, { env: { PATH: process.env['PATH'] }, timeout: CTR_TIMEOUT_MS, killSignal: 'SIGKILL', signal });
+  } catch (error) {
+    signal?.throwIfAborted();
+    const { code, stderr = '' } = error as { code?: unknown; stderr?: string };
+    const reason = code === 'ENOENT' ? 'there is no ctr on the PATH' : stderr.trim().split('\n').at(-1) || asError(error).message;
+    throw new Error(reason, { cause: error });
+  }
+}
+
+interface StoredImage {
+  readonly names?: readonly string[];
+  readonly digest?: string;
+  readonly layer?: string;
+}
+
+/**
+ * Reads the storage of CRI-O and Podman (containers/storage).
+ * @returns the directories of the image's layers, the top one first. Empty if it does not have the image
+ */
+async function listStoredLayers(name: string, root: string): Promise<string[]> {
+  const settings = (await readText(join(root, 'etc/containers/storage.conf'))) ?? '';
+  const storage = join(root, /^\s*graphroot\s*=\s*["'](\/[^"']*)["']/m.exec(settings)?.[1] ?? '/var/lib/containers/storage');
+  const digest = name.split('@')[1];
+  const images = await readList<StoredImage>(join(storage, 'overlay-images/images.json'));
+  const image = images.find((each) => each.names?.includes(name) === true || (digest !== undefined && each.digest === digest));
+  if (image === undefined) return [];
+  const layers = await readList<{ readonly id: string; readonly parent?: string }>(join(storage, 'overlay-layers/layers.json'));
+  const ids = new Set<string>();
+  for (let id = image.layer; id !== undefined && !ids.has(id); id = layers.find((layer) => layer.id === id)?.parent) ids.add(id);
+  const directories = [...ids].map((id) => join(storage, 'overlay', id, 'diff'));
+  return (await Promise.all(directories.map(exists))).includes(false) ? [] : directories;
+}
+
+async function readList<Item>(path: string): Promise<readonly Item[]> {
+  try {
+    const list: unknown = JSON.parse(await readFile(path, 'utf8'));
+    return Array.isArray(list) ? (list as Item[]) : [];
+  } catch {
+    return [];
+  }
+}
