@@ -5,8 +5,7 @@
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { version } from '../../src/version.ts';
-import { bundleAsFiles, ROOT, type Bundle } from './bundle.ts';
+import { bundleAsFiles, manifestOf, ROOT, type Bundle } from './bundle.ts';
 import { licences } from './licences.ts';
 
 const BUNDLES_DIRECTORY = join(ROOT, '.tmp/program');
@@ -59,7 +58,7 @@ function writeBundle({ modules, maps }: Bundle, directory: string): void {
   for (const [name, text] of [...modules, ...maps]) writeFileSync(join(files, name), text);
   writeFileSync(join(files, 'package.json'), '{ "type": "commonjs" }\n');
   // src/version.ts reads the package.json in its parent directory.
-  writeFileSync(join(directory, 'dist/package.json'), `${JSON.stringify({ name: 'etcd-warden', version })}\n`);
+  writeFileSync(join(directory, 'dist/package.json'), manifestOf(modules));
 }
 
 function sourceHash(): string {

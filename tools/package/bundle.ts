@@ -1,7 +1,9 @@
 /** Bundles etcd-warden and its dependencies into a few files, for the single executable or the npm package. */
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { build, transform, type BuildOptions, type Plugin } from 'esbuild';
+import { version } from '../../src/version.ts';
 
 export const ROOT = join(import.meta.dirname, '../..');
 
@@ -37,6 +39,13 @@ export function bundleAsFiles(): Promise<Bundle> {
   return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', 'src/archive/hash-worker.ts'], {
     define: { 'import.meta.url': MODULE_URL_NAME },
   });
+}
+
+/** Returns the package.json that src/version.ts reads in a bundle. The hash distinguishes builds with the same version. */
+export function manifestOf(modules: Bundle['modules']): string {
+  const hash = createHash('sha256');
+  for (const name of [...modules.keys()].toSorted()) hash.update(`${name}\0${modules.get(name)}`);
+  return `${JSON.stringify({ name: 'etcd-warden', version, bundleHash: hash.digest('hex') })}\n`;
 }
 
 /** Splits the code into chunks, because a single file would keep 10 MiB of source text in the idle daemon's memory. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
 import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
-import { ROOT, type Bundle } from './bundle.ts';
+import { manifestOf, type Bundle } from './bundle.ts';
 import { buildCodeCache } from './code-cache.ts';
 
 const execute = promisify(execFile);
@@ -35,7 +35,7 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
   };
   // The assets are compressed, because Node keeps the pages of the blob in memory.
   const assets = Object.fromEntries([...modules, ...maps].map(([name, text]) => [name, write(name, zstdCompressSync(text))]));
-  copyFileSync(join(ROOT, 'package.json'), join(work, 'package.json'));
+  write('package.json', manifestOf(modules));
   const compiled = runs ? buildCodeCache(node, work).map((name) => [`compiled/${name}`, join(work, 'compiled', name)]) : [];
   const blob = join(work, 'executable.blob');
   // Node writes this path into the blob. It is relative, so that builds in different directories are identical.

@@ -5,8 +5,8 @@ import type { ProgressEvent } from '../../context.ts';
 import { ERRORS, WardenError, type ErrorCode } from '../../errors.ts';
 import { MEMORY_FLAGS } from '../../runtime/memory-flags.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { version } from '../../version.ts';
 import { CHILD_MAIN } from '../child-main-path.ts';
+import { BUILD_ID } from './build-id.ts';
 import { environmentOverIpc, inheritedEnvironment } from './environment.ts';
 import { NO_CLUSTER, type JobKind, type JobRequest } from './registry.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
@@ -103,7 +103,7 @@ export async function runInChild(options: ChildOptions): Promise<unknown> {
       onResponse: () => after(EXIT_TIMEOUT_MS, kill),
       killTimeout: killTimeout.promise,
     });
-    send(child, { type: 'start', version, job, configuration, environment: environmentOverIpc(environment) });
+    send(child, { type: 'start', version: BUILD_ID, job, configuration, environment: environmentOverIpc(environment) });
     options.hostedJobs?.connected((message) => send(child, message));
     if (yieldSignal?.aborted === true) requestYield();
     return await response;

@@ -1,6 +1,6 @@
 /**
- * The IPC messages between the daemon and a job's process. The job refuses to start unless both have the same version:
- * after an upgrade, the old daemon starts jobs of the new version until it is restarted.
+ * The IPC messages between the daemon and a job's process. The job refuses to start unless both are the same build:
+ * after an upgrade, the old daemon starts jobs of the new build until it is restarted.
  */
 import type { ProgressEvent } from '../../context.ts';
 import type { JobRequest } from './registry.ts';
@@ -20,7 +20,7 @@ export type ChildMessage =
       readonly code: string;
       readonly message: string;
       readonly hint?: string | undefined;
-      /** Set if the version of the installed binary differs from the daemon's. */
+      /** Set if the installed binary is a different build than the daemon. */
       readonly replaced?: true;
     }
   /** Wraps a message from one of the jobs that share the process. */
@@ -28,7 +28,7 @@ export type ChildMessage =
 
 export interface StartMessage {
   readonly type: 'start';
-  /** The daemon's version. Old daemons did not send it. */
+  /** The daemon's `BUILD_ID`. Release 0.1.0 sends and expects its plain version, so it never matches. */
   readonly version?: string;
   readonly job: JobRequest;
   /** The output of `packConfig`. It contains secrets, so it must not reach a file or the command line. */

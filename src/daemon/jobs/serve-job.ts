@@ -6,7 +6,7 @@ import { WardenError, asError } from '../../errors.ts';
 import { markDisksHung, registerDisk } from '../../store/local/disk-timeout.ts';
 import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { version } from '../../version.ts';
+import { BUILD_ID } from './build-id.ts';
 import { JOBS, type JobRequest } from './registry.ts';
 import type { ChildMessage, ParentMessage, StartMessage } from './ipc-messages.ts';
 
@@ -97,7 +97,7 @@ class RunningJob {
   start(message: StartMessage): void {
     if (this.hasStarted) return;
     this.hasStarted = true;
-    this.#result.resolve(message.version === version ? this.#run(message) : versionMismatchError(message));
+    this.#result.resolve(message.version === BUILD_ID ? this.#run(message) : versionMismatchError(message));
   }
 
   async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
@@ -126,7 +126,7 @@ class RunningJob {
 }
 
 async function versionMismatchError({ version: other = 'an older release' }: StartMessage): Promise<ChildMessage> {
-  const message = `etcd-warden ${version} is installed, but the running daemon is ${other}`;
+  const message = `etcd-warden ${BUILD_ID} is installed, but the running daemon is ${other}`;
   return { type: 'error', code: 'failed', message, hint: 'restart the daemon: systemctl restart etcd-warden', replaced: true };
 }
 

@@ -1,7 +1,7 @@
 /** One child process that hosts many jobs, concurrently or in sequence. It starts with the first job. */
 import { randomUUID } from 'node:crypto';
 import { asError, WardenError } from '../../errors.ts';
-import { version } from '../../version.ts';
+import { BUILD_ID } from './build-id.ts';
 import { type ChildOptions, type HostedJobs, interrupted, describeJob, STALL_TIMEOUT_MS, handleChildMessage } from './child-process.ts';
 import { environmentOverIpc } from './environment.ts';
 import type { ChildMessage, ParentMessage } from './ipc-messages.ts';
@@ -127,7 +127,11 @@ export class SharedProcess {
     signal.addEventListener('abort', requestStop, { once: true });
     if (signal.aborted) reject(interrupted(job));
     else
-      this.#send({ type: 'to', id, message: { type: 'start', version, job, configuration, environment: environmentOverIpc(process.env) } });
+      this.#send({
+        type: 'to',
+        id,
+        message: { type: 'start', version: BUILD_ID, job, configuration, environment: environmentOverIpc(process.env) },
+      });
     try {
       return await promise;
     } finally {

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { BUILD_ID } from '../../../src/daemon/jobs/build-id.ts';
 import { runInChild, type ChildOptions } from '../../../src/daemon/jobs/child-process.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { NO_CLUSTER, type JobRequest } from '../../../src/daemon/jobs/registry.ts';
@@ -203,17 +204,26 @@ describe('a job in a child process', () => {
     expect(performance.now() - startMs).toBeLessThan(50_000);
   });
 
-  test('refuses to start for a daemon of a different version that was not restarted after an upgrade', async () => {
+  test.each([
+    ['an older release', '0.1.0'],
+    ['another build of this version', `${version}+000000000000`],
+    ['a release that sends no version', undefined],
+  ])('refuses to start for a daemon of %s, which was not restarted after an upgrade', async (_, other) => {
     const child = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     const response = once(child, 'message');
-    child.send({ type: 'start', job: job('works'), configuration: '{}', environment: {} });
-    expect((await response)[0]).toMatchObject({ type: 'error', code: 'failed', hint: expect.stringContaining('restart the daemon') });
+    child.send({ type: 'start', version: other, job: job('works'), configuration: '{}', environment: {} });
+    expect((await response)[0]).toMatchObject({
+      type: 'error',
+      code: 'failed',
+      replaced: true,
+      hint: expect.stringContaining('restart the daemon'),
+    });
     await once(child, 'exit');
   });
 
   test('aborts and exits when its daemon dies', async () => {
     const child: ChildProcess = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-    child.send({ type: 'start', version, job: job('stops'), configuration: '{"clusters":{}}', environment: {} });
+    child.send({ type: 'start', version: BUILD_ID, job: job('stops'), configuration: '{"clusters":{}}', environment: {} });
     await once(child, 'message'); // The first progress event shows that the job is running.
     child.disconnect();
     const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
