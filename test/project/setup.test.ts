@@ -50,6 +50,20 @@ describe('setup', () => {
     expect(setUpWithNpm(`const fs = require('fs'); ${npm}`)).toContain('node: v99.1.0 (pinned by tools/node)');
   });
 
+  test('reinstalls after a change of a package, but not after a change of the project version', () => {
+    expect(setUpWithNpm("require('fs').mkdirSync('node_modules', { recursive: true })")).toContain('npm ci');
+    const checkout = join(home, 'a checkout');
+    const setUpWithVersionOf = (name: string): string => {
+      const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as { packages: Record<string, { version: string }> };
+      lock.packages[name]!.version = '99.0.0';
+      writeFileSync(join(checkout, 'package-lock.json'), `${JSON.stringify(lock, null, 2)}\n`);
+      const env = environment({ npm_execpath: join(home, 'npm-cli.js') });
+      return spawnSync(process.execPath, [join(checkout, 'tools/setup.cjs'), 'unit'], { env, encoding: 'utf8' }).stderr;
+    };
+    expect(setUpWithVersionOf('')).toBe('');
+    expect(setUpWithVersionOf('node_modules/yaml')).toContain('npm ci');
+  });
+
   test('rejects an unknown mode and prints the usage', () => {
     const { code, stderr } = runSetup(['everything']);
     expect(code).toBe(2);

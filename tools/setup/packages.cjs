@@ -12,13 +12,15 @@ const STAMP = path.join(MODULES, '.etcd-warden-setup');
 const PINNED_NODE = path.join(MODULES, '.bin', 'node');
 // This is the first 22.x release that runs TypeScript without a flag.
 const MIN_NODE_VERSION = [22, 18];
+const OWN_VERSION = /(?<="name": "etcd-warden",\s+"version": ")[^"]+/g;
 
 /**
  * Installs the locked packages and the pinned Node, unless node_modules is up to date.
  * @returns whether anything was installed
  */
 async function ensurePackages() {
-  const lockfile = fs.readFileSync(path.join(ROOT, 'package-lock.json'));
+  // The project's own version does not affect node_modules. It is hashed as the first version, so a release reinstalls nothing.
+  const lockfile = fs.readFileSync(path.join(ROOT, 'package-lock.json'), 'utf8').replace(OWN_VERSION, '0.1.0');
   const wanted = `${crypto.createHash('sha256').update(lockfile).digest('hex')} ${process.platform} ${process.arch}`;
   const isDone = () => fs.existsSync(STAMP) && fs.readFileSync(STAMP, 'utf8') === wanted;
   if (isDone()) return false;

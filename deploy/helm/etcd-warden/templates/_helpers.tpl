@@ -114,6 +114,16 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 
+{{- /* Is not empty if `image.tag` names release 0.1.0, also with a `v`, a suffix or a digest. */ -}}
+{{- define "etcd-warden.isFirstRelease" -}}
+{{- if regexMatch "^v?0\\.1\\.0([^0-9]|$)" (toString .Values.image.tag) }}true{{ end -}}
+{{- end -}}
+
+{{- /* Is not empty if etcd may start only on a prepared volume. Release 0.1.0 cannot prepare one, so its etcd must create the cluster. */ -}}
+{{- define "etcd-warden.hasStartGuard" -}}
+{{- if and (eq (include "etcd-warden.mode" .) "sidecar") (not (and .Release.IsInstall (include "etcd-warden.isFirstRelease" .))) }}true{{ end -}}
+{{- end -}}
+
 {{- define "etcd-warden.account" -}}
 {{- with .Values.serviceAccount.name | default (empty .Values.serviceAccount.annotations | ternary "" (include "etcd-warden.name" .)) }}
 serviceAccountName: {{ . }}
@@ -163,7 +173,9 @@ affinity: {{ toYaml . | nindent 2 }}
 - { name: state, mountPath: /var/lib/etcd-warden }
 {{- if eq $mode "sidecar" }}
 - { name: data, mountPath: /var/lib/etcd-warden-changes, subPath: etcd-warden-changes }
+{{- if include "etcd-warden.hasStartGuard" . }}
 - { name: data, mountPath: /var/lib/etcd-volume }
+{{- end }}
 {{- else if ne $mode "cronjob" }}
 - { name: changes, mountPath: /var/lib/etcd-warden-changes }
 {{- end }}
@@ -223,10 +235,10 @@ affinity: {{ toYaml . | nindent 2 }}
 {{- define "etcd-warden.env" -}}
 {{- $names := list }}{{ range .Values.env }}{{ $names = append $names .name }}{{ end -}}
 {{- $secrets := and .Values.existingSecret (not (has "CREDENTIALS_DIRECTORY" $names)) -}}
-{{- $beside := eq (include "etcd-warden.mode" .) "sidecar" -}}
-{{- if or $secrets $names $beside }}
+{{- $guarded := include "etcd-warden.hasStartGuard" . -}}
+{{- if or $secrets $names $guarded }}
 env:
-  {{- if $beside }}
+  {{- if $guarded }}
   # With these, etcd-warden prepares an empty volume for a new cluster or member.
   - { name: SIDECAR_DATA_DIR, value: /var/lib/etcd-volume/data }
   - { name: SIDECAR_INITIAL_CLUSTER, value: {{ include "etcd-warden.initialCluster" . | quote }} }
