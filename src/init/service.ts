@@ -102,14 +102,15 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
   return { files, directories, createsUser, start: `systemctl daemon-reload && ${enable}`, warnings };
 }
 
-/** The Debian package installs the units. The npm package only contains them. */
+/** The Debian package and the tarball install the units. The npm package only contains them. */
 async function readMissingUnits(warnings: string[]): Promise<NewFile[]> {
   const files: NewFile[] = [];
   for (const name of UNITS) {
     if (await existsIn(UNIT_PATH, name)) continue;
     const content = await readPackagedFile(join('systemd', name));
     if (content !== undefined) files.push({ path: join(UNIT_DIRECTORY, name), content });
-    else if (name === UNITS[0]) warnings.push(`${name} is not installed: copy the files in systemd/ of a checkout to ${UNIT_DIRECTORY}`);
+    else if (name === UNITS[0])
+      warnings.push(`${name} is not installed: unpack the tarball of this release into /usr/local (docs/install.md)`);
   }
   return files;
 }
@@ -120,6 +121,7 @@ export async function isExample(path: string): Promise<boolean> {
   const [text, ...examples] = await Promise.all([
     read(path),
     read('/usr/share/etcd-warden/config.yaml'),
+    read('/usr/local/share/etcd-warden/config.yaml'),
     readPackagedFile('config/etcd-warden.yaml'),
   ]);
   return text !== undefined && examples.includes(text);

@@ -25,6 +25,7 @@ import { gunzipSync } from 'node:zlib';
 import { publint } from 'publint';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HASH_THREAD_MIN_BYTES } from '../../src/archive/decode.ts';
+import { version } from '../../src/version.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
 import { isEveryVariantTested, program, variants } from '../../tools/programs.ts';
 import { startCluster, type Cluster } from '../support/etcd/cluster.ts';
@@ -140,11 +141,24 @@ describe('a release', () => {
     expect([...new Set([...directories].map(([, name]) => name))]).toEqual(['', 'usr']);
   });
 
+  test('has a tarball that the command in the manual installs, without changing the directories of the host', async () => {
+    const prefix = join(work, 'usr-local');
+    for (const directory of ['man', 'share']) mkdirSync(join(prefix, directory), { recursive: true, mode: 0o750 });
+    symlinkSync('../man', join(prefix, 'share/man'));
+    const [, command = ''] = /^ {4}(tar .*)$/m.exec(readFileSync(join(ROOT, 'docs/install.md'), 'utf8')) ?? [];
+    await run('bash', ['-ec', command.replace('/usr/local', prefix)], { cwd: packages.directory, env: process.env });
+    expect(await run(join(prefix, 'bin/etcd-warden'), ['--version'])).toBe(`${version}\n`);
+    expect(readdirSync(join(prefix, 'lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
+    expect(readdirSync(join(prefix, 'man/man1'))).toEqual(['etcd-warden.1.gz']);
+    expect(statSync(join(prefix, 'share')).mode & 0o777).toBe(0o750);
+    expectMonitoringFiles(join(prefix, 'share/etcd-warden'));
+  });
+
   test('has a checksum for each file', async () => {
     const listed = (await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd: packages.directory, env: process.env })).trim().split('\n');
     const files = readdirSync(packages.directory).filter((name) => !name.startsWith('SHA256SUMS'));
     expect(listed.toSorted()).toEqual(files.map((name) => `${name}: OK`).toSorted());
-    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 2 * ARCHITECTURES.length);
+    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 3 * ARCHITECTURES.length);
   });
 
   test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
@@ -161,14 +175,16 @@ describe('a release', () => {
   test('lists all software in each package', () => {
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
     const described = readdirSync(packages.directory).filter((name) => name.endsWith('.cdx.json'));
-    expect(described).toHaveLength(1 + 2 * ARCHITECTURES.length);
+    expect(described).toHaveLength(1 + 3 * ARCHITECTURES.length);
     for (const name of described) {
       const { components } = JSON.parse(readFileSync(join(packages.directory, name), 'utf8')) as {
-        components: { name: string; version: string }[];
+        components: { name: string; version: string; type: string }[];
       };
       const found = Object.fromEntries(components.map((component) => [component.name, component.version]));
       expect(found).toMatchObject(dependencies);
       expect('node' in found, name).toBe(!name.includes('.tgz'));
+      // Syft drops components of other types.
+      expect(components.filter(({ type }) => type !== 'library' && type !== 'application')).toEqual([]);
     }
   });
 
@@ -203,6 +219,10 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     expect(root.systemdCalls()).toEqual(['systemctl --system daemon-reload']);
     expect(await root.run('/usr/bin/etcd-warden', 'config', 'check')).toContain('/etc/etcd-warden/config.yaml');
     expect(readdirSync(root.path('/usr/lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
+  });
+
+  test('has the alert rules and the dashboard', () => {
+    expectMonitoringFiles(root.path('/usr/share/etcd-warden'));
   });
 
   test('has a man page section and shell completion for every command', async () => {
@@ -386,6 +406,11 @@ describe('the Dockerfile', () => {
     );
   });
 });
+
+function expectMonitoringFiles(directory: string): void {
+  for (const path of ['prometheus/etcd-warden.rules.yaml', 'grafana/etcd-warden.json'])
+    expect(readFileSync(join(directory, path), 'utf8'), path).toBe(readFileSync(join(ROOT, 'deploy', path), 'utf8'));
+}
 
 async function npm(cwd: string, args: readonly string[]): Promise<void> {
   const script = process.env['npm_execpath'];

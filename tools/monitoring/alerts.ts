@@ -42,7 +42,7 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several. There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several. There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). The Debian package installs both files under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
 Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
 `;

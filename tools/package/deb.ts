@@ -1,54 +1,31 @@
 /** Builds the package for Debian and Ubuntu. */
 import { execFile } from 'node:child_process';
-import { chmodSync, copyFileSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { chmodSync, copyFileSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { gzipSync } from 'node:zlib';
 import { version } from '../../src/version.ts';
-import { ROOT } from './bundle.ts';
-import { bashCompletion, fishCompletion, zshCompletion } from './completions.ts';
-import { manPage } from './man.ts';
-import { describeCommands } from './commands.ts';
+import { EPOCH, listTree, writeFileTree, type Contents } from './file-tree.ts';
 
-export interface DebOptions {
+export interface DebOptions extends Contents {
   readonly architecture: 'amd64' | 'arm64';
-  readonly executable: string;
-  readonly licences: string;
   readonly work: string;
   readonly output: string;
 }
 
-/** `postinst` copies this file to /etc. As a dpkg conffile, a changed example would block a non-interactive upgrade. */
-const EXAMPLE = '/usr/share/etcd-warden/config.yaml';
-/** All files get this timestamp, as in npm packages, so that builds are reproducible. */
-const EPOCH = '499162500';
-
 /** @returns the path of the package */
-export async function makeDeb({ architecture, executable, licences, work, output }: DebOptions): Promise<string> {
+export async function makeDeb({ architecture, work, output, ...contents }: DebOptions): Promise<string> {
   // Use a separate directory, because other steps leave files in the architecture's directory.
   const root = join(work, 'deb', architecture);
-  const preparePath = (path: string): string => {
-    mkdirSync(dirname(join(root, path)), { recursive: true });
-    return join(root, path);
-  };
-  const write = (path: string, content: string | Buffer): void => writeFileSync(preparePath(path), content);
-  const commands = await describeCommands();
-  copyFileSync(executable, preparePath('/usr/bin/etcd-warden'));
-  copyFileSync(join(ROOT, 'config/etcd-warden.yaml'), preparePath(EXAMPLE));
-  cpSync(join(ROOT, 'systemd'), preparePath('/usr/lib/systemd/system'), { recursive: true });
-  cpSync(join(ROOT, 'docs'), preparePath('/usr/share/doc/etcd-warden'), { recursive: true });
-  write('/usr/share/doc/etcd-warden/copyright', licences);
-  write('/usr/share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
-  write('/usr/share/bash-completion/completions/etcd-warden', bashCompletion(commands));
-  write('/usr/share/zsh/vendor-completions/_etcd-warden', zshCompletion(commands));
-  write('/usr/share/fish/vendor_completions.d/etcd-warden.fish', fishCompletion(commands));
-  const kilobytes = setModes(root);
-  write('/DEBIAN/control', control(architecture, kilobytes));
+  await writeFileTree(join(root, 'usr'), contents, 'vendor-completions');
+  const kilobytes = readKilobytes(root);
+  const debian = join(root, 'DEBIAN');
+  mkdirSync(debian);
+  writeFileSync(join(debian, 'control'), control(architecture, kilobytes));
   for (const script of ['postinst', 'prerm', 'postrm']) {
-    copyFileSync(join(import.meta.dirname, 'debian', script), preparePath(`/DEBIAN/${script}`));
-    chmodSync(preparePath(`/DEBIAN/${script}`), 0o755);
+    copyFileSync(join(import.meta.dirname, 'debian', script), join(debian, script));
+    chmodSync(join(debian, script), 0o755);
   }
-  chmodSync(join(root, 'DEBIAN'), 0o755);
+  for (const directory of [root, debian]) chmodSync(directory, 0o755);
   const file = join(output, `etcd-warden_${version}_${architecture}.deb`);
   // Debian 12 and newer support zstd, which is ten times as fast as xz.
   await promisify(execFile)('dpkg-deb', ['--build', '--root-owner-group', '-Zzstd', '-z3', root, file], {
@@ -57,18 +34,9 @@ export async function makeDeb({ architecture, executable, licences, work, output
   return file;
 }
 
-/**
- * Sets file modes that do not depend on the umask or the checkout.
- * @returns the size in KiB
- */
-function setModes(directory: string): number {
-  chmodSync(directory, 0o755);
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).reduce((sum, path) => {
-    const file = join(directory, path);
-    const stat = statSync(file);
-    chmodSync(file, stat.isDirectory() || path === 'usr/bin/etcd-warden' ? 0o755 : 0o644);
-    return sum + (stat.isDirectory() ? 1 : Math.ceil(stat.size / 1024));
-  }, 0);
+function readKilobytes(directory: string): number {
+  const stats = listTree(directory).map((path) => statSync(join(directory, path)));
+  return stats.reduce((sum, stat) => sum + (stat.isDirectory() ? 1 : Math.ceil(stat.size / 1024)), 0);
 }
 
 /** The library versions are those that the Node binary requires. */

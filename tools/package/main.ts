@@ -16,11 +16,12 @@ import { licences } from './licences.ts';
 import { fetchNode, type Processor } from './node.ts';
 import { packForNpm } from './npm-package.ts';
 import { sbom } from './sbom.ts';
+import { LICENCES, PARTS, staleFilesOf, type Part } from './stale-files.ts';
+import { makeTarball } from './tarball.ts';
 
 const OUTPUT = join(ROOT, 'packages');
 /** Maps each CPU architecture to its dpkg name. */
 const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' } as const satisfies Readonly<Record<Processor, string>>;
-const PARTS = ['npm', 'x64', 'arm64'] as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -29,10 +30,10 @@ const { values, positionals } = parseArgs({
 });
 const unknown = positionals.filter((arg) => !PARTS.some((part) => part === arg));
 if (unknown.length > 0) throw new Error(`unknown package: ${unknown.join(', ')}; valid packages are ${PARTS.join(', ')}`);
-const wants = (part: (typeof PARTS)[number]): boolean => positionals.length === 0 || positionals.includes(part);
+const wants = (part: Part): boolean => positionals.length === 0 || positionals.includes(part);
 
-rmSync(OUTPUT, { recursive: true, force: true });
-mkdirSync(OUTPUT);
+mkdirSync(OUTPUT, { recursive: true });
+for (const name of staleFilesOf(readdirSync(OUTPUT), version, PARTS.filter(wants))) rmSync(join(OUTPUT, name), { recursive: true });
 const work = mkdtempSync(join(tmpdir(), 'etcd-warden-packages-'));
 try {
   if (wants('npm')) writeSbom(`etcd-warden-${version}.tgz`, await packForNpm(join(work, 'npm'), OUTPUT));
@@ -56,9 +57,10 @@ async function makeFor(processor: Processor, { packages, ...program }: Bundle): 
   const files = { node: join(node, 'bin/node'), work: join(work, processor), file: executable };
   await makeExecutable({ bundle: program, runs: processor === process.arch, ...files });
   const text = licences([node, ...packages]);
-  writeFileSync(join(OUTPUT, 'LICENCES.txt'), text);
-  const deb = await makeDeb({ architecture, executable, licences: text, work, output: OUTPUT });
-  for (const file of [executable, deb]) writeSbom(basename(file), packages, node);
+  writeFileSync(join(OUTPUT, LICENCES), text);
+  const contents = { executable, licences: text };
+  const archives = await Promise.all([makeDeb({ ...contents, architecture, work, output: OUTPUT }), makeTarball(contents, work)]);
+  for (const file of [executable, ...archives]) writeSbom(basename(file), packages, node);
 }
 
 function writeSbom(name: string, packages: readonly string[], node?: string): void {

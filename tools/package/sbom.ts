@@ -44,7 +44,8 @@ function readNodeComponent(directory: string) {
   const { version: release } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as { readonly version: string };
   const purl = `pkg:generic/node@${release}`;
   return {
-    type: 'platform',
+    // Syft, and with it Grype, drops components of the type `platform`.
+    type: 'application',
     'bom-ref': purl,
     name: 'node',
     version: release,

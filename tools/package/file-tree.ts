@@ -1,0 +1,51 @@
+/** Writes the files that the Debian package and the tarball install. */
+import { chmodSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { ROOT } from './bundle.ts';
+import { describeCommands } from './commands.ts';
+import { bashCompletion, fishCompletion, zshCompletion } from './completions.ts';
+import { manPage } from './man.ts';
+
+/** All files get this timestamp, as in npm packages, so that builds are reproducible. */
+export const EPOCH = '499162500';
+const BINARY = 'bin/etcd-warden';
+
+export interface Contents {
+  readonly executable: string;
+  readonly licences: string;
+}
+
+/**
+ * @param prefix stands for /usr or /usr/local
+ * @param zshDirectory where zsh looks for completions, under `share/zsh`
+ */
+export async function writeFileTree(prefix: string, { executable, licences }: Contents, zshDirectory: string): Promise<void> {
+  const copy = (source: string, path: string): void => cpSync(source, join(prefix, path), { recursive: true });
+  const write = (path: string, content: string | Buffer): void => {
+    mkdirSync(dirname(join(prefix, path)), { recursive: true });
+    writeFileSync(join(prefix, path), content);
+  };
+  const commands = await describeCommands();
+  copy(executable, BINARY);
+  copy(join(ROOT, 'systemd'), 'lib/systemd/system');
+  // `postinst` copies the example to /etc. As a dpkg conffile, a changed example would block a non-interactive upgrade.
+  copy(join(ROOT, 'config/etcd-warden.yaml'), 'share/etcd-warden/config.yaml');
+  // These are not in share/doc, which minimal systems leave out.
+  copy(join(ROOT, 'deploy/prometheus'), 'share/etcd-warden/prometheus');
+  copy(join(ROOT, 'deploy/grafana'), 'share/etcd-warden/grafana');
+  copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
+  write('share/doc/etcd-warden/copyright', licences);
+  write('share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));
+  write('share/bash-completion/completions/etcd-warden', bashCompletion(commands));
+  write(`share/zsh/${zshDirectory}/_etcd-warden`, zshCompletion(commands));
+  write('share/fish/vendor_completions.d/etcd-warden.fish', fishCompletion(commands));
+  // The modes must not depend on the umask or the checkout.
+  for (const path of ['.', ...listTree(prefix)])
+    chmodSync(join(prefix, path), path === BINARY || statSync(join(prefix, path)).isDirectory() ? 0o755 : 0o644);
+}
+
+/** Returns the relative paths of all files and directories, sorted. */
+export function listTree(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted();
+}
