@@ -1,0 +1,35 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      # Setup unpacks Debian packages. The test nodes need root and namespaces, and test data is in /dev/shm.
+      image: node:24-bookworm
+      options: --privileged --init --shm-size=6g
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The upgrade tests run earlier commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let root use the checkout of the runner's user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+          cache-dependency-path: tools/go/*/go.sum
+      - run: .ci/run
