@@ -38,7 +38,7 @@ export async function init(invocation: Invocation): Promise<CommandResult> {
     json: { ...planJson(plan), dryRun, backup, warnings: [...plan.warnings, ...warnings] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
-      backupText(backup, []),
+      backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
       labelled('warning', [...(ask === undefined ? plan.warnings : []), ...warnings]),
       '',
       'Keep these outside the cluster. A restore after the loss of this host needs them:',
@@ -51,6 +51,15 @@ export async function init(invocation: Invocation): Promise<CommandResult> {
       verbatim(`  ${plan.start}`),
     ],
   };
+}
+
+/** Without encryption, the plan has already warned that the files of the control plane are missing, and has named the flag. */
+export function newWarningsOf<Warning extends { readonly code: string }>(
+  warnings: readonly Warning[],
+  { identity, etcd }: Pick<InitPlan, 'identity'> & { readonly etcd: Pick<InitPlan['etcd'], 'filesPreset'> },
+): Warning[] {
+  const hasWarned = identity === undefined && etcd.filesPreset !== undefined;
+  return warnings.filter(({ code }) => !hasWarned || code !== 'control-plane-keys-missing');
 }
 
 function etcdText({ etcd, view, config, draft }: InitPlan): Text {

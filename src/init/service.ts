@@ -10,11 +10,10 @@ import { WardenError } from '../errors.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
+import { isUnitInstalled, UNIT_DIRECTORY } from './installed-service.ts';
 import type { StoreAccess } from './store-access.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, isTemporary } from './units.ts';
 
-const UNIT_DIRECTORY = '/etc/systemd/system';
-const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
 const BINARY_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 const UNITS = ['etcd-warden.service', 'etcd-warden-backup.service', 'etcd-warden-backup.timer'];
 const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
@@ -106,7 +105,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, access: St
 async function readMissingUnits(warnings: string[]): Promise<NewFile[]> {
   const files: NewFile[] = [];
   for (const name of UNITS) {
-    if (await existsIn(UNIT_PATH, name)) continue;
+    if (await isUnitInstalled(name)) continue;
     const content = await readPackagedFile(join('systemd', name));
     if (content !== undefined) files.push({ path: join(UNIT_DIRECTORY, name), content });
     else if (name === UNITS[0])

@@ -71,11 +71,11 @@ export function describeWork({ elected, lock, error }: WorkReport): Record<keyof
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }
 
-/** @param isScheduled whether a daemon is expected to be running */
-export function workText(work: WorkReport, isScheduled: boolean): Text {
+/** @param startAdvice how to start the daemon; undefined unless one is expected to be running */
+export function workText(work: WorkReport, startAdvice: string | undefined): Text {
   const { elected, lock, error } = describeWork(work);
+  const isScheduled = startAdvice !== undefined;
   if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
-  const none =
-    'NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: start `etcd-warden run`, or run `etcd-warden backup` from a timer';
+  const none = `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: ${startAdvice}, or run \`etcd-warden backup\` from a timer`;
   return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
 }

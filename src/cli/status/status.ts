@@ -13,6 +13,7 @@ import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
+import { readStartAdvice } from '../../init/installed-service.ts';
 import { quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
 import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
 import type { Finding } from '../../doctor/types.ts';
@@ -74,6 +75,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistoryReason(backups, view, startedMs);
   const forecast = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, backups, nowMs);
   const schedule = isScheduled ? nextRuns(cluster, now) : undefined;
+  const startAdvice = isScheduled ? await readStartAdvice(loaded.config.file) : undefined;
   // Without a configuration file, only the backups provide the cluster name.
   const name = backups?.cluster ?? cluster.name;
   const firstSinceMs = protection?.backups === 0 && work !== undefined ? firstBackupSince(work, nowMs) : undefined;
@@ -175,7 +177,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
       // If there is no backup yet, the daemon does not wait for the scheduled time.
       schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),
-      work && workText(work, isScheduled),
+      work && workText(work, startAdvice),
       // Checking the watched clusters takes seconds, so only the command is suggested.
       hasWatched(loaded) && 'to see the other clusters in the stores: `etcd-warden status --watched`',
       findingsText(advised, faults, steps),

@@ -13,10 +13,13 @@ export const definition: CommandDefinition = {
     const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(listen) ?? [];
     const address = host === '' || host === '0.0.0.0' ? '127.0.0.1' : host === '[::]' ? '[::1]' : host;
     const url = `http://${address}:${port}/healthz`;
-    const status = await fetchStatus(url, AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)])).catch((cause: unknown) => {
-      context.signal.throwIfAborted();
-      throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint: 'start it with `etcd-warden run`', cause });
-    });
+    const status = await fetchStatus(url, AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)])).catch(
+      async (cause: unknown) => {
+        context.signal.throwIfAborted();
+        const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);
+        throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint, cause });
+      },
+    );
     const ok = status === 200;
     return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
   },

@@ -1,0 +1,48 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { readStartAdvice } from './installed-service.ts';
+import { dropInOf } from './units.ts';
+
+const BOOTED = { 'run/systemd/system': '' };
+const DEBIAN = { ...BOOTED, 'usr/lib/systemd/system/etcd-warden.service': '' };
+const TARBALL = { ...BOOTED, 'usr/local/lib/systemd/system/etcd-warden.service': '' };
+const OTHER_FILE = '/srv/100% ours/config.yaml';
+const needs = { config: OTHER_FILE, credentials: new Map<string, string>(), environmentFile: undefined, paths: [], readsAllFiles: false };
+const AFTER_INIT = { ...DEBIAN, 'etc/systemd/system/etcd-warden.service.d/init.conf': dropInOf(needs) };
+
+async function adviceOn(files: Readonly<Record<string, string>>, config: string | undefined, env = {}): Promise<string> {
+  const root = mkdtempSync(join(tmpdir(), 'etcd-warden-host-'));
+  try {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(root, path)), { recursive: true });
+      writeFileSync(join(root, path), text);
+    }
+    return await readStartAdvice(config, env, root);
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+}
+
+test.each([
+  ['the Debian package', DEBIAN, DEFAULT_FILE],
+  ['the tarball', TARBALL, DEFAULT_FILE],
+  ['init with another configuration file', AFTER_INIT, OTHER_FILE],
+])('after %s, the advice is to start the service', async (_, files, config) => {
+  expect(await adviceOn(files, config)).toContain('systemctl enable --now etcd-warden`');
+});
+
+test.each([
+  ['there is no unit', BOOTED, DEFAULT_FILE],
+  ['systemd is not running', { 'usr/lib/systemd/system/etcd-warden.service': '' }, DEFAULT_FILE],
+  ['the service reads another file', AFTER_INIT, DEFAULT_FILE],
+  ['there is no configuration file', DEBIAN, undefined],
+])('the advice is to run the daemon if %s', async (_, files, config) => {
+  expect(await adviceOn(files, config)).toBe('start `etcd-warden run`');
+});
+
+test('in a pod, the advice is not to start a second daemon', async () => {
+  expect(await adviceOn({}, DEFAULT_FILE, { KUBERNETES_SERVICE_HOST: '10.96.0.1' })).toContain('pods');
+});

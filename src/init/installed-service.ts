@@ -1,0 +1,32 @@
+/** Finds the systemd service of this host, and words the advice to start the daemon. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { exists } from './files.ts';
+
+export const UNIT_DIRECTORY = '/etc/systemd/system';
+const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
+/** This directory exists if systemd is the init system (sd_booted). */
+const SYSTEMD_BOOTED = '/run/systemd/system';
+
+export async function isUnitInstalled(name: string, root = '/'): Promise<boolean> {
+  return (await Promise.all(UNIT_PATH.map((directory) => exists(join(root, directory, name))))).includes(true);
+}
+
+/**
+ * Returns how to get a daemon running with this configuration file. A daemon from root's shell would end with the shell,
+ * and would take the port of the service.
+ */
+export async function readStartAdvice(file: string | undefined, env: NodeJS.ProcessEnv = process.env, root = '/'): Promise<string> {
+  if ((env['KUBERNETES_SERVICE_HOST'] ?? '') !== '') return 'check the status and the logs of the etcd-warden pods';
+  if (file !== undefined && (await runsAsService(file, root)))
+    return 'start the service with `systemctl daemon-reload && systemctl enable --now etcd-warden`';
+  return 'start `etcd-warden run`';
+}
+
+async function runsAsService(file: string, root: string): Promise<boolean> {
+  if (!(await exists(join(root, SYSTEMD_BOOTED))) || !(await isUnitInstalled('etcd-warden.service', root))) return false;
+  const dropIn = await readFile(join(root, UNIT_DIRECTORY, 'etcd-warden.service.d/init.conf'), 'utf8').catch(() => '');
+  const [, configured = DEFAULT_FILE] = /^Environment="?ETCD_WARDEN_CONFIG=(.*?)"?$/m.exec(dropIn) ?? [];
+  return file === configured.replaceAll('%%', '%');
+}
