@@ -5,6 +5,9 @@
 #   etcd-warden config docs                                           describes every option (docs/configuration.md)
 #
 # Write durations as 30s, 5m, 6h or 1d12h, and sizes as 512MiB or 8GiB.
+#
+# Keep secrets out of this directory: the service can read a file here only if every user can. For `credential:NAME`, create the file
+# /etc/credstore/etcd-warden.NAME with mode 0600, and restart the service (docs/install.md).
 
 clusters:
   # The name is part of every backup's object key, so do not change it later.
@@ -16,10 +19,10 @@ clusters:
     # tls:
     #   caFile: /etc/etcd/pki/ca.crt
     #   certFile: /etc/etcd/pki/etcd-warden.crt
-    #   keyFile: /etc/etcd/pki/etcd-warden.key
+    #   keyFile: credential:etcd-client.key # needs a drop-in with LoadCredential=etcd-client.key:/etc/etcd/pki/etcd-warden.key
     # For a cluster with authentication. etcd allows snapshots only for users with the root role.
     # user: root
-    # passwordFile: /etc/etcd-warden/etcd-password    # or, under systemd: LoadCredential=etcd-password:/etc/…
+    # password: credential:etcd-password
 
     backup:
       schedule: '0 * * * *' # minute, hour, day of month, month, weekday: every hour
@@ -65,7 +68,7 @@ clusters:
 
     # With signatures, a restore uses only backups that your key has signed (docs/signing.md).
     # signing:
-    #   keyFile: /etc/etcd-warden/signing-key
+    #   key: credential:signing-key
     #   trusted: ['ssh-ed25519 AAAA…']
 
     # Encrypted backups can also include host files that a rebuild needs, such as certificates. Add them to
@@ -84,21 +87,21 @@ stores:
   #   prefix: production
   #   region: eu-central-1
   #   endpoint: https://s3.example.org # only for services other than Amazon S3
-  #   # Without these files, the default credential chain applies: AWS_ACCESS_KEY_ID and so on, ~/.aws, the instance role.
-  #   accessKeyIdFile: /etc/etcd-warden/s3-access-key-id
-  #   secretAccessKeyFile: /etc/etcd-warden/s3-secret-access-key
+  #   # Without these keys, the default credential chain applies: AWS_ACCESS_KEY_ID and so on, ~/.aws, the instance role.
+  #   accessKeyId: credential:s3-access-key-id
+  #   secretAccessKey: credential:s3-secret-access-key
 
   # Or in Azure Blob Storage:
   # offsite:
   #   type: azure
   #   account: myaccount
   #   container: etcd-backups
-  #   # Without this file, the default sources apply: AZURE_STORAGE_KEY and so on, workload and managed identities.
-  #   accountKeyFile: /etc/etcd-warden/azure-account-key
+  #   # Without this key, the default sources apply: AZURE_STORAGE_KEY and so on, workload and managed identities.
+  #   accountKey: credential:azure-account-key
 
 # Notifications about failures (docs/messages.md). Send a test notification with `etcd-warden notify test`.
 # notify:
-#   slackUrlFile: /etc/etcd-warden/slack-url
+#   slackUrl: credential:notify-slack-url
 
 # The listener for probes and metrics: /healthz, /readyz, /metrics.
 http:
@@ -107,4 +110,4 @@ http:
 # The API that starts backups is disabled unless it has an address and a token.
 # api:
 #   listen: 127.0.0.1:9379
-#   tokenFile: /etc/etcd-warden/api-token
+#   token: credential:api-token

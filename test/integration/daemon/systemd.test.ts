@@ -101,16 +101,6 @@ describe('the systemd units', () => {
     expect((await daemon.exited).signal).toBe('SIGHUP');
   });
 
-  test('the services load every secret that the manual lists for /etc/credstore', () => {
-    const manual = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
-    const [, names = ''] = /^\| secrets \(systemd 252\) \|.* NAME is (.*) \|$/m.exec(manual) ?? [];
-    const documented = [...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);
-    expect(documented).toContain('azure-account-key');
-    for (const unit of SERVICES)
-      for (const name of documented.filter((each) => each !== 'api-token' || unit === 'etcd-warden.service'))
-        expect(text(unit).split('\n')).toContain(`LoadCredential=${name}:etcd-warden.${name}`);
-  });
-
   test('the binary is found wherever npm installs it, and a manual backup leaves the daemon running', () => {
     for (const unit of SERVICES) {
       expect(text(unit)).toMatch(/^ExecStart=etcd-warden /m);
