@@ -115,13 +115,13 @@ test('a test notification reaches each receiver', async () => {
   const config = join(directory, 'config.yaml');
   const [, notify] = /```yaml\n([^]*?)```/.exec(PAGE)!;
   for (const name of ['dingtalk', 'feishu', 'wecom'])
-    writeFileSync(join(directory, `${name}-url`), `${receiver.url}/${name}`, { mode: 0o600 });
+    writeFileSync(join(directory, `notify-${name}-url`), `${receiver.url}/${name}`, { mode: 0o600 });
   const rest = { clusters: { main: { endpoints: cluster.endpoints } }, stores: { disk: { type: 'local', path: join(directory, 'disk') } } };
   const sections = Object.entries(rest).map(([name, section]) => `${name}: ${JSON.stringify(section)}\n`);
-  writeFileSync(config, sections.join('') + notify!.replaceAll('/etc/etcd-warden', directory));
+  writeFileSync(config, sections.join('') + notify!);
   try {
     const shown = example('notify test');
-    expectShown(shown, await run(`${shown.command} --config ${config}`, { ETCDCTL_ENDPOINTS: '' }));
+    expectShown(shown, await run(`${shown.command} --config ${config}`, { ETCDCTL_ENDPOINTS: '', CREDENTIALS_DIRECTORY: directory }));
     expect(receiver.heard).toHaveLength(3);
   } finally {
     await receiver.close();

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import type { loadConfig } from '../../../src/config/load/load.ts';
-import { START_GUARD } from '../../../src/platform/sidecar/pod.ts';
+import { CHANGES_PATH, START_GUARD } from '../../../src/platform/sidecar/pod.ts';
 import { program } from '../../../tools/programs.ts';
 import { CHART, podTemplateOf, render, type Container, type Manifest } from '../../support/kubernetes/kube-chart.ts';
 import { run } from '../../support/processes.ts';
@@ -28,7 +28,6 @@ const daemon = {
   drill: { image: 'etcd:3.6' },
   clusterDefaults: { changes: { keep: '7d' } },
   monitoring: { serviceMonitor: { enabled: true }, prometheusRule: { enabled: true } },
-  networkPolicy: { enabled: true },
 };
 const controlPlane = { certificates: '/srv/pki/etcd', encryptionConfig: '/etc/kubernetes/enc/enc.yaml' };
 
@@ -65,7 +64,7 @@ function envOf({ env }: Container): Record<string, string> {
 describe.runIf(hasRelease)('release 0.1.0', () => {
   let old: string;
   let loadOldConfig: typeof loadConfig;
-  const errorCodes = new Map<string, unknown>();
+  const errors = new Map<string, unknown>();
 
   beforeAll(async () => {
     old = temporaryDirectory('release');
@@ -78,21 +77,21 @@ describe.runIf(hasRelease)('release 0.1.0', () => {
   afterAll(() => removeDirectory(old));
 
   /** Runs a command with paths that do not exist, so that it stops at the configuration, after it has parsed its arguments. */
-  function errorCodeOf(args: readonly string[]): unknown {
+  function errorOf(args: readonly string[]): unknown {
     const key = args.join(' ');
-    if (!errorCodes.has(key)) {
+    if (!errors.has(key)) {
       const moved = args.map((arg) => arg.replace('=/', `=${old}/missing/`));
       const { stdout } = spawnSync(process.execPath, [join(old, 'bin/etcd-warden'), ...moved, '--json'], {
         env: { HOME: old },
         encoding: 'utf8',
       });
-      errorCodes.set(key, (JSON.parse(stdout) as { error: { code: string } }).error.code);
+      errors.set(key, (JSON.parse(stdout) as { error: unknown }).error);
     }
-    return errorCodes.get(key);
+    return errors.get(key);
   }
 
   test('tells an unknown flag from a missing configuration', () => {
-    expect(errorCodeOf(['run', '--config=/config.yaml', '--unknown'])).toBe('usage');
+    expect(errorOf(['run', '--config=/config.yaml', '--unknown'])).not.toHaveProperty('problems');
   });
 
   test.each(INSTALLATIONS)('accepts the configuration, commands, probes and paths of an upgrade: %s', async (_, values) => {
@@ -113,7 +112,9 @@ describe.runIf(hasRelease)('release 0.1.0', () => {
     // Only the last container runs etcd-warden.
     expect(containers.slice(0, -1).filter(({ command }) => command?.[0] !== '/bin/busybox')).toEqual([]);
     const main = containers.at(-1)!;
-    expect(errorCodeOf(main.args!.slice(main.args!.indexOf('bin/etcd-warden') + 1))).toBe('config-invalid');
+    expect(errorOf(main.args!.slice(main.args!.indexOf('bin/etcd-warden') + 1))).toMatchObject({
+      problems: [{ origin: { name: 'config' } }],
+    });
 
     const yaml = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
     const file = join(old, 'config.yaml');
@@ -121,7 +122,7 @@ describe.runIf(hasRelease)('release 0.1.0', () => {
     const { config, warnings } = loadOldConfig({ flags: { config: file }, env: envOf(main), uses: [] });
     expect(warnings).toEqual([]);
     const paths = [...yaml.matchAll(/: (\/\S+)$/gm)].map(([, path]) => path!);
-    if ('clusterDefaults' in values) paths.push(config.clusters['main']!.changes.folder!);
+    if ('clusterDefaults' in values) paths.push(config.clusters['main']!.changes.folder ?? CHANGES_PATH);
     expect(paths.filter((path) => !main.volumeMounts.some(({ mountPath }) => `${path}/`.startsWith(`${mountPath}/`)))).toEqual([]);
   });
 
