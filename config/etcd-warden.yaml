@@ -79,6 +79,8 @@ stores:
   local:
     type: local
     path: /var/lib/etcd-warden/backups
+    # Rules here replace those of the cluster for this store, for example on a small disk.
+    # retention: {keepLast: 3}
 
   # A copy that survives the loss of this host:
   # offsite:

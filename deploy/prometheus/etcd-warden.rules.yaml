@@ -110,7 +110,7 @@ groups:
           severity: warning
         annotations:
           summary: The daemon cannot list store {{ $labels.store }} of {{ $labels.cluster }}
-          description: A store cannot be read. New backups go only to the other stores, and etcd-warden prunes no backups in the meantime.
+          description: A store cannot be read. New backups go only to the other stores, which prune backups in the meantime only if they run short of space.
           runbook: docs/alerts.md#etcdwardenstoreunreachable
       - alert: EtcdWardenWatchIncomplete
         expr: max by (instance) (etcd_warden_finding{code="watch-incomplete"}) == 1
@@ -613,6 +613,15 @@ groups:
           summary: '{{ $labels.cluster }}: the directory of a store is empty or missing'
           description: The directory of a store is empty or missing. The store's disk is probably not mounted, so the store receives no backups.
           runbook: docs/findings.md#store-missing
+      - alert: EtcdDoctorBackupsDropped
+        expr: max by (cluster) (etcd_warden_finding{code="backups-dropped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a store removed backups that another store may lack'
+          description: A store removed backups that another store may lack. The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store may have a gap.
+          runbook: docs/findings.md#backups-dropped
       - alert: EtcdDoctorBackupUnsigned
         expr: max by (cluster) (etcd_warden_finding{code="backup-unsigned"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

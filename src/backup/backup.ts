@@ -38,6 +38,7 @@ import { StoreFull } from '../store/store-full.ts';
 import type { Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { toolName } from '../version.ts';
+import { readShortage } from './cleanup/reserve.ts';
 import { type AttemptResult, memberFailureOf, type StoreResult } from './take/attempt.ts';
 import { SLOW_STORE_GRACE_MS, Destinations } from './take/destinations.ts';
 import type { BackupFiles } from './files/files.ts';
@@ -437,6 +438,23 @@ class BackupRun {
   async #checkStores(bytes: number, catalog: Catalog, context: JobContext): Promise<void> {
     const freeSpaceOn = (store: Store, full: StoreFull): Promise<void> => this.#freeUpSpace(store, full, bytes, catalog, context);
     await this.#destinations.check(bytes, context.signal, this.#runContext.request.freeUpSpace === true ? freeSpaceOn : undefined);
+    if (this.#runContext.request.freeUpSpace !== true) return;
+    for (const store of this.#destinations.responsive) await this.#restoreReserve(store, bytes, catalog, context);
+  }
+
+  /** The backup fits, so a failure here does not stop it. */
+  async #restoreReserve(store: Store, bytes: number, catalog: Catalog, context: JobContext): Promise<void> {
+    const { cluster, stores } = this.#runContext;
+    const shortage = await readShortage(store, catalog, bytes, context.signal);
+    if (shortage === 0) return;
+    const { restoreReserve } = await import('./cleanup/free-space.ts');
+    const request = { stores, catalog, cluster, neededBytes: bytes, warn: this.#warn.bind(this), context };
+    const hasRemoved = await restoreReserve(store, shortage, request).catch((error: unknown) => {
+      context.signal.throwIfAborted();
+      context.logger.warn({ store: store.name, err: asError(error) }, 'failed to free up space');
+      return true;
+    });
+    this.#hasRemoved ||= hasRemoved;
   }
 
   /** @param full the error, or the message of a failed write */
@@ -451,7 +469,7 @@ class BackupRun {
     const { freeUpSpace } = await import('./cleanup/free-space.ts');
     this.#hasRemoved = true;
     const cause = typeof full === 'string' ? new StoreFull(full, undefined) : full;
-    await freeUpSpace(store, cause, { stores, catalog, cluster, neededBytes: bytes, context });
+    await freeUpSpace(store, cause, { stores, catalog, cluster, neededBytes: bytes, warn: this.#warn.bind(this), context });
   }
 
   /**

@@ -4,6 +4,7 @@ import type { Catalog } from '../catalog/types.ts';
 import type { RetentionConfig } from '../config/types.ts';
 import { timeOfId } from '../format/ids.ts';
 import { wouldKeep } from '../retention/apply.ts';
+import { policyOn } from '../retention/stores.ts';
 
 /**
  * Returns a predicate for whether retention would keep a backup with the time of a given ID on any of the stores. The
@@ -17,7 +18,7 @@ export function keptByRetention(
   nowMs: number,
 ): (id: string) => boolean {
   const lineage = currentGeneration(catalog.generations)?.lineage;
-  const inputs = stores.map((store) => ({ ...retentionView(catalog, store), policy, nowMs }));
+  const inputs = stores.map((store) => ({ ...retentionView(catalog, store), policy: policyOn(policy, store), nowMs }));
   return (id) =>
     lineage === undefined ||
     inputs.some((input) => wouldKeep(input, { id, timeMs: timeOfId(id)!, lineage, verified: true, suspect: false }));

@@ -123,7 +123,8 @@ function assembleBackup(
     ];
   });
   const queried = new Set([...scans, ...unreachable].map(({ store }) => store));
-  const isComplete = !differs && stores.every((store) => intactStores.has(store) || !queried.has(store));
+  const incompleteOn = stores.filter((store) => !intactStores.has(store) && queried.has(store));
+  const isComplete = !differs && incompleteOn.length === 0;
   return {
     id,
     cluster,
@@ -131,6 +132,7 @@ function assembleBackup(
     manifest,
     copies,
     state: intactStores.size === 0 ? 'damaged' : isComplete ? 'complete' : 'partial',
+    ...(intactStores.size === 0 || isComplete ? {} : { incompleteOn }),
     ...(differs ? { manifestsDiffer: true } : {}),
     unasked: stores.filter((store) => !queried.has(store)),
     held: holdIn(facts),

@@ -10,3 +10,9 @@ export function sourcesOf(backup: Backup): string[] {
   const complete = backup.copies.filter(({ store, check }) => hasCompleteCopy(backup, store) && check?.outcome !== 'failed');
   return complete.toSorted((a, b) => Number(b.verified) - Number(a.verified)).map(({ store }) => store);
 }
+
+/** Whether the store has host files for a copy in another store, which `backup.filesStores` does not send them to. */
+export function hasFilesForOthers({ manifest: { files } }: Backup, store: string, others: readonly string[]): boolean {
+  const holders = files?.stores;
+  return holders !== undefined && holders.includes(store) && others.some((other) => !holders.includes(other));
+}

@@ -4,7 +4,9 @@ import { fileCache, type CatalogCache } from './cache.ts';
 import { listClusters } from './clusters.ts';
 import { readCatalog, type ReadOptions } from './read.ts';
 import { settingsOf, trustOf } from './signing/settings.ts';
+import { withPrunedCopies } from './store-retention.ts';
 import type { Catalog } from './types.ts';
+import { withStoreRetention } from '../config/load/build-retention.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
@@ -65,7 +67,11 @@ export async function readTrustedCatalog(
   { config, signal }: Pick<JobContext, 'config' | 'signal'>,
   { except, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
-  return readCatalog(stores, cluster, { ...options, signal, trust: trustOf(settingsOf(config, cluster), except) });
+  const settings = settingsOf(config, cluster);
+  const catalog = await readCatalog(stores, cluster, { ...options, signal, trust: trustOf(settings, except) });
+  if (settings === undefined) return catalog;
+  // The rules of a store also explain the copies of a watched cluster.
+  return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));
 }
 
 /**

@@ -43,12 +43,16 @@ export interface Backup {
   /** The manifest from the first store that has a readable one. src/catalog/history/seams.ts may correct the lineage. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
-  /** `complete`: the backup is on all intended stores that were queried. `damaged`: no store has an intact copy. */
+  /** `complete`: the backup is on all intended stores that were queried, except `pruned`. `damaged`: no store has an intact copy. */
   readonly state: 'complete' | 'partial' | 'damaged';
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly manifestsDiffer?: true;
   /** Intended stores that were not queried, because of `--from` or a configuration change. The name is part of the JSON output. */
   readonly unasked: readonly string[];
+  /** Set for a `partial` backup: the intended stores without an intact copy. */
+  readonly incompleteOn?: readonly string[];
+  /** Intended stores whose retention rules do not keep the backup, and which therefore have no copy. Absent if there are none. */
+  readonly pruned?: readonly string[];
   /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;

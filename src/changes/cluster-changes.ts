@@ -35,7 +35,10 @@ export async function readClusterChanges(
   if (file !== undefined && settings !== undefined && keepMs === undefined) return undefined;
   return withChangesStores(stores, cluster, context, async (all) => {
     const readable = all.filter(({ name }) => !unreachable.some(({ store }) => store === name));
-    return { ...(await readStoredChanges(readable, cluster, context.signal)), keepMs };
+    const stored = await readStoredChanges(readable, cluster, context.signal);
+    const failed = new Set([...unreachable, ...stored.unreachable].map(({ store }) => store));
+    const holders = keepMs === undefined ? [] : (settings?.changes.stores ?? []);
+    return { ...stored, keepMs, ...(holders.length > 0 && holders.every((name) => failed.has(name)) && { isUnknown: true }) };
   });
 }
 

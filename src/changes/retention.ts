@@ -14,6 +14,8 @@ export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
   /** How far back point-in-time recovery reaches. Undefined: as far as the change log goes. */
   readonly keepMs: number | undefined;
+  /** No store of the change log could be listed. */
+  readonly isUnknown?: boolean;
 }
 
 /** Allows for clock skew between stores and hosts. */
@@ -28,10 +30,11 @@ const LATE_UPLOAD_MS = 24 * 60 * 60_000;
 export function neededBackups(
   catalog: Catalog,
   store: string,
-  { segments, keepMs }: KeptChanges,
+  { segments, keepMs, isUnknown }: KeptChanges,
   nowMs: number,
   { forLaterWindows = false }: { readonly forLaterWindows?: boolean } = {},
 ): readonly { readonly id: string; readonly reason: string }[] {
+  if (isUnknown === true) return possibleBases(catalog, store, keepMs, nowMs);
   const stepMs = forLaterWindows && keepMs !== undefined ? keepMs / 2 : Infinity;
   const lineages = new Set(segments.map(({ lineage }) => lineage));
   return [...lineages].flatMap((lineage) => {
@@ -42,6 +45,17 @@ export function neededBackups(
     return catalog.backups
       .filter(({ id }) => needed.has(id))
       .map(({ id, asOfMs }) => ({ id, reason: `needed by changes since ${new Date(asOfMs).toISOString().slice(0, 19)}Z` }));
+  });
+}
+
+/** The change log may have a gap before any backup in the window, which is then the base for the changes after it. */
+function possibleBases(catalog: Catalog, store: string, keepMs: number | undefined, nowMs: number): ReturnType<typeof neededBackups> {
+  return catalog.generations.flatMap(({ lineage }) => {
+    const since = windowStart(catalog, [], lineage, keepMs, nowMs);
+    if (since === undefined) return [];
+    const bases = basesOn(catalog, store, lineage);
+    const first = bases.findLast(({ good, revision }) => good && revision <= since)?.revision ?? 0n;
+    return bases.flatMap(({ id, revision }) => (revision < first ? [] : { id, reason: 'the change log was not listed, and may need it' }));
   });
 }
 

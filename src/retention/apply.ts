@@ -6,7 +6,7 @@
  * backups expire.
  */
 import { isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
-import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.ts';
+import type { RetentionBackup, RetentionInput, RetentionVerdict, Wait } from './types.ts';
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
 
@@ -43,6 +43,15 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
       const undated = backup.undated === true ? ['its time is unknown: only `delete` removes it'] : [];
       const reasons = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...uncertain, ...undated, ...empty];
       if (reasons.length > 0) return { id, action: 'keep', reasons };
+      const waits = input.waits?.get(id) ?? [];
+      if (waits.length > 0)
+        return {
+          id,
+          action: 'keep',
+          reasons: waits.map(waitReason),
+          newer: generation.good[0]!.id,
+          waitsFor: waits.map(({ store }) => store),
+        };
       const removalReasons = [
         ...(isGood(backup) ? [] : [backup.suspect ? 'suspect' : 'not verified']),
         `no rule keeps it, and ${generation.good[0]!.id} is newer and verified`,
@@ -56,6 +65,10 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
       removals += 1;
       return { id, action: 'remove', reasons: removalReasons, newer: generation.good[0]!.id };
     });
+}
+
+function waitReason({ store, isListed }: Wait): string {
+  return `waiting for ${store}, which would keep it and ${isListed ? 'lacks it' : 'was not listed'}`;
 }
 
 /** Returns the reasons why `delete` must not remove this backup. If there are none, `newer` is the backup that justifies the removal. */

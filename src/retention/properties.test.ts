@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { applyRetention, guardsAgainst } from './apply.ts';
+import { expendableBackups, wantedBackups } from './stores.ts';
 import type { RetentionInput, RetentionVerdict } from './types.ts';
 
 const HOUR_MS = 3_600_000;
@@ -167,6 +168,18 @@ describe('for all backups and policies', () => {
       expect(idsOf(applyRetention({ ...input, policy, backups: left }), 'keep')).toEqual(uncapped);
       const end = input.backups.filter(({ id }) => uncapped.has(id));
       expect(idsOf(applyRetention({ ...input, policy, backups: end }), 'remove').size).toBe(0);
+    });
+  });
+
+  test('a store does not want a removed backup back', () => {
+    holds((input, _, removed) => expect([...wantedBackups(input)].filter((id) => removed.has(id))).toEqual([]));
+  });
+
+  test('while another store is down, a store removes nothing, and gives up for space only what it would remove anyway', () => {
+    holds((input, _, removed) => {
+      const waits = new Map(input.backups.map(({ id }) => [id, [{ store: 'bucket', isListed: false }]]));
+      expect(idsOf(applyRetention({ ...input, waits }), 'remove').size).toBe(0);
+      expect(expendableBackups({ ...input, waits }).map(({ id }) => id)).toEqual([...removed]);
     });
   });
 

@@ -2,6 +2,7 @@
  * The keep rules of a policy, modeled on restic's `forget`: each rule keeps the newest backup of each period until it
  * reaches its count.
  */
+import { formatDuration } from '../util/units.ts';
 import { calendarNames, type CalendarNames } from './calendar.ts';
 import type { RetentionBackup, RetentionPolicy } from './types.ts';
 
@@ -37,6 +38,13 @@ export function isEmptyPolicy(policy: RetentionPolicy): boolean {
   return policy.keepWithinMs <= 0 && RULES.every(({ count }) => count(policy) <= 0);
 }
 
+/** Describes a policy with the names of its options: `keepLast 3, keepDaily 7`. */
+export function describePolicy(policy: RetentionPolicy): string {
+  const rules = RULES.flatMap(({ name, count }) => (count(policy) > 0 ? `${name} ${count(policy)}` : []));
+  if (policy.keepWithinMs > 0) rules.push(`keepWithin ${formatDuration(policy.keepWithinMs)}`);
+  return rules.join(', ') || 'keep all';
+}
+
 export function isGood({ verified, suspect }: RetentionBackup): boolean {
   return verified && !suspect;
 }
@@ -47,14 +55,13 @@ export function isGood({ verified, suspect }: RetentionBackup): boolean {
  */
 export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: RetentionPolicy): Map<string, string[]> {
   const reasons = new Map(newestFirst.map(({ id }): [string, string[]] => [id, []]));
-  const dated = newestFirst.map((backup) => ({ backup, names: namesOf(backup, policy) }));
   for (const { count, period, reason } of RULES) {
     const limit = count(policy);
     let kept = 0;
     let lastPeriod: string | undefined;
-    for (const { backup, names } of dated) {
-      const current = period(backup, names);
+    for (const backup of newestFirst) {
       if (kept >= limit) break;
+      const current = period(backup, namesOf(backup, policy));
       if (current === lastPeriod) continue;
       if (isGood(backup)) {
         kept += 1;

@@ -13,6 +13,18 @@ export interface RetentionPolicy {
   readonly maxRemovals: number;
 }
 
+/** The policy of a cluster, and those of its stores if any store has its own. */
+export interface ClusterPolicy extends RetentionPolicy {
+  readonly stores?: Readonly<Record<string, RetentionPolicy>>;
+}
+
+/** Another store that would keep a backup, and lacks it or may lack it. */
+export interface Wait {
+  readonly store: string;
+  /** False if the contents of that store are unknown. */
+  readonly isListed: boolean;
+}
+
 /** One backup on one store. */
 export interface RetentionBackup {
   readonly id: string;
@@ -43,6 +55,8 @@ export interface RetentionInput {
   }[];
   /** Backups that may start a different history, and are not accepted yet. This store may not have them. */
   readonly seams?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];
+  /** By backup ID. Unlike a pin, a wait ends when the store runs short of space. */
+  readonly waits?: ReadonlyMap<string, readonly Wait[]>;
 }
 
 export interface RetentionVerdict {
@@ -50,6 +64,8 @@ export interface RetentionVerdict {
   readonly action: 'keep' | 'remove';
   /** There is at least one reason, such as `last 3 of 7`, `daily 2026-11-22` or `held: before upgrade`. */
   readonly reasons: readonly string[];
-  /** The newer verified backup that makes a removed backup redundant. */
+  /** The newer verified backup that makes a removed or waiting backup redundant. */
   readonly newer?: string;
+  /** Set if the backup is kept only until these stores have it. */
+  readonly waitsFor?: readonly string[];
 }

@@ -23,6 +23,7 @@ export function withLocalResults(store: Store, directory: string): Store {
     location: store.location,
     spoolDirectory: store.spoolDirectory,
     check: store.check.bind(store),
+    readSpace: store.readSpace?.bind(store),
     upload: store.upload.bind(store),
     stream: store.stream.bind(store),
     delete: store.delete.bind(store),

@@ -120,6 +120,8 @@ export interface Store {
 
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
   check(neededBytes: number, options: CallOptions): Promise<void>;
+  /** Only directories have it. Returns undefined if the file system has no size. */
+  readSpace?: ((options: CallOptions) => Promise<DiskSpace | undefined>) | undefined;
   /** Writes a small object durably. @throws WardenError `object-exists` */
   put(key: string, body: Buffer, options: CallOptions): Promise<StoredObject>;
   /** Writes a large object from a spool that may still grow. @throws WardenError `object-exists` */
@@ -142,4 +144,10 @@ export interface Store {
   /** Removes a result that exists only on this host. */
   forget?(key: string): Promise<void>;
   close(): Promise<void>;
+}
+
+export interface DiskSpace {
+  readonly freeBytes: number;
+  /** Used plus free bytes. As in the percentage of `df`, reserved blocks do not count. */
+  readonly totalBytes: number;
 }

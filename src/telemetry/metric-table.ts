@@ -144,6 +144,11 @@ export const METRICS = {
 
   etcd_warden_retention_removed_total: counter('Backups that the daemon pruned.', CLUSTER),
   etcd_warden_retention_kept: gauge('Number of backups that the retention rules kept in the last run.', CLUSTER),
+  etcd_warden_store_backups: gauge('Number of backups in the store.', CLUSTER_STORE),
+  etcd_warden_store_backups_bytes: gauge('Stored size of the backups in the store.', CLUSTER_STORE),
+  etcd_warden_store_backups_waiting: gauge('Number of backups that the store keeps only until another store has them.', CLUSTER_STORE),
+  etcd_warden_store_backups_removed_total: counter('Backups that the daemon pruned from the store.', CLUSTER_STORE),
+  etcd_warden_store_oldest_backup_timestamp_seconds: gauge('Time of the oldest verified backup in the store.', CLUSTER_STORE),
   etcd_warden_retention_failures_total: counter(
     'Failed attempts to prune backups, by error code.',
     ['cluster', 'code'],

@@ -22,7 +22,9 @@ export type DrillRecord = { readonly [Name in keyof DrillStats]?: DrillStats[Nam
 
 /** Removing a backup also removes the records of its drills, so the daemon keeps them in its own state. */
 export function drillsOn({ backups }: Catalog, store: string): DrillSummary {
-  const held = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
+  const held = backups.filter(
+    (backup) => !isImported(backup) && (backup.pruned?.includes(store) === true || backup.copies.some((copy) => copy.store === store)),
+  );
   const drills = backups
     .flatMap((backup) => backup.drills.filter((check) => check.store === store).map(drillRecordOf))
     .sort((a, b) => b.atMs - a.atMs);

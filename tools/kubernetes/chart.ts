@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isCollection, isMap, isScalar, parseDocument, type Pair, type Scalar } from 'yaml';
 import { LISTS, type Option } from '../../src/config/options/option.ts';
+import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retention.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { program } from '../programs.ts';
 
@@ -152,8 +153,15 @@ ${rows.join('\n')}
 ${section('config', daemon)}
 ${section('config.clusters.NAME', cluster)}
 ${Object.entries(stores)
-  .map(([type, options]) => section(`config.stores.NAME`, options, ` with \`type: ${type}\``))
-  .join('\n')}`;
+  .map(([type, options]) =>
+    section(
+      `config.stores.NAME`,
+      options.filter((option) => !STORE_RETENTION_OPTIONS.includes(option)),
+      ` with \`type: ${type}\``,
+    ),
+  )
+  .join('\n')}
+${section('config.stores.NAME', STORE_RETENTION_OPTIONS, ' of any type')}`;
 }
 
 function section(prefix: string, options: readonly Option[], suffix = ''): string {

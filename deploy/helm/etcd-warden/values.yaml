@@ -9,7 +9,7 @@ config:
   clusters: {}
   stores: {}
 
-# Default options for every cluster in `config.clusters`.
+# Default options for every cluster in `config.clusters`. `config.stores.NAME.retention` replaces the retention rules for one store.
 clusterDefaults:
   retention:
     keepLast: 6

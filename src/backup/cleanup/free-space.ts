@@ -1,6 +1,6 @@
 /**
- * Frees up space for the next backup on a full store. Otherwise backups would stop permanently, because `prune` only
- * runs after a backup. Removes only backups that the next `prune` would remove as well.
+ * Frees up space for a backup or a copy. Otherwise backups would stop permanently, because `prune` only runs after a
+ * backup. Removes only backups that the rules of the store do not keep.
  */
 import { loadIdentities } from '../../archive/age/identity.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
@@ -10,10 +10,13 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { isEmptyPolicy } from '../../retention/rules.ts';
+import { expendableBackups, policyOn } from '../../retention/stores.ts';
+import type { RetentionVerdict } from '../../retention/types.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
-import { retentionVerdictsOn } from './prune.ts';
+import { DROPPED, recordDropped } from './dropped.ts';
+import { keepsFiles, retentionInputOn } from './verdicts.ts';
 
 export interface FreeSpaceRequest {
   /** All open stores of the cluster. */
@@ -22,45 +25,108 @@ export interface FreeSpaceRequest {
   readonly cluster: ClusterConfig;
   /** Undefined if a write failed although the store reported enough space, so that it cannot tell how much is missing. */
   readonly neededBytes: number | undefined;
+  /** The backup that is being copied. Absent for a new backup. */
+  readonly copyOf?: string;
+  readonly warn?: (code: string, message: string) => void;
   readonly context: JobContext;
 }
 
+interface Expendable extends RetentionVerdict {
+  /** The stores to check for holds. If only another store has a hold, that store has the backup too. */
+  readonly listed: readonly Store[];
+}
+
+/** A quota does not tell how much is missing, and the next backup may be larger than the last. */
+const QUOTA_SLACK = 1.25;
+
 /**
- * Removes the oldest backups first, and only as many as necessary, if that is known. Re-verifies the newest verified backup beforehand,
- * because it may be the only one left if the next backup fails.
+ * Removes only as many backups as necessary, if that is known.
  * @param full the error that the full store returned
  * @throws WardenError `disk-full` with the number of missing bytes
  */
 export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSpaceRequest): Promise<void> {
-  const { stores, catalog, cluster, neededBytes, context } = request;
-  const { signal, logger, progress, now } = context;
-  const changes = await readClusterChanges(stores, catalog, context);
-  const unlisted = [...catalog.unreachable, ...unlistedChanges(changes)][0];
-  if (unlisted !== undefined) throw storeFullError(store, full, `nothing was removed, because ${unlisted.store} could not be listed`);
-  let latest = full;
-  let hasRemoved = false;
-  const verified = new Set<string>();
-  for (const { id, action, newer, reasons } of retentionVerdictsOn(catalog, store.name, cluster.retention, now(), changes)) {
-    if (action === 'keep' || newer === undefined) continue;
-    if (!verified.has(newer)) {
-      await requireIntact(newer, store, full, request);
-      verified.add(newer);
-    }
-    progress({ step: 'prune', message: `${store.name} is full: removing ${id}`, subject: store.name });
-    const { outcome } = await removeBackup(store, { cluster: cluster.name, id, stores, newer, signal });
-    if (outcome !== 'removed') continue;
-    logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
-    hasRemoved = true;
-    if (neededBytes === undefined) continue;
-    const left = await checkStoreFull(store, neededBytes, signal);
-    if (left === undefined) return;
-    latest = left;
-  }
-  if (hasRemoved && neededBytes === undefined) return;
-  const why = isEmptyPolicy(cluster.retention)
+  const { catalog, cluster, neededBytes, context } = request;
+  const expendable = await findExpendable(store, request);
+  let latest: StoreFull | undefined = full;
+  if (neededBytes === undefined) {
+    const unneeded = expendable.filter(({ waitsFor }) => waitsFor === undefined);
+    const waiting = expendable.slice(unneeded.length);
+    const guessBytes = QUOTA_SLACK * (catalog.backups.at(-1)?.manifest.stored.bytes ?? 0);
+    if (await removeUntil(store, full, unneeded, request, () => false)) return;
+    if (await removeUntil(store, full, waiting, request, (freedBytes) => freedBytes >= guessBytes)) return;
+  } else
+    await removeUntil(
+      store,
+      full,
+      expendable,
+      request,
+      async () => (latest = await checkStoreFull(store, neededBytes, context.signal)) === undefined,
+    );
+  if (latest === undefined) return;
+  const why = isEmptyPolicy(policyOn(cluster.retention, store.name))
     ? 'no retention rule allows removing a backup'
     : 'the retention rules keep all remaining backups';
-  throw storeFullError(store, latest, why);
+  throw storeFullError(store, latest, why, request);
+}
+
+/**
+ * Restores as much of the store's reserve as its rules allow.
+ * @returns whether backups were removed
+ */
+export async function restoreReserve(store: Store, shortage: number, request: FreeSpaceRequest): Promise<boolean> {
+  const expendable = await findExpendable(store, request);
+  return removeUntil(store, new StoreFull('the reserve is used up', shortage), expendable, request, (freedBytes) => freedBytes >= shortage);
+}
+
+async function findExpendable(store: Store, { stores, catalog, cluster, copyOf, context }: FreeSpaceRequest): Promise<Expendable[]> {
+  const changes = await readClusterChanges(stores, catalog, context);
+  const unlisted = [...catalog.unreachable, ...unlistedChanges(changes)];
+  const listed = stores.filter(({ name }) => !unlisted.some((each) => each.store === name));
+  if (!listed.includes(store)) return [];
+  return (
+    expendableBackups(retentionInputOn(catalog, store.name, cluster.retention, context.now(), changes))
+      // A second copy of one backup is not worth the only copy of another.
+      .filter(({ id, waitsFor }) => copyOf === undefined || (waitsFor === undefined && id !== copyOf))
+      .map((verdict) => ({ ...verdict, listed }))
+  );
+}
+
+/**
+ * Re-verifies the newest verified backup beforehand, because it may be the only one left if the next backup fails.
+ * @returns whether backups were removed
+ */
+async function removeUntil(
+  store: Store,
+  full: StoreFull,
+  expendable: readonly Expendable[],
+  request: FreeSpaceRequest,
+  isEnough: (freedBytes: number) => boolean | Promise<boolean>,
+): Promise<boolean> {
+  const { catalog, cluster, warn, context } = request;
+  const { signal, logger, progress } = context;
+  const verified = new Set<string | undefined>();
+  const removed: RetentionVerdict[] = [];
+  let freedBytes = 0;
+  try {
+    for (const verdict of expendable) {
+      const { id, newer, reasons, listed } = verdict;
+      if (!verified.has(newer)) await requireIntact(newer!, store, full, request);
+      verified.add(newer);
+      progress({ step: 'prune', message: `${store.name} is short of space: removing ${id}`, subject: store.name });
+      const backup = catalog.backups.find((each) => each.id === id)!;
+      const keepFiles = keepsFiles(backup, store.name, cluster.retention);
+      const { outcome } = await removeBackup(store, { cluster: cluster.name, id, stores: listed, newer, keepFiles, signal });
+      if (outcome !== 'removed') continue;
+      logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
+      removed.push(verdict);
+      freedBytes += backup.manifest.stored.bytes;
+      if (await isEnough(freedBytes)) break;
+    }
+  } finally {
+    const message = await recordDropped(cluster.name, store.name, removed, context);
+    if (message !== undefined) warn?.(DROPPED, message);
+  }
+  return removed.length > 0;
 }
 
 /** @throws any store error other than {@link StoreFull} */
@@ -74,16 +140,22 @@ async function checkStoreFull(store: Store, neededBytes: number, signal: AbortSi
   }
 }
 
-async function requireIntact(id: string, store: Store, full: StoreFull, { catalog, cluster, context }: FreeSpaceRequest): Promise<void> {
+async function requireIntact(id: string, store: Store, full: StoreFull, request: FreeSpaceRequest): Promise<void> {
+  const { catalog, cluster, context } = request;
   const backup = catalog.backups.find((each) => each.id === id)!;
   const { outcome, reason } = await verifyCopy(backup, store, 'content', await loadIdentities(cluster), context);
   if (outcome !== 'ok')
-    throw storeFullError(store, full, `nothing was removed, because the newest verified backup ${id} could not be re-verified: ${reason}`);
+    throw storeFullError(
+      store,
+      full,
+      `nothing was removed, because the newest verified backup ${id} could not be re-verified: ${reason}`,
+      request,
+    );
 }
 
-function storeFullError(store: Store, cause: StoreFull, why: string): StoreFull {
+function storeFullError(store: Store, cause: StoreFull, why: string, { copyOf = 'the next backup' }: FreeSpaceRequest): StoreFull {
   const missing = cause.missingBytes === undefined ? cause.message : `another ${formatBytes(cause.missingBytes)} is needed`;
-  return new StoreFull(`${store.location} does not have enough space for the next backup: ${missing}, and ${why}`, cause.missingBytes, {
+  return new StoreFull(`${store.location} does not have enough space for ${copyOf}: ${missing}, and ${why}`, cause.missingBytes, {
     hint: 'the store needs space for one more backup than the retention rules keep: enlarge the disk or the quota, or keep fewer backups',
     cause,
   });

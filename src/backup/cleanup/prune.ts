@@ -3,20 +3,23 @@ import type { CatalogCache } from '../../catalog/cache.ts';
 import { isPublished, type RemovalRequest } from '../../catalog/removal/removal-guard.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
-import { retentionView } from '../../catalog/retention-view.ts';
-import type { Catalog } from '../../catalog/types.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges, unlistedChanges, withChangesStores } from '../../changes/cluster-changes.ts';
-import { type KeptChanges, neededBackups, obsoleteSegments } from '../../changes/retention.ts';
+import { obsoleteSegments } from '../../changes/retention.ts';
 import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError } from '../../errors.ts';
 import { applyRetention } from '../../retention/apply.ts';
-import type { RetentionVerdict } from '../../retention/types.ts';
+import { expendableBackups, rulesByStore } from '../../retention/stores.ts';
+import type { RetentionInput, RetentionVerdict } from '../../retention/types.ts';
 import type { StoreNote, Store } from '../../store/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
+import { DROPPED, recordDropped } from './dropped.ts';
+import { readShortage } from './reserve.ts';
+import { keepsFiles, retentionInputOn } from './verdicts.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
@@ -29,12 +32,14 @@ export interface PruneResult {
   readonly cluster: string;
   readonly dryRun: boolean;
   readonly lines: readonly PruneLine[];
-  /** Stores that could not be listed. Their holds are unknown, so no backup was removed. */
+  /** Stores that could not be listed. Their holds are unknown, so only stores that are short of space lost backups. */
   readonly skipped: readonly { readonly store: string; readonly message: string }[];
   /** Notes about the stores. The name `remarks` is part of the JSON output. */
   readonly remarks: readonly StoreNote[];
   /** Change log segments that no point in the recovery window needs, one entry per store. Absent if there are none. */
   readonly changes?: readonly ChangesLine[];
+  /** Absent unless a store has its own rules. */
+  readonly rules?: ReturnType<typeof rulesByStore>;
 }
 
 export interface PruneOptions {
@@ -61,14 +66,25 @@ export async function pruneCluster(
   const at = now();
   const lines: PruneLine[] = [];
   crashPoint('before-retention');
-  for (const store of stores) {
-    if (skipped.some((entry) => entry.store === store.name)) continue;
-    for (const { newer, ...verdict } of retentionVerdictsOn(catalog, store.name, policy, at, changes)) {
+  const backups = new Map(catalog.backups.map((backup) => [backup.id, backup]));
+  const listed = stores.filter(({ name }) => !skipped.some(({ store }) => store === name));
+  const dropped: StoreNote[] = [];
+  for (const store of listed) {
+    const input = retentionInputOn(catalog, store.name, policy, at, changes);
+    const urgent = urgentRemovals(input, await readShortage(store, catalog, 0, context.signal), backups);
+    for (const planned of applyRetention(input)) {
+      const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
       const line = { ...verdict, store: store.name };
       if (verdict.action === 'keep') lines.push({ ...line, outcome: 'kept' });
-      else if (dryRun || skipped.length > 0) lines.push({ ...line, outcome: 'would-remove' });
-      else lines.push(await remove(line, store, { cluster, stores, newer }, context));
+      else if (dryRun || (skipped.length > 0 && !urgent.has(line.id))) lines.push({ ...line, outcome: 'would-remove' });
+      else {
+        const keepFiles = keepsFiles(backups.get(line.id)!, store.name, policy);
+        lines.push(await remove(line, store, { cluster, stores: listed, newer, keepFiles }, context));
+      }
     }
+    const gone = lines.filter((line) => line.store === store.name && line.outcome === 'removed');
+    const message = await recordDropped(cluster, store.name, gone, context);
+    if (message !== undefined) dropped.push({ code: DROPPED, message });
   }
   if (!dryRun && skipped.length === 0) {
     const isGone = (id: string): boolean => lines.every((line) => line.id !== id || line.outcome === 'removed');
@@ -81,22 +97,22 @@ export async function pruneCluster(
     dryRun,
     lines,
     skipped,
-    remarks: stores.flatMap(({ remarks }) => remarks ?? []),
+    remarks: [...stores.flatMap(({ remarks }) => remarks ?? []), ...dropped],
+    ...(policy.stores && { rules: rulesByStore(policy) }),
     ...(removed === undefined || removed.length === 0 ? {} : { changes: removed }),
   };
 }
 
-/** @param changes the change log, if there is one, because it needs base backups too */
-export function retentionVerdictsOn(
-  catalog: Catalog,
-  store: string,
-  policy: RetentionConfig,
-  now: Date,
-  changes?: KeptChanges,
-): RetentionVerdict[] {
-  const nowMs = now.getTime();
-  const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
-  return applyRetention({ ...retentionView(catalog, store, needed), policy, nowMs });
+/** Returns the removals that restore the reserve of the store. They do not wait for other stores. */
+function urgentRemovals(input: RetentionInput, shortage: number, backups: ReadonlyMap<string, Backup>): Map<string, RetentionVerdict> {
+  const urgent = new Map<string, RetentionVerdict>();
+  let left = shortage;
+  for (const verdict of shortage > 0 ? expendableBackups(input) : []) {
+    if (left <= 0) break;
+    left -= backups.get(verdict.id)!.manifest.stored.bytes;
+    urgent.set(verdict.id, { ...verdict, action: 'remove', reasons: [...verdict.reasons, 'the store is short of space'] });
+  }
+  return urgent;
 }
 
 async function pruneChanges(
@@ -142,7 +158,7 @@ async function findLineagesWithoutBackup(
 async function remove(
   line: Omit<PruneLine, 'outcome'>,
   store: Store,
-  request: Omit<RemovalRequest, 'id' | 'signal'>,
+  request: Omit<RemovalRequest, 'id' | 'signal'> & { readonly keepFiles: boolean },
   { signal, logger, progress }: JobContext,
 ): Promise<PruneLine> {
   const { id, reasons } = line;

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { LINEAGE_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
-import { pendingCopiesFor } from '../transfer/copy.ts';
+import { pendingCopiesFor } from '../transfer/missing.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -133,7 +133,7 @@ test('a store is not missing a backup that retention would remove again', async 
   seedBackup([a], { time: '2026-11-22T09:00:00.000Z', stores: ['a', 'b'] });
   const newer = seedBackup([a, b], { time: '2026-11-22T10:00:00.000Z' });
   const catalog = await readCatalog([a, b], 'prod', { signal });
-  expect(pendingCopiesFor(catalog, 'b', keepAll, now)).toHaveLength(1);
-  expect(pendingCopiesFor(catalog, 'b', { ...keepAll, keepLast: 1 }, now)).toEqual([]);
+  expect(pendingCopiesFor(catalog, 'b', keepAll)).toHaveLength(1);
+  expect(pendingCopiesFor(catalog, 'b', { ...keepAll, keepLast: 1 })).toEqual([]);
   expect(newer.id).toBe(catalog.backups.at(-1)?.id);
 });

@@ -1,5 +1,7 @@
 /** Takes the inventory of a cluster's backups for the daemon. Runs as a job, because the daemon itself opens no store. */
-import { pendingCopiesFor } from '../transfer/copy.ts';
+import { readDropped } from '../cleanup/dropped.ts';
+import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
+import { pendingCopiesFor } from '../transfer/missing.ts';
 import { currentGeneration } from '../../catalog/history/generations.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
@@ -13,6 +15,8 @@ import type { JobContext } from '../../context.ts';
 import { errorDetails } from '../../errors.ts';
 import { type FilesGap, filesGapOf } from '../../format/files-gap.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
+import { describePolicy } from '../../retention/rules.ts';
+import { policyOn } from '../../retention/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
 import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
@@ -69,6 +73,12 @@ export interface StoreInventory {
   readonly bytes?: number;
   /** Number of backups that the store should hold but does not. */
   readonly missing: number;
+  /** The time of the oldest verified backup. */
+  readonly oldestMs?: number | undefined;
+  /** The retention rules in words. Absent unless a store of the cluster has its own, like `waiting`. */
+  readonly rules?: string;
+  /** The number of backups that the store keeps only until another store has them. */
+  readonly waiting?: number;
   /** Set if the store could not be listed. */
   readonly error?: { readonly code: string; readonly message: string; readonly hint?: string } | undefined;
 }
@@ -101,14 +111,19 @@ export async function takeInventory(
   const { retention: policy, backup } = cluster;
   const verification = verificationPolicy(cluster, now());
   const maxAgeMs = maxAgeFor(backup, catalog.backups);
-  const { limits } = await reviewLimits(catalog, cluster, context.signal);
+  const { limits } = await reviewLimits(catalog, cluster, context);
   return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes, limits });
 }
 
 /** Adds the limits that only the cluster's settings and the files of this host show. */
-export async function reviewLimits({ backups }: Catalog, cluster: ClusterConfig, signal: AbortSignal): Promise<KeptKeys> {
-  const { limits, notes } = await reviewKeptKeys(backups, cluster, signal);
-  return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits], notes };
+export async function reviewLimits(
+  { backups }: Catalog,
+  cluster: ClusterConfig,
+  context: Pick<JobContext, 'config' | 'signal' | 'now'>,
+): Promise<KeptKeys> {
+  const { limits, notes } = await reviewKeptKeys(backups, cluster, context.signal);
+  const dropped = await readDropped(cluster.name, backups, context);
+  return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits, ...dropped], notes };
 }
 
 export function verificationPolicy({ verify }: ClusterConfig, now: Date): VerificationPolicy | undefined {
@@ -126,7 +141,7 @@ interface InventoryOptions {
   /** The result of {@link reviewLimits}. Default: the limits that the backups alone show. */
   readonly limits?: readonly BackupLimit[];
   /** Undefined without a change log. */
-  readonly changes?: Pick<ClusterChanges, 'segments'> | undefined;
+  readonly changes?: ClusterChanges | undefined;
 }
 
 export function inventoryOf(
@@ -144,7 +159,9 @@ export function inventoryOf(
       backup.state === 'complete' &&
       backup.copies.some(({ verified }) => verified) &&
       // A store may have a different name in this configuration.
-      backup.manifest.stores.every((name) => backup.unasked.includes(name) || isVerified(backup, name)),
+      backup.manifest.stores.every(
+        (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isVerified(backup, name),
+      ),
   );
   const generation = currentGeneration(generations);
   const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
@@ -172,7 +189,12 @@ export function inventoryOf(
         backups: held.length,
         bytes: held.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0),
         newestVerifiedMs: own.findLast((backup) => isVerified(backup, store))?.timeMs,
-        missing: error === undefined ? pendingCopiesFor(catalog, store, policy, now).length : 0,
+        missing: error === undefined ? pendingCopiesFor(catalog, store, policy).length : 0,
+        oldestMs: held.find((backup) => backup.undated !== true && isVerified(backup, store))?.asOfMs,
+        ...(policy.stores && {
+          rules: describePolicy(policyOn(policy, store)),
+          waiting: retentionVerdictsOn(catalog, store, policy, now, changes).filter(({ waitsFor }) => waitsFor !== undefined).length,
+        }),
         ...(error === undefined ? {} : { error: errorDetails(error) }),
       };
     }),

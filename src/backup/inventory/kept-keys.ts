@@ -4,6 +4,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
+import { longestKeptMs, policyOn } from '../../retention/stores.ts';
 import type { BackupLimit } from './limits.ts';
 
 export interface KeptKeys {
@@ -17,9 +18,6 @@ interface Need {
   readonly backup: Backup;
   readonly key: NeededKey;
 }
-
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 
 /** A backup that stores its encryption configuration does not depend on the API server's. */
 export async function reviewKeptKeys(all: readonly Backup[], cluster: ClusterConfig, signal: AbortSignal): Promise<KeptKeys> {
@@ -107,20 +105,8 @@ function describeNeed(backups: readonly Backup[], policy: RetentionConfig, inter
   const subject = backups.length === 1 ? `backup ${last.id} needs` : `${backups.length} backups up to ${last.id} need`;
   const held = backups.find((backup) => backup.held !== undefined);
   if (held !== undefined) return `${subject} as long as ${held.id} is held`;
-  const end = new Date(last.timeMs + longestKeptMs(policy, intervalMs));
+  const policies = backups.flatMap(({ copies }) => copies.map(({ store }) => policyOn(policy, store)));
+  const end = new Date(last.timeMs + Math.max(...[...new Set(policies)].map((each) => longestKeptMs(each, intervalMs))));
   const date = Number.isNaN(end.getTime()) ? '' : `, by about ${end.toISOString().split('T')[0]}`;
   return `${subject} until retention removes ${backups.length === 1 ? 'it' : 'them'}${date}`;
-}
-
-/** An upper bound while backups continue. A rule counts only periods that have a backup. */
-function longestKeptMs(policy: RetentionConfig, intervalMs: number): number {
-  const rules = [
-    [policy.keepLast, 0],
-    [policy.keepHourly, HOUR_MS],
-    [policy.keepDaily, DAY_MS],
-    [policy.keepWeekly, 7 * DAY_MS],
-    [policy.keepMonthly, 31 * DAY_MS],
-    [policy.keepYearly, 366 * DAY_MS],
-  ] as const;
-  return Math.max(policy.keepWithinMs, ...rules.map(([count, periodMs]) => count * Math.max(periodMs, intervalMs)));
 }

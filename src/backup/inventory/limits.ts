@@ -11,6 +11,7 @@ export interface BackupLimit {
     | 'backup-unproved'
     | 'encryption-key-missing'
     | 'encryption-key-removed'
+    | 'backups-dropped'
     | 'backups-hidden';
   readonly subject?: string;
   readonly message: string;

@@ -13,7 +13,8 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { trustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import { findUnsigned, signBackup } from '../../catalog/signing/sign-existing.ts';
 import { WardenError } from '../../errors.ts';
-import { copyBackup, copyMissing, missingOn, tryCopy } from './copy.ts';
+import { copyBackup, copyMissing, tryCopy } from './copy.ts';
+import { missingOn } from './missing.ts';
 import { sweepStores } from '../cleanup/sweep.ts';
 import type { ProgressEvent } from '../../context.ts';
 

@@ -9,10 +9,9 @@ import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
 import { loadCatalog } from '../../catalog/load.ts';
 import { removeDamaged } from '../../catalog/removal/remove.ts';
-import { retentionBackup, retentionView } from '../../catalog/retention-view.ts';
 import { copySignatures } from '../../catalog/signing/sign-existing.ts';
-import type { Backup, Catalog } from '../../catalog/types.ts';
-import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
+import type { Backup } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
@@ -20,13 +19,14 @@ import { countLaterFields } from '../../format/later-fields.ts';
 import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import type { Manifest } from '../../format/types.ts';
 import { command } from '../../util/quote.ts';
-import { wouldKeep } from '../../retention/apply.ts';
+import { StoreFull } from '../../store/store-full.ts';
 import { withStores } from '../../store/stores.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { confirmStored } from '../take/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/spool-directory.ts';
+import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';
 
 export interface CopyLine {
   readonly id: string;
@@ -37,47 +37,22 @@ export interface CopyLine {
   readonly error?: ErrorDetails;
 }
 
-export function missingOn(catalog: Catalog, store: string): Backup[] {
-  return catalog.backups.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0);
-}
-
-/** Whether the store has a complete, undamaged copy of the backup, including its extra files. */
-export function isPresent(backup: Backup, store: string): boolean {
-  return hasCompleteCopy(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
-}
-
-/** Damage that only the `proved` level detects is inside the snapshot, so every copy has it. */
-function hasDamagedBytes({ copies }: Backup, store: string): boolean {
-  const check = copies.find((copy) => copy.store === store)?.check;
-  return check?.outcome === 'failed' && check.level !== 'proved';
-}
-
-/**
- * Returns the missing backups that are meant for this store and that retention would keep there. Otherwise prune and
- * copy would undo each other's work forever if an object lock keeps a backup longer on another store.
- */
-export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig, now: Date): Backup[] {
-  const input = { ...retentionView(catalog, store), policy, nowMs: now.getTime() };
-  return missingOn(catalog, store).filter(
-    (backup) => backup.manifest.stores.includes(store) && wouldKeep(input, retentionBackup(backup, true)),
-  );
-}
-
 /** The job stops after this time, and the next job starts again with the newest backup. */
 const MAX_ROUND_MS = 15 * 60_000;
 /** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
 const PER_BACKUP_ERROR_CODES: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
 
 /** Copies the backups that each store lacks, newest first, to all stores concurrently. */
-export async function copyMissing({ name, backup: { stores: names }, retention }: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
-  return withStores(context.config, names, context.logger, async (stores) => {
+export async function copyMissing(cluster: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
+  const { name, retention } = cluster;
+  return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
     const catalog = await loadCatalog(stores, name, context);
     const endMs = performance.now() + MAX_ROUND_MS;
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
       const lines: CopyLine[] = [];
       if (catalog.unreachable.some(({ store }) => store === to.name)) return lines;
-      for (const backup of pendingCopiesFor(catalog, to.name, retention, context.now()).toReversed()) {
-        const line = await tryCopy(backup, stores, to, context);
+      for (const backup of pendingCopiesFor(catalog, to.name, retention).toReversed()) {
+        const line = await tryCopy(backup, stores, to, context, cluster);
         lines.push(line);
         if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
       }
@@ -135,11 +110,31 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
 
 /**
  * Like {@link copyBackup}, but returns failures in the result.
+ * @param cluster allows removing from a full store what the retention rules of this cluster do not keep
  * @throws only when the signal aborts
  */
-export async function tryCopy(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
+export async function tryCopy(
+  backup: Backup,
+  stores: readonly Store[],
+  to: Store,
+  context: JobContext,
+  cluster?: ClusterConfig,
+): Promise<CopyLine> {
   try {
-    return await copyBackup(backup, stores, to, context);
+    return await copyBackup(backup, stores, to, context).catch(async (error: unknown) => {
+      // The spool of a local store is inside the store.
+      const isFull =
+        error instanceof WardenError && error.code === 'disk-full' && (error instanceof StoreFull || to.spoolDirectory !== undefined);
+      if (!isFull || cluster === undefined) throw error;
+      const full = error instanceof StoreFull ? error : new StoreFull(error.message, undefined);
+      const all = [...new Set([...stores, to])];
+      // Copies that this run has made can allow more removals.
+      const catalog = await loadCatalog(all, backup.cluster, context);
+      const neededBytes = full.missingBytes === undefined ? undefined : backup.manifest.stored.bytes;
+      const { freeUpSpace } = await import('../cleanup/free-space.ts');
+      await freeUpSpace(to, full, { stores: all, catalog, cluster, neededBytes, copyOf: backup.id, context });
+      return copyBackup(backup, stores, to, context);
+    });
   } catch (thrown) {
     context.signal.throwIfAborted();
     return { id: backup.id, from: '', to: to.name, outcome: 'failed', bytes: 0, error: errorDetails(thrown) };

@@ -33,8 +33,9 @@ const PUT_BACK_TIMEOUT_MS = 30_000;
 /**
  * Deletes the manifest first, so that a crash leaves only data, which the sweep removes. Otherwise a crash could leave
  * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup.
+ * With `keepFiles`, the host files stay until a sweep finds that no other store needs them.
  */
-export async function removeBackup(store: Store, request: RemovalRequest): Promise<Removal> {
+export async function removeBackup(store: Store, request: RemovalRequest & { readonly keepFiles?: boolean }): Promise<Removal> {
   const { cluster, id, signal } = request;
   const manifests: string[] = [];
   const data: string[] = [];
@@ -43,7 +44,7 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
     const type = parseKey(key)?.type;
     if (type === 'manifest') manifests.push(key);
     else if (type === 'data') data.push(key);
-    else if (type === 'index' || type === 'files') rest.push(key);
+    else if (type === 'index' || (type === 'files' && request.keepFiles !== true)) rest.push(key);
   }
   // Most objections already exist at this point, and then the manifest need not disappear even briefly.
   const objection = await checkRemoval(store, request);

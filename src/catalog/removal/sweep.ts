@@ -5,6 +5,7 @@
 import { type ParsedKey, parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { Store, SweepReport } from '../../store/types.ts';
+import { hasFilesForOthers, sourcesOf } from '../copies.ts';
 import { isPublished, checkRemoval } from './removal-guard.ts';
 import { recoverHeldManifest } from './manifest-recovery.ts';
 import { deleteAll, type KeptObject } from './remove.ts';
@@ -52,9 +53,13 @@ export async function sweepCluster(store: Store, options: SweepClusterOptions): 
   const reachable = stores.filter(({ name }) => !catalog.unreachable.some((each) => each.store === name));
   const newer = newestVerified(catalog, store.name, now.getTime());
   const published = previouslyPublished(leftovers.flatMap(({ parsed }) => parsed ?? []));
+  const filesInUse = new Set(
+    catalog.backups.filter((backup) => hasFilesForOthers(backup, store.name, sourcesOf(backup))).map(({ id }) => id),
+  );
   for (const { key, modified, parsed } of leftovers) {
     if (parsed?.type !== 'data' && parsed?.type !== 'index' && parsed?.type !== 'files') continue;
     const { id } = parsed;
+    if (parsed.type === 'files' && filesInUse.has(id)) continue;
     const timeMs = timeOfId(id)!;
     const request = { cluster: catalog.cluster, id, stores: reachable, newer: newer?.id, signal };
     if (parsed.type === 'data' && (await recoverHeldManifest(store, request, now))) restored.push(id);

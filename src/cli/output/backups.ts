@@ -51,6 +51,7 @@ function storesOf({ backup, unreachable }: BackupRow): string {
     .map((store) => {
       if (unreachable.includes(store)) return `${store}(unreachable)`;
       if (backup.unasked.includes(store)) return `${store}(not queried)`;
+      if (backup.pruned?.includes(store) === true) return `${store}(pruned)`;
       const copy = backup.copies.find((candidate) => candidate.store === store);
       return copy?.manifest === 'present' && copy.data === 'present' ? store : `${store}(missing)`;
     })
@@ -87,6 +88,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
     storedBytes: manifest.stored.bytes,
     encryption: manifest.stored.encryption,
     ...pick(backup, 'state', 'held', 'suspect', 'unasked', 'proof'),
+    ...(backup.pruned && { pruned: backup.pruned }),
     ...(backup.difference === undefined ? {} : { remark: backup.difference.remark }),
     unproved: (proof === undefined && manifest.unproved) || null,
     copies: copies.map((copy) => ({

@@ -87,8 +87,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups do not belong to this cluster' }]),
     ...(catalog instanceof Error ? [{ codes: [], otherwise: unreadableText(catalog) }] : []),
   ];
-  const { limits, notes: keyNotes } =
-    backups === undefined ? { limits: [], notes: [] } : await reviewLimits(backups, cluster, context.signal);
+  const { limits, notes: keyNotes } = backups === undefined ? { limits: [], notes: [] } : await reviewLimits(backups, cluster, context);
   const drillsEnabled = loaded.config.file !== undefined && cluster.drill.schedule.cron !== undefined;
   // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
   const memberFindings =
@@ -165,7 +164,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
             nowMs,
             foreign,
             firstSinceMs,
-            isLimited: limits.some(({ code }) => code !== 'backup-unproved'),
+            isLimited: limits.some(({ code }) => code !== 'backup-unproved' && code !== 'backups-dropped'),
           }),
       labelled('note', keyNotes),
       labelled(

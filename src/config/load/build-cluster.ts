@@ -1,5 +1,6 @@
 /** Builds the configuration of a cluster. */
 import { buildMaintenance } from './build-maintenance.ts';
+import { checkRetention, type OwnRetention, withStoreRetention } from './build-retention.ts';
 import { buildSigning } from './build-signing.ts';
 import { runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
@@ -14,7 +15,16 @@ const AGE_MARGIN_MS = 15 * 60_000;
 
 const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
 
-export function buildCluster(name: string, section: Section) {
+/**
+ * @param all the stores of the configuration
+ * @param skipped the stores of the cluster that `--from` or `--to` leaves out
+ */
+export function buildCluster(
+  name: string,
+  section: Section,
+  all: Readonly<Record<string, OwnRetention>> = {},
+  skipped: readonly string[] = [],
+) {
   const { context } = section;
   const get = section.get.bind(section);
   const secure = get('tls.caFile') !== undefined || get('tls.certFile') !== undefined || context.forceTls;
@@ -29,7 +39,8 @@ export function buildCluster(name: string, section: Section) {
   const values = section.values(CLUSTER_OPTIONS, (path) => path !== 'password' || get('user') !== undefined);
   section.checkPair('tls.certFile', 'tls.keyFile');
   checkAuthentication(name, section, endpoints);
-  checkRetention(section);
+  const retention = withStoreRetention(values.retention, [...stores, ...skipped], all);
+  checkRetention(retention, section);
   const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
   if (values.changes.keepMs === undefined && ineffective !== undefined)
     section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
@@ -52,6 +63,7 @@ export function buildCluster(name: string, section: Section) {
        */
       isAgeKnown,
     },
+    retention,
     maintenance: buildMaintenance(section, values),
     restore: { ...values.restore, dataDir: values.restore.dataDir ?? values.dataDir },
     signing: buildSigning(section, values.signing),
@@ -97,13 +109,6 @@ function checkAge(section: Section): boolean {
   return isGiven('backup.maxAge') || (isGiven('backup.schedule') && gaps !== undefined);
 }
 
-function checkRetention(section: Section): void {
-  const rules = [...section.entries.values()].filter(({ option }) => option.path.startsWith('retention.keep'));
-  if (section.context.fileless || section.get('backup.schedule') === 'off' || rules.some(({ value }) => value !== 0)) return;
-  const group = rules[0]!.path.replace(/\.\w+$/, '');
-  section.context.warnings.push(`${group}: no retention rule is set, so etcd-warden removes no backup and the stores will fill up`);
-}
-
 function memberChoice(section: Section, endpoints: readonly string[], secure: boolean): string {
   const choice = section.get<string | undefined>('member') ?? 'leader';
   if (['leader', 'follower', 'learner'].includes(choice)) return choice;
@@ -136,7 +141,7 @@ function checkAuthentication(name: string, section: Section, endpoints: readonly
 }
 
 /** This is only a warning, because an error would stop the backups of configurations that used to work. */
-function warnAboutTimeZone(path: string, section: Section): void {
+export function warnAboutTimeZone(path: string, section: Section): void {
   const { path: fullPath, origin, value } = section.entry(path);
   const warning = typeof value === 'string' ? ambiguousZone(value) : undefined;
   if (warning !== undefined) section.context.warnings.push(`${origin.kind === 'flag' ? `--${origin.name}` : fullPath}: ${warning}`);

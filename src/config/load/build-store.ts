@@ -1,18 +1,22 @@
 /** Builds the configuration of a store. */
 import { checkAmazonBucket } from '../formats/store-address.ts';
 import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from '../options/store.ts';
+import { warnAboutTimeZone } from './build-cluster.ts';
+import { buildStoreRetention, type OwnRetention } from './build-retention.ts';
 import type { Section } from './section.ts';
 
-export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore> {
+export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore>, OwnRetention {
   /** Why a daemon job must not touch this store. Set only in the configuration of such a job. */
   readonly closed?: string;
 }
-export interface S3StoreConfig extends ReturnType<typeof buildS3Store> {}
-export interface AzureStoreConfig extends ReturnType<typeof buildAzureStore> {}
+export interface S3StoreConfig extends ReturnType<typeof buildS3Store>, OwnRetention {}
+export interface AzureStoreConfig extends ReturnType<typeof buildAzureStore>, OwnRetention {}
 export type StoreConfig = LocalStoreConfig | S3StoreConfig | AzureStoreConfig;
 
 export function buildStore(name: string, type: StoreConfig['type'], section: Section): StoreConfig {
-  return { local: buildLocalStore, s3: buildS3Store, azure: buildAzureStore }[type](name, section);
+  const store = { local: buildLocalStore, s3: buildS3Store, azure: buildAzureStore }[type](name, section);
+  warnAboutTimeZone('retention.timeZone', section);
+  return { ...store, ...buildStoreRetention(section) };
 }
 
 function buildLocalStore(name: string, section: Section) {

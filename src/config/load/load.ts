@@ -112,7 +112,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   const cluster = clusterName(loading, daemon.watch);
   const names = from.length + to.length > 0 ? unique([...from, ...to]) : Object.keys(stores);
   const chosen = !copy && from.length > 0 ? { value: from, origin: choices.from[0]!.origin } : undefined;
-  const clusters = loadClusters(loading, content, cluster?.name, chosen, names);
+  const clusters = loadClusters(loading, content, cluster?.name, chosen, names, stores);
   const watched = daemon.watch ? loadWatched(loading, content, Object.keys(stores)) : undefined;
   warnAboutTypos(loading, content === undefined);
   warnAboutChangesDirectory(loading, clusters, daemon.stateDir);
@@ -215,6 +215,7 @@ function loadClusters(
   named: string | undefined,
   chosen: { value: readonly string[]; origin: Origin } | undefined,
   stores: readonly string[],
+  all: Config['stores'],
 ): Record<string, ClusterConfig> {
   const clusters: Record<string, ClusterConfig> = {};
   const fileless = content === undefined;
@@ -227,10 +228,23 @@ function loadClusters(
     if (selected)
       for (const [path, value] of mergeGiven(loading.overridableOptions, { env: {}, flags: loading.flags })) given.set(path, value);
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
-    clusters[name] = buildCluster(name, opened);
+    const skipped = chosen === undefined || fileless ? [] : storesInFile(section, content).filter((store) => !chosen.value.includes(store));
+    clusters[name] = buildCluster(name, opened, all, skipped);
     loading.entries.push(...opened.entries.values());
   }
   return clusters;
+}
+
+/** Returns the stores of a cluster as they are without `--from` and `--to`. */
+function storesInFile({ given }: FileSection, { stores }: FileContent): string[] {
+  const listed = given.get('backup.stores')?.value;
+  return [...stores.keys()].filter(
+    (name) =>
+      listed === undefined ||
+      String(listed)
+        .split(/[\s,]+/)
+        .includes(name),
+  );
 }
 
 function filelessCluster(loading: LoadContext): FileSection {

@@ -1,6 +1,8 @@
 /** Generates docs/configuration.md, which `config docs` also prints. */
 import { placeholder } from './flags.ts';
 import { envName, flagName, type Option } from './option.ts';
+import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
+import { STORE_TYPES } from './store.ts';
 import { OPTIONS } from './table.ts';
 import { WATCHED, WATCHED_OPTIONS } from './watched.ts';
 
@@ -93,9 +95,13 @@ export function docsMarkdown(): string {
     ),
     watchedSection(),
     section('`clusters.NAME`', OPTIONS.cluster),
-    section('`stores.NAME` with `type: local`', OPTIONS.local),
-    section('`stores.NAME` with `type: s3`', OPTIONS.s3),
-    section('`stores.NAME` with `type: azure`', OPTIONS.azure),
+    ...STORE_TYPES.map((type) =>
+      section(
+        `\`stores.NAME\` with \`type: ${type}\``,
+        OPTIONS[type].filter((option) => !STORE_RETENTION_OPTIONS.includes(option)),
+      ),
+    ),
+    section('`stores.NAME` of any type', STORE_RETENTION_OPTIONS),
   ].join('\n');
 }
 

@@ -3,6 +3,7 @@ import { withSecretFiles, type Option } from './option.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';
 import { DAEMON_OPTIONS } from './daemon.ts';
 import { WATCHED_OPTIONS } from './watched.ts';
+import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
 import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from './store.ts';
 
 export type Scope = 'daemon' | 'cluster' | 'local' | 's3' | 'azure';
@@ -10,7 +11,7 @@ export type Scope = 'daemon' | 'cluster' | 'local' | 's3' | 'azure';
 export const OPTIONS: Readonly<Record<Scope, readonly Option[]>> = {
   daemon: withSecretFiles([...DAEMON_OPTIONS, ...WATCHED_OPTIONS]),
   cluster: withSecretFiles(CLUSTER_OPTIONS),
-  local: withSecretFiles(LOCAL_STORE_OPTIONS),
-  s3: withSecretFiles(S3_STORE_OPTIONS),
-  azure: withSecretFiles(AZURE_STORE_OPTIONS),
+  local: withSecretFiles([...LOCAL_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
+  s3: withSecretFiles([...S3_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
+  azure: withSecretFiles([...AZURE_STORE_OPTIONS, ...STORE_RETENTION_OPTIONS]),
 };

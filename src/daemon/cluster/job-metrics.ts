@@ -21,6 +21,7 @@ export function initCounters(metrics: Metrics, { name: cluster, backup }: Cluste
     metrics.add('etcd_warden_maintenance_rounds_total', labels, 0);
   metrics.add('etcd_warden_etcd_leader_changes_total', { cluster }, 0);
   for (const store of backup.stores) {
+    metrics.add('etcd_warden_store_backups_removed_total', { cluster, store }, 0);
     metrics.add('etcd_warden_backup_stores_deferred_total', { cluster, store }, 0);
     for (const labels of outcomes('ok', 'failed', 'inconclusive')) metrics.add('etcd_warden_drills_total', { ...labels, store }, 0);
   }
@@ -88,6 +89,8 @@ export function recordPrune(metrics: Metrics, cluster: string, lines: readonly P
     new Set(lines.filter(({ outcome }) => outcomes.includes(outcome)).map(({ id }) => id)).size;
   metrics.add('etcd_warden_retention_removed_total', { cluster }, count('removed'));
   metrics.set('etcd_warden_retention_kept', { cluster }, count('kept', 'locked'));
+  for (const { store, outcome } of lines)
+    if (outcome === 'removed') metrics.add('etcd_warden_store_backups_removed_total', { cluster, store });
 }
 
 /** @param newestCompleteMs comes from an earlier inventory if a store could not be listed this time */
@@ -96,12 +99,17 @@ export function recordInventory(metrics: Metrics, cluster: string, inventory: Ba
   if (newestCompleteMs !== undefined)
     metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster, store: '' }, newestCompleteMs / 1000);
   for (const state of ['complete', 'partial', 'damaged'] as const) metrics.set('etcd_warden_backups', { cluster, state }, backups[state]);
-  for (const { store, newestVerifiedMs, missing, error } of stores) {
+  for (const { store, newestVerifiedMs, missing, error, backups: count = 0, bytes = 0, waiting = 0, oldestMs } of stores) {
     metrics.set('etcd_warden_store_reachable', { cluster, store }, error === undefined ? 1 : 0);
     if (error !== undefined) continue;
     const isDamaged = verification.failed.some((failed) => failed.store === store);
     metrics.set('etcd_warden_verify_failed', { cluster, store }, isDamaged ? 1 : 0);
     metrics.set('etcd_warden_backup_copies_missing', { cluster, store }, missing);
+    metrics.set('etcd_warden_store_backups', { cluster, store }, count);
+    metrics.set('etcd_warden_store_backups_bytes', { cluster, store }, bytes);
+    metrics.set('etcd_warden_store_backups_waiting', { cluster, store }, waiting);
+    if (oldestMs === undefined) metrics.remove('etcd_warden_store_oldest_backup_timestamp_seconds', { cluster, store });
+    else metrics.set('etcd_warden_store_oldest_backup_timestamp_seconds', { cluster, store }, oldestMs / 1000);
     if (newestVerifiedMs !== undefined)
       metrics.set('etcd_warden_backup_last_success_timestamp_seconds', { cluster, store }, newestVerifiedMs / 1000);
   }

@@ -148,6 +148,25 @@ describe('post-backup tasks', () => {
     expect(jobs.verbs().slice(4)).toEqual(['backup', 'prune', 'survey', 'copy', 'survey']);
   });
 
+  test('prune the backups that were waiting for another store as soon as it has them', async () => {
+    let waiting = 2;
+    const { jobs, metric } = await run({
+      answer: ({ verb }) => {
+        if (verb === 'copy') waiting = 0;
+        const stores = [
+          { store: 'disk', newestVerifiedMs: START, oldestMs: START - HOUR, backups: 5, bytes: 50, missing: 0, waiting },
+          { store: 's3', newestVerifiedMs: START, missing: waiting },
+        ];
+        return verb === 'survey' ? inventoryResult(START, { stores }) : undefined;
+      },
+    });
+    await settle();
+    expect(jobs.verbs().slice(-4)).toEqual(['copy', 'survey', 'prune', 'survey']);
+    expect(await metric('etcd_warden_store_backups', 'store="disk"')).toBe(5);
+    expect(await metric('etcd_warden_store_backups_waiting', 'store="disk"')).toBe(0);
+    expect(await metric('etcd_warden_store_oldest_backup_timestamp_seconds', 'store="disk"')).toBe((START - HOUR) / 1000);
+  });
+
   test('copy a backup later to a store that was too slow for it', async () => {
     const slow = { code: 'store-slow', message: 'too slow' } as const;
     let missing = 1;

@@ -196,8 +196,8 @@ export class PostBackupTasks {
     const cluster = this.#config.name;
     const isActiveDaemon = isActive(leadership());
     let isListed = this.#inventoryDue && (await this.#takeInventory(FIRST_INVENTORY_GRACE_MS));
-    // Only a new backup allows retention to remove old ones.
-    if (isActiveDaemon && this.#pruneDue) {
+    // Only a new backup allows retention to remove old ones. Waiting backups also depend on copies and on free space.
+    if (isActiveDaemon && (this.#pruneDue || this.#hasWaitingBackups())) {
       this.#pruneDue = false;
       await this.#prune();
       isListed = false;
@@ -257,13 +257,17 @@ export class PostBackupTasks {
     return !inventory.stores.some(({ error }) => error?.code === 'store-slow');
   }
 
+  #hasWaitingBackups(): boolean {
+    return this.#stored.inventory?.stores.some(({ waiting = 0 }) => waiting > 0) === true;
+  }
+
   async #prune(): Promise<void> {
     const { logger, metrics } = this.#context;
     const cluster = this.#config.name;
     const result = await this.#run({ verb: 'prune', request: { cluster } });
     if (result === undefined) return;
     recordPrune(metrics, cluster, result.lines);
-    // The disks of the other stores fill up until this store can be listed again.
+    // Until this store can be listed again, the others remove backups only when they are short of space.
     for (const { store, message } of result.skipped) {
       metrics.add('etcd_warden_retention_failures_total', { cluster, code: 'store-unavailable' });
       logger.warn(
@@ -352,12 +356,17 @@ export class PostBackupTasks {
     const missing = (): number => this.#stored.inventory?.stores.reduce((sum, store) => sum + store.missing, 0) ?? 0;
     for (let before = Infinity; missing() > 0 && missing() < before && !stopping.aborted;) {
       before = missing();
+      const wereWaiting = this.#hasWaitingBackups();
       logger.info({}, 'completing missing copies');
       const lines = await this.#run({ verb: 'copy', request: { cluster: this.#config.name } });
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
       for (const { id, to, error } of failed)
         logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');
       await this.#takeInventory();
+      if (wereWaiting && !this.#hasWaitingBackups()) {
+        this.#pruneDue = true;
+        this.start();
+      }
       if (failed.length > 0) return;
     }
   }

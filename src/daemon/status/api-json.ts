@@ -71,8 +71,8 @@ function clusterJson(status: ClusterStatus): unknown {
     newest: newest && backupJson(newest),
     newestComplete: newestComplete && { id: newestComplete.id, time: time(newestComplete.timeMs) },
     backups: inventory?.backups,
-    stores: inventory?.stores.map(({ store, newestVerifiedMs, missing, error }) =>
-      nulls({ store, newestVerified: time(newestVerifiedMs), missing, error }),
+    stores: inventory?.stores.map(({ store, newestVerifiedMs, oldestMs, backups, waiting = 0, missing, error }) =>
+      nulls({ store, newestVerified: time(newestVerifiedMs), oldestVerified: time(oldestMs), backups, waiting, missing, error }),
     ),
     unaccepted: status.unaccepted,
     newestProved: time(inventory?.proof.newestProvedMs),

@@ -137,11 +137,14 @@ function daysOf(known: readonly TimelineDay[], drills: DrillStatus['stores'], no
 }
 
 function storesOf(inventory: BackupInventory | undefined): PageStore[] {
-  return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, missing, error }) => ({
+  return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, oldestMs, rules, waiting, missing, error }) => ({
     name: store,
     backups,
     bytes,
     newestMs: newestVerifiedMs,
+    oldestMs,
+    rules,
+    waiting,
     missing,
     error: error?.message,
   }));

@@ -59,7 +59,7 @@ async function checkBackups(
   const { cluster, context } = checkContext;
   const now = context.now();
   const nowMs = now.getTime();
-  const { limits, notes } = await reviewLimits(catalog, cluster, context.signal);
+  const { limits, notes } = await reviewLimits(catalog, cluster, context);
   const inventory = inventoryOf(catalog, cluster.backup.stores, { policy: cluster.retention, now, limits });
   const facts = { ...factsOf(checkContext, inventory), ...newestKnown(inventory, catalog), foreign: foreignTo(checkContext, catalog) };
   const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));

@@ -111,10 +111,13 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
 }
 
 function storeTable(stores: readonly PageStore[], nowMs: number): Html {
-  const rows = stores.map(({ name: store, backups, bytes, newestMs, missing, error }) => {
+  const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, error }) => {
     const problem = error === undefined ? missing > 0 && `missing ${count(missing, 'backup')}` : error === '' ? 'cannot be read' : error;
+    const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
+    const retention =
+      rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;
     return html`<tr>
-      <th scope="row">${name(store)}${problem && html`<small class="problem">${problem}</small>`}</th>
+      <th scope="row">${name(store)}${retention}${problem && html`<small class="problem">${problem}</small>`}</th>
       <td>${backups}</td>
       <td>${formatBytes(bytes)}</td>
       <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>

@@ -78,6 +78,11 @@ export interface PageStore {
   readonly backups: number;
   readonly bytes: number;
   readonly newestMs: number | undefined;
+  readonly oldestMs?: number | undefined;
+  /** The retention rules in words, if the stores have different rules. */
+  readonly rules?: string | undefined;
+  /** The number of backups that the store keeps only until another store has them. */
+  readonly waiting?: number | undefined;
   /** The number of backups that the store should have but does not. */
   readonly missing: number;
   /** An empty string means that there is an error, but the page must not show it. */

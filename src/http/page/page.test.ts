@@ -104,3 +104,10 @@ test('out-of-range times do not break the page', () => {
     renderPage(modelOf([clusterOf('prod', { backups: { ...backups, newestMs: 9e15, oldestMs: NaN, provedMs: -9e15 } })], { nowMs: NOW })),
   ).toContain('unknown');
 });
+
+test('a store with its own retention shows its rules, its oldest backup and what waits for another store', () => {
+  const disk = { name: 'disk', backups: 5, bytes: 9, newestMs: NOW, oldestMs: NOW - 3 * DAY, missing: 0, error: undefined };
+  const model = modelOf([clusterOf('prod', { stores: [{ ...disk, rules: 'keepLast 3', waiting: 2 }] })]);
+  for (const shown of [model, withoutDetails(model)])
+    expect(renderPage(shown).replaceAll(/<[^>]*>/g, '')).toMatch(/keepLast 3, oldest 3\D+ago; 2 waiting for another store/);
+});

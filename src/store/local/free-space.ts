@@ -1,4 +1,5 @@
 import { statfs } from 'node:fs/promises';
+import type { DiskSpace } from '../types.ts';
 
 /**
  * Returns the bytes that this user may still write to a directory, or undefined if its file system has no size: ramfs,
@@ -6,6 +7,10 @@ import { statfs } from 'node:fs/promises';
  * @throws the file system error
  */
 export async function readFreeBytes(directory: string): Promise<number | undefined> {
-  const { blocks, bavail, bsize } = await statfs(directory);
-  return blocks === 0 ? undefined : bavail * bsize;
+  return (await readDiskSpace(directory))?.freeBytes;
+}
+
+export async function readDiskSpace(directory: string): Promise<DiskSpace | undefined> {
+  const { blocks, bfree, bavail, bsize } = await statfs(directory);
+  return blocks === 0 ? undefined : { freeBytes: bavail * bsize, totalBytes: (blocks - bfree + bavail) * bsize };
 }

@@ -13,6 +13,7 @@ import { sweepTemporaryFiles } from '../temporary-files.ts';
 import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
 import { diskFull, readNearestFreeBytes, isErrno, localError } from './errors.ts';
 import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
+import { readDiskSpace } from './free-space.ts';
 import { requireNoStuckProcess } from './stuck-processes.ts';
 import { statObject, walk } from './list.ts';
 import { openStoreState } from './store-state.ts';
@@ -109,6 +110,12 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         signal,
         neededBytes,
       ),
+
+    readSpace: ({ signal }) =>
+      guarded(async () => {
+        const at = await root.forReading();
+        return at === undefined ? undefined : readDiskSpace(at);
+      }, signal),
 
     put: (key, body, { signal }) =>
       guarded(

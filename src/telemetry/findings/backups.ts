@@ -67,7 +67,7 @@ export const BACKUP_FINDINGS = {
   'store-unreachable': {
     verdict: 'warn',
     title: 'a store cannot be read',
-    why: 'New backups go only to the other stores, and etcd-warden prunes no backups in the meantime.',
+    why: 'New backups go only to the other stores, which prune backups in the meantime only if they run short of space.',
     act: 'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause. The daemon then copies the missing backups.',
   },
   'store-refuses': {
@@ -81,6 +81,12 @@ export const BACKUP_FINDINGS = {
     title: 'a store is missing recent backups',
     why: 'If the other stores are lost, only old backups remain.',
     act: 'Run `etcd-warden copy --missing`: it copies the backups or reports the problem.',
+  },
+  'backups-dropped': {
+    verdict: 'warn',
+    title: 'a store removed backups that another store may lack',
+    why: 'The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store may have a gap.',
+    act: 'Fix the other store: `etcd-warden config check --connect` shows the cause. Until then, free up space, and protect the backups that you need with `etcd-warden hold ID`. The finding clears 25 hours after the last removal.',
   },
   'backup-failed': {
     verdict: 'warn',

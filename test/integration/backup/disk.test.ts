@@ -131,6 +131,31 @@ async function mountPrivateDisk(path: string, options: string): Promise<PrivateD
 }
 
 describe.runIf(canMount)('a dedicated disk', () => {
+  test('keeps its reserve while another store cannot be listed, and reports the backups that it gave up', async () => {
+    const [path, other] = [join(directory, 'backups'), join(directory, 'other')];
+    const stores = { disk: { type: 'local', path, retention: { keepLast: 1 } }, other: { type: 'local', path: other } };
+    const instance = product({
+      directory,
+      cluster: small,
+      clusterOptions: { coordinate: false, retention: { keepLast: 9 } },
+      options: { stores },
+    });
+    const { executable, view, fill } = await mountPrivateDisk(path, 'size=64m');
+    const run = (...args: readonly string[]): Promise<WardenResult> =>
+      runWarden([...args, '--config', instance.configPath, '--json'], { executable });
+    const stored = (): string[] => filesIn(view).filter((name) => name.endsWith('.db.zst'));
+    writeFileSync(other, 'a file where a directory is needed');
+    for (let taken = 0; taken < 2; taken += 1) expect((await run('backup', '--prune')).code).toBe(3);
+    const [oldest] = stored().toSorted();
+    // The next backup fits, but 15 % of the disk are not free.
+    fill(8 * 2 ** 20);
+    const { warnings } = (await run('backup', '--prune')).json<{ warnings: unknown[] }>();
+    expect(warnings).toContainEqual({ code: 'backups-dropped', message: expect.stringContaining('which other would keep') });
+    expect(stored()).toHaveLength(2);
+    expect(stored()).not.toContain(oldest);
+    expect((await run('status')).stdout).toContain('"backups-dropped"');
+  });
+
   test('without enough space: the backup is refused before the stream, with the path and the free and needed bytes; with space, the next run succeeds', async () => {
     const instance = subject(large);
     const disk = await mountPrivateDisk(instance.disk, 'size=8m');

@@ -435,3 +435,34 @@ function flipBit(path: string): void {
   bytes[bytes.length >> 1]! ^= 1;
   writeFileSync(path, bytes);
 }
+
+test('each store follows its own retention rules, also through an outage and on a host without saved state', async () => {
+  const instance = subject({ clusterOptions: { retention: { keepLast: 1 } }, s3Options: { retention: { keepLast: 10 } } });
+  const run = (...args: readonly string[]) => runInProcess([...args, '--config', instance.configPath]);
+  const stored = (path: string): number => objects(path).filter((name) => name.endsWith('.db.zst')).length;
+  const first = await instance.backup();
+  takeS3Down();
+  const missed = await instance.backup();
+  proxy.clear();
+  expect((await run('backup', '--prune', '--json')).json()).toMatchObject({
+    prune: {
+      lines: [{ id: first.id, store: 'disk', outcome: 'removed' }, { id: missed.id, outcome: 'kept', waitsFor: ['s3'] }, {}, {}, {}],
+    },
+  });
+  expect((await run('copy', '--missing', '--json')).json()).toMatchObject({ results: [{ id: missed.id, to: 's3', outcome: 'copied' }] });
+  expect((await run('prune', '--dry-run')).stdout).toContain(
+    'disk (keepLast 1): 1 of 2 would be removed\ns3 (keepLast 10): 0 of 3 would be removed',
+  );
+  await prune(instance);
+
+  rmSync(instance.config.stateDir, { recursive: true });
+  expect(await copyMissing(instance)).toEqual([]);
+  expect((await run('copy', '--missing')).stdout).toContain('nothing is missing');
+  expect([stored(onDisk()), stored(onS3())]).toEqual([1, 3]);
+  const { stdout } = await run('list');
+  expect(stdout).toMatch(new RegExp(`${first.id} .* complete +disk\\(pruned\\) s3 +proved`));
+  expect(stdout).toContain('retention on s3: keepLast 10');
+  expect((await run('verify', '--all')).code).toBe(0);
+  expect((await run('copy', '--missing', '--to', 'disk')).code).toBe(0);
+  expect(stored(onDisk())).toBe(3);
+});

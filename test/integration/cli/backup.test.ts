@@ -111,7 +111,7 @@ describe('from backup to delete', () => {
     expect(stdout).toMatch(/^backup \S+ of main: PARTIAL, not on every store\n/);
     expect(stdout).toMatch(/\n {2}good: stored and confirmed \(directory created\)\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
     expect(stdout).toContain(`without a daemon, run \`etcd-warden copy --missing --config ${configFile}\`\n`);
-    expect(stdout).toMatch(/\n {2}no backup was removed, because the new one is not on every store\n$/);
+    expect(stdout).toMatch(/\n {2}not pruned, because the new backup is not on every store\n$/);
   });
 
   test('a manually locked cluster gives exit code 11, also with --json', async () => {

@@ -17,7 +17,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { checkSecurityOfJobs } from '../restore/statefulset.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
-const stores = { offsite: { type: 's3', bucket: 'etcd-backups', endpoint: 'http://minio.storage:9000' } };
+const stores = { offsite: { type: 's3', bucket: 'etcd-backups', endpoint: 'http://minio.storage:9000', retention: { keepWithin: '1y' } } };
 const clusters = { main: { endpoints: ['https://10.0.0.1:2379'] } };
 const monitoring = { serviceMonitor: { enabled: true, labels: { release: 'prometheus' } }, prometheusRule: { enabled: true } };
 const networkPolicy = { enabled: true, metricsFrom: [{ namespaceSelector: {} }], etcdFrom: [{ podSelector: {} }] };

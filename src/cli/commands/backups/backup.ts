@@ -154,7 +154,7 @@ function backupCommandResult(
     text: [
       backupText(result, newStores),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
-      options['prune'] === true && prune === undefined && '  no backup was removed, because the new one is not on every store',
+      options['prune'] === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
   };
 }

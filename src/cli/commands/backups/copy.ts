@@ -13,7 +13,7 @@ import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
   description:
-    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that the retention rules would keep there.',
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
   examples: [
     ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
@@ -31,25 +31,28 @@ export const definition: CommandDefinition = {
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
-      const [{ loadCatalog }, { isPresent, missingOn, pendingCopiesFor, tryCopy }] = await Promise.all([
+      const [{ loadCatalog }, { tryCopy }, { isPresent, missingOn, pendingCopiesFor }] = await Promise.all([
         import('../../../catalog/load.ts'),
         import('../../../backup/transfer/copy.ts'),
+        import('../../../backup/transfer/missing.ts'),
       ]);
       const cluster = await resolveCluster(invocation, sources);
-      const policy = clusterSettings(loaded, cluster)?.retention;
+      const settings = clusterSettings(loaded, cluster);
       const catalog = await loadCatalog([...new Set([...sources, ...destinations])], cluster, context, { except: args });
       const lines: CopyLine[] = [];
       for (const to of destinations) {
         const unreachable = catalog.unreachable.find(({ store }) => store === to.name);
         if (unreachable !== undefined) throw unreachable.error;
-        const missing =
-          named || policy === undefined ? missingOn(catalog, to.name) : pendingCopiesFor(catalog, to.name, policy, context.now());
+        const pending = settings === undefined ? [] : pendingCopiesFor(catalog, to.name, settings.retention);
+        const missing = named || settings === undefined ? missingOn(catalog, to.name) : pending;
+        // With --missing --to, the store is meant to have every backup, so none is removed for another.
+        const mayMakeRoom = new Set(named && id === undefined ? [] : pending.map((backup) => backup.id));
         for (const backup of id === undefined ? missing : [findBackup(onSources(catalog, sources, id), id)]) {
           const warning = named ? foreignClusterWarning(catalog, backup, to.name) : undefined;
           if (warning !== undefined) printNote(output, warning, 'warning');
           const present = isPresent(backup, to.name);
           const line: CopyLine = { id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 };
-          lines.push(present ? line : await tryCopy(backup, sources, to, context));
+          lines.push(present ? line : await tryCopy(backup, sources, to, context, mayMakeRoom.has(backup.id) ? settings : undefined));
         }
       }
       const hints = [...new Set(lines.flatMap(({ error }) => error?.hint ?? []))];

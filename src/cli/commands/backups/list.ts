@@ -42,8 +42,9 @@ export const definition: CommandDefinition = {
     withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog }) => {
-        const [{ retentionVerdictsOn }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
-          import('../../../backup/cleanup/prune.ts'),
+        const [{ retentionVerdictsOn }, { rulesByStore }, { readClusterChanges }, { recoveryWindow, windowJson }] = await Promise.all([
+          import('../../../backup/cleanup/verdicts.ts'),
+          import('../../../retention/stores.ts'),
           import('../../../changes/cluster-changes.ts'),
           import('../../../changes/recovery-window.ts'),
         ]);
@@ -64,18 +65,25 @@ export const definition: CommandDefinition = {
           nowMs: now.getTime(),
           unreachable: catalog.unreachable.map(({ store }) => store),
         }));
+        const rules = settings === undefined ? [] : rulesByStore(settings.retention);
         return {
           json: {
             cluster,
             backups: catalog.backups.map((backup) => ({
               ...backupJson(backup),
-              retention: byId.get(backup.id)?.map((verdict) => pick(verdict, 'store', 'action', 'reasons')) ?? [],
+              retention:
+                byId.get(backup.id)?.map((verdict) => ({
+                  ...pick(verdict, 'store', 'action', 'reasons'),
+                  ...(verdict.waitsFor && { waitsFor: verdict.waitsFor }),
+                })) ?? [],
             })),
             ...catalogJson(catalog),
+            ...(rules.length > 0 && { rules }),
             ...(window && { window: windowJson(window) }),
           },
           text: [
             rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
+            rules.map(({ store, rules: text }) => `retention on ${store}: ${text}`),
             windowText(window),
             labelled('note', [...catalogNotes(catalog), ...changeLogNotes(changes)]),
           ],

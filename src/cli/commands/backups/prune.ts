@@ -12,8 +12,8 @@ import type { CommandDefinition, Invocation } from '../../command.ts';
 
 export const definition: CommandDefinition = {
   description:
-    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots.',
-  exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so nothing was removed' },
+    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed. A store with its own rules follows those.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots. A backup that another store lacks and would keep stays until space runs short.',
+  exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so only stores that are short of space were pruned' },
   examples: [
     ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
     ['etcd-warden prune --from /var/backups/etcd --keep-daily 14 --keep-last 3', 'without a configuration file'],
@@ -62,14 +62,19 @@ const COLUMNS: readonly Column<PruneLine>[] = [
   { title: 'REASON', wrap: true, value: ({ reasons, detail }) => [...reasons, detail].filter(Boolean).join('; ') },
 ];
 
-export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = [] }: PruneResult): Text {
+export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = [], rules = [] }: PruneResult): Text {
   if (lines.length === 0 && skipped.length === 0) return `no backups of ${cluster}`;
-  const removed = lines.filter(({ outcome }) => outcome === (dryRun ? 'would-remove' : 'removed')).length;
+  const removedOf = (some: readonly PruneLine[]): number =>
+    some.filter(({ outcome }) => outcome === (dryRun ? 'would-remove' : 'removed')).length;
+  const summary = (some: readonly PruneLine[]): string => `${removedOf(some)} of ${some.length} ${dryRun ? 'would be removed' : 'removed'}`;
+  const byStore = Map.groupBy(lines, ({ store }) => store);
+  const effect = dryRun || removedOf(lines) > 0 ? 'backups are removed only where space is short' : 'nothing was removed';
   return [
     table(COLUMNS, lines),
-    `${removed} of ${lines.length} ${dryRun ? 'would be removed' : 'removed'}`,
+    rules.map(({ store, rules: text }) => byStore.has(store) && `${store} (${text}): ${summary(byStore.get(store)!)}`),
+    summary(lines),
     changes.map(changesText),
-    skipped.map(({ store, message }) => `nothing was removed, because store ${store} could not be listed: ${message}`),
+    skipped.map(({ store, message }) => `${effect}, because store ${store} could not be listed: ${message}`),
     remarks.map(({ message }) => `warning: ${message}`),
   ];
 }

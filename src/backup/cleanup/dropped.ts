@@ -1,0 +1,53 @@
+/** Reports the backups that a store removed for lack of space although they were waiting for another store. */
+import { join } from 'node:path';
+import type { Backup } from '../../catalog/types.ts';
+import type { JobContext } from '../../context.ts';
+import { asError } from '../../errors.ts';
+import type { RetentionVerdict } from '../../retention/types.ts';
+import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import type { BackupLimit } from '../inventory/limits.ts';
+
+export const DROPPED = 'backups-dropped';
+
+/** How long the finding lasts after the removal. */
+const REPORTED_MS = 25 * 3_600_000;
+
+/**
+ * Saves the report on this host, because the stores have no trace of a removed backup.
+ * @param removed oldest first
+ * @returns the report, or undefined if none of the backups was waiting
+ */
+export async function recordDropped(
+  cluster: string,
+  store: string,
+  removed: readonly Pick<RetentionVerdict, 'id' | 'waitsFor'>[],
+  { config, logger, now }: JobContext,
+): Promise<string | undefined> {
+  const dropped = removed.filter(({ waitsFor }) => waitsFor !== undefined);
+  const last = dropped.at(-1);
+  if (last === undefined) return undefined;
+  const which = dropped.length === 1 ? last.id : `${dropped.length} backups up to ${last.id}`;
+  const others = [...new Set(dropped.flatMap(({ waitsFor = [] }) => waitsFor))].join(' and ');
+  const message = `store ${store} ran short of space and removed ${which}, which ${others} would keep and may not have`;
+  await replaceSmallFile(pathOf(config.stateDir, cluster), `${now().toISOString()}\n${message}`, { synced: false }).catch(
+    (error: unknown) => logger.warn({ err: asError(error) }, 'cannot save which backups were removed for lack of space'),
+  );
+  return message;
+}
+
+/** A backup that made room has the report among its warnings too, where other hosts find it. */
+export async function readDropped(
+  cluster: string,
+  backups: readonly Backup[],
+  { config, now }: Pick<JobContext, 'config' | 'now'>,
+): Promise<BackupLimit[]> {
+  const isRecent = (timeMs: number): boolean => Math.abs(now().getTime() - timeMs) < REPORTED_MS;
+  const [time = '', saved] = (await readSmallFile(pathOf(config.stateDir, cluster)).catch(() => '')).split('\n');
+  const warnings = backups.flatMap(({ timeMs, manifest }) => (isRecent(timeMs) ? manifest.warnings : []));
+  const message = (isRecent(Date.parse(time)) ? saved : undefined) ?? warnings.findLast(({ code }) => code === DROPPED)?.message;
+  return message === undefined ? [] : [{ code: DROPPED, message }];
+}
+
+function pathOf(stateDir: string, cluster: string): string {
+  return join(stateDir, 'dropped', cluster);
+}

@@ -1,0 +1,21 @@
+/** The free space that a directory store leaves on its disk, which may be etcd's, before it keeps backups beyond its rules. */
+import type { Catalog } from '../../catalog/types.ts';
+import type { Store } from '../../store/types.ts';
+
+/** The kubelet evicts pods below 10 % of free space. */
+const RESERVE_SHARE = 0.15;
+/** A percentage of a large file server is far more than anything on it needs. */
+const MAX_SHARE_BYTES = 32 * 2 ** 30;
+
+/**
+ * Returns how many bytes of the reserve are missing. The reserve is at least the size of the database, which a
+ * defragmentation needs.
+ * @param neededBytes what is about to be written
+ */
+export async function readShortage(store: Store, { backups }: Catalog, neededBytes: number, signal: AbortSignal): Promise<number> {
+  // The operations that follow report a failed disk.
+  const space = await store.readSpace?.({ signal }).catch(() => void signal.throwIfAborted());
+  if (space === undefined) return 0;
+  const reserve = Math.max(Math.min(RESERVE_SHARE * space.totalBytes, MAX_SHARE_BYTES), backups.at(-1)?.manifest.plain.bytes ?? 0);
+  return Math.max(0, Math.ceil(reserve + neededBytes - space.freeBytes));
+}

@@ -1,0 +1,34 @@
+/** Finds the backups that a store lacks. */
+import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { wantedOn } from '../../catalog/store-retention.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { RetentionConfig } from '../../config/types.ts';
+import { lacksFiles } from '../files/copy.ts';
+
+export function missingOn(catalog: Catalog, store: string): Backup[] {
+  return catalog.backups.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0);
+}
+
+/** Whether the store has a complete, undamaged copy of the backup, including its extra files. */
+export function isPresent(backup: Backup, store: string): boolean {
+  return hasCompleteCopy(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
+}
+
+/** Damage that only the `proved` level detects is inside the snapshot, so every copy has it. */
+export function hasDamagedBytes({ copies }: Backup, store: string): boolean {
+  const check = copies.find((copy) => copy.store === store)?.check;
+  return check?.outcome === 'failed' && check.level !== 'proved';
+}
+
+/**
+ * Returns the missing backups that are meant for this store and that its retention rules would keep. Otherwise prune
+ * and copy would undo each other's work forever. A store that was not listed lacks every backup.
+ */
+export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig): Backup[] {
+  const missing = missingOn(catalog, store).filter(
+    ({ manifest, pruned }) => manifest.stores.includes(store) && pruned?.includes(store) !== true,
+  );
+  if (missing.length === 0) return [];
+  const wanted = wantedOn(catalog, store, policy);
+  return missing.filter(({ id }) => wanted.has(id));
+}

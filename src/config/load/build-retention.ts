@@ -1,0 +1,50 @@
+/** Combines the retention options of a cluster with those of its stores. */
+import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import { RETENTION, STORE_RETENTION_OPTIONS } from '../options/store-retention.ts';
+import { fieldOf, type Values } from '../values.ts';
+import type { Section } from './section.ts';
+
+type RetentionPolicy = Values<typeof CLUSTER_OPTIONS>['retention'];
+
+/** Contains only what the file sets, except that one keep rule disables the others. */
+export interface OwnRetention {
+  readonly retention?: Partial<RetentionPolicy>;
+}
+
+export interface ClusterRetention extends RetentionPolicy {
+  /** The policy of every store of the cluster, including stores that `--from` leaves out. Absent if no store has its own. */
+  readonly stores?: Readonly<Record<string, RetentionPolicy>>;
+}
+
+const RULES = STORE_RETENTION_OPTIONS.filter(({ path }) => path.startsWith(`${RETENTION}keep`));
+
+export function buildStoreRetention(section: Section): OwnRetention {
+  const given = STORE_RETENTION_OPTIONS.filter(({ path }) => section.get(path) !== undefined);
+  if (given.length === 0) return {};
+  const options = RULES.some((rule) => given.includes(rule)) ? [...RULES, ...given] : given;
+  return {
+    retention: Object.fromEntries(options.map((option) => [fieldOf(option).slice(RETENTION.length), section.get(option.path) ?? 0])),
+  };
+}
+
+export function withStoreRetention(
+  retention: ClusterRetention,
+  names: readonly string[],
+  stores: Readonly<Record<string, OwnRetention>>,
+): ClusterRetention {
+  const { stores: _, ...policy } = retention;
+  if (names.every((name) => stores[name]?.retention === undefined)) return policy;
+  return { ...policy, stores: Object.fromEntries(names.map((name) => [name, { ...policy, ...stores[name]?.retention }])) };
+}
+
+/** Warns about the stores that never lose a backup. */
+export function checkRetention({ stores, ...policy }: ClusterRetention, section: Section): void {
+  const { fileless, warnings } = section.context;
+  if (fileless || section.get('backup.schedule') === 'off') return;
+  const hasRule = (own: object): boolean => Object.entries(own).some(([field, value]) => field.startsWith('keep') && value !== 0);
+  const group = section.entry('retention.keepLast').path.replace(/\.\w+$/, '');
+  if (stores === undefined && !hasRule(policy))
+    warnings.push(`${group}: no retention rule is set, so etcd-warden removes no backup and the stores will fill up`);
+  for (const [name, own] of Object.entries(stores ?? {}))
+    if (!hasRule(own)) warnings.push(`${group}: no retention rule applies to store ${name}, so it keeps every backup and will fill up`);
+}
