@@ -55,10 +55,18 @@ export interface PlatformQuery extends WantedCluster {
   readonly platform?: Platform | 'auto' | undefined;
   /** Absolute paths from `--data-dir` or the configuration. */
   readonly dataDirs?: readonly string[] | undefined;
+  /** The instances of this host, if the caller has just listed them. */
+  readonly instances?: readonly EtcdInstance[] | undefined;
 }
 
 /** The data directory that kubeadm and most distribution packages start etcd with. */
 export const USUAL_DATA_DIR = '/var/lib/etcd';
+
+/** Whether `recover` can act on the members' hosts. It may, if this host does not show how they run. */
+export function mayRecover(host: DetectedPlatform | undefined): boolean {
+  if (host === undefined || (host.platform === 'plain' && host.local === undefined)) return true;
+  return (host.platform === 'kubeadm' || host.platform === 'systemd') && host.openshift !== true;
+}
 
 /**
  * @param root replaces `/` in tests
@@ -66,7 +74,7 @@ export const USUAL_DATA_DIR = '/var/lib/etcd';
  */
 export async function detectPlatform(query: PlatformQuery, signal: AbortSignal, root = '/'): Promise<DetectedPlatform> {
   const given = query.platform === 'auto' ? undefined : query.platform;
-  const listed = await listInstances(signal, root);
+  const listed = query.instances ?? (await listInstances(signal, root));
   const withFlags = await Promise.all(listed.map((instance) => withNamedDirectory(instance, query.dataDirs ?? [], root)));
   const instances = withFlags.map((instance, index) => instance ?? listed[index]!);
   const named = withFlags.filter((instance) => instance !== undefined);

@@ -4,7 +4,7 @@ import type { WardenError } from '../errors.ts';
 import { resolvesToThisHost } from '../etcd/cluster/address-probes.ts';
 import { hex } from '../etcd/ids.ts';
 import type { StoredMember } from '../mvcc/members.ts';
-import { type DetectedPlatform, detectPlatform, type MemberSetup, USUAL_DATA_DIR } from '../platform/platform.ts';
+import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQuery, USUAL_DATA_DIR } from '../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
 import { refused } from './errors.ts';
@@ -25,7 +25,7 @@ export interface LocationOptions {
 }
 
 /** The cluster that the restored data comes from. */
-export interface OldCluster {
+export interface OldCluster extends Pick<PlatformQuery, 'instances'> {
   /** Empty for a snapshot file. */
   readonly clusterIds: readonly string[];
   readonly members: readonly StoredMember[];

@@ -12,6 +12,8 @@ import { openCopies } from '../inspect/copies.ts';
 import { type NeededPath, neededPathsOf } from '../local-data/other-files.ts';
 import { requireKnownSchema } from '../mvcc/schema.ts';
 import { requireRevision } from '../mvcc/state.ts';
+import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
+import type { EtcdInstance } from '../platform/instances/types.ts';
 import type { DetectedPlatform } from '../platform/platform.ts';
 import { kubectlFor, statefulSetOfUrls } from '../platform/statefulset/hosts.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
@@ -37,7 +39,7 @@ import { suggestReadableBackup } from './archive-tier.ts';
 import { withFallbackHint } from './fallback-hint.ts';
 import { locateMembers, type LocationOptions, type PlannedTarget, planTargets } from './locate.ts';
 import { readInstalledEtcdVersion } from './etcd-binaries.ts';
-import { refuseRunningCluster } from './running-members.ts';
+import { checkRunningMembers, type RunningCheck } from './running-members.ts';
 import { summarizeSnapshot, type SnapshotSummary } from './snapshot-summary.ts';
 import { factsOf } from './candidates/collect.ts';
 import { findIntactCopy } from './intact-copy.ts';
@@ -58,6 +60,8 @@ export interface RestoreOptions
   readonly store: string | undefined;
   readonly members: MemberOptions;
   readonly token: string | undefined;
+  /** The token is random, not the user's. */
+  readonly isTokenGenerated?: boolean;
   readonly content: Omit<Content, 'revision'>;
   readonly etcdVersion: string | undefined;
   readonly owner: string | undefined;
@@ -77,6 +81,8 @@ export interface RestoreInputs {
   readonly access: ClusterAccess | undefined;
   /** The certificates of `access` were found on this host. Only the members of that cluster may get them. */
   readonly isDetected?: boolean;
+  /** The etcd instances of this host, if the caller has just listed them. */
+  readonly instances?: readonly EtcdInstance[] | undefined;
   /** Prompts for confirmation. Undefined if there is no interactive terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
@@ -100,6 +106,10 @@ export interface PreparedRestore {
   readonly responding: boolean;
   /** Endpoints of a running cluster that is unrelated to this restore. */
   readonly foreign: readonly string[];
+  /** What runs at the addresses of the new cluster. Its refusal is also among {@link refusals}. */
+  readonly running: RunningCheck;
+  /** The cluster of the data and its other generations, in hexadecimal. Empty for a snapshot file. */
+  readonly clusterIds: readonly string[];
   readonly notes: readonly string[];
   /** Reasons to refuse the restore. Nothing has been changed yet. */
   readonly refusals: readonly WardenError[];
@@ -142,10 +152,12 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const token = options.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
     const cluster = newCluster(initialCluster, token);
     const { catalog, access } = inputs;
+    const clusterIds = [opened.clusterId, source.backup?.manifest.clusterId, ...lineageOf(catalog)].filter((id) => id !== undefined);
     const locations = await locateMembers(
       options,
       {
-        clusterIds: [opened.clusterId, source.backup?.manifest.clusterId, ...lineageOf(catalog)].filter((id) => id !== undefined),
+        clusterIds,
+        instances: inputs.instances,
         members: oldMembers,
         endpoints: access?.endpoints ?? [],
         kubernetes: source.kubernetes,
@@ -176,6 +188,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       neededBytes: source.databaseBytes,
       // The commands of a plan contain --replace where it is needed.
       replace: replace || planOnly,
+      isStoppedFirst: planOnly,
       needed: request.needed,
       owner,
       // With `auto`, too little space for etcdutl's plain snapshot file only means that the native builder is used.
@@ -185,8 +198,15 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const ownPeers = platform.local === undefined ? [] : oldMembers.flatMap(({ peerUrls }) => peerUrls);
     const authenticateTo = inputs.isDetected === true ? ownPeers : undefined;
     const alarms = (summary?.head.alarms ?? []).length > 0;
-    const [running, expected, everyTarget, spaceCheck] = await Promise.all([
-      catchRefusal(() => refuseRunningCluster({ cluster, targets: names, access, authenticateTo, signal })),
+    const [running, expected, everyTarget, spaceRefusal] = await Promise.all([
+      checkRunningMembers({
+        cluster,
+        targets: names,
+        access,
+        authenticateTo,
+        ownIds: clusterIds.filter((id) => id !== DEFAULT_CLUSTER_ID),
+        signal,
+      }),
       chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms }, signal),
       inPods ?? planTargets(locations, initialCluster, { names: members.names, oldMembers }, signal),
       catchRefusal(() => checkTargets(targets, space)),
@@ -195,7 +215,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       clusterId: hex(cluster.clusterId),
       attempt,
       // One refusal for the same cluster is enough.
-      running: running.value?.running ?? true,
+      running: running.running || running.refusal !== undefined,
       tokenGiven: options.token !== undefined,
       now: context.now(),
     });
@@ -210,8 +230,10 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       doubt: inPods === undefined ? locations.doubt : undefined,
       everyTarget,
       // If the old cluster caused the refusal, it is responding.
-      responding: running.value?.responding ?? true,
-      foreign: running.value?.foreign ?? [],
+      responding: running.found.listening === true || running.refusal !== undefined,
+      foreign: running.foreign,
+      running,
+      clusterIds,
       notes: [
         ...fewerMembersNotes(members, oldMembers),
         ...(backupMembers === undefined || initialCluster.size < 2
@@ -223,14 +245,14 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
         ...opened.notes,
         ...minor.notes,
         ...earlier.notes,
-        ...(running.value?.notes ?? []),
+        ...running.notes,
       ],
       refusals: [
         acceptSuspect ? undefined : refuseSuspect(source, summary),
         planOnly || options.dataDir !== undefined ? undefined : refuseRancher(platform.platform),
         running.refusal,
         earlier.refusal,
-        spaceCheck.refusal,
+        spaceRefusal,
       ].filter((each) => each !== undefined),
       close: () => source.close(),
     };
@@ -253,12 +275,13 @@ function podsNote({ members }: NewCluster): string[] {
 }
 
 /** Catches a refusal, so that all refusals can be reported together. */
-async function catchRefusal<Value>(check: () => Promise<Value>): Promise<{ readonly value?: Value; readonly refusal?: WardenError }> {
+async function catchRefusal(check: () => Promise<void>): Promise<WardenError | undefined> {
   try {
-    return { value: await check() };
+    await check();
+    return undefined;
   } catch (error) {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
-    return { refusal: error };
+    return error;
   }
 }
 

@@ -9,7 +9,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { createCa } from '../../test/support/network/certificates.ts';
 import { newCluster, parseInitialCluster } from './identity.ts';
 import { probePeers, resolvesToThisHost, type EndpointObservation, type PeerObservation } from '../etcd/cluster/address-probes.ts';
-import { findRunningMembers, evaluateRunningMembers, refuseRunningCluster } from './running-members.ts';
+import { checkRunningMembers, findRunningMembers, evaluateRunningMembers } from './running-members.ts';
 
 const { signal } = new AbortController();
 const limits = { signal, timeoutMs: 100 };
@@ -213,16 +213,19 @@ describe('probing', () => {
       discover: false,
     };
     const options = { cluster, targets: ['m1'], access: undefined, signal };
-    await expect(refuseRunningCluster(options)).rejects.toMatchObject({ code: 'refused' });
-    expect(await refuseRunningCluster({ ...options, cluster: { ...cluster, clusterId: 0xabcn }, targets: [] })).toEqual({
+    expect(await checkRunningMembers(options)).toMatchObject({
+      refusal: { code: 'refused' },
+      ifStopped: expect.stringMatching(/^the plan stops/),
+    });
+    expect(await checkRunningMembers({ ...options, cluster: { ...cluster, clusterId: 0xabcn }, targets: [] })).toEqual({
       foreign: [],
       notes: [],
       running: true,
-      responding: false,
+      found: expect.objectContaining({ listening: false }),
     });
     // The server is not etcd, so it does not respond to Status.
     expect(await findRunningMembers({ ...options, access })).toMatchObject({ endpoints: [], ownUrls: [`http://${address}`] });
-    await expect(refuseRunningCluster({ ...options, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+    await expect(checkRunningMembers({ ...options, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   });
 
   test('URLs of this host are recognized', async () => {

@@ -29,6 +29,8 @@ export interface RunningOptions {
   readonly access: ClusterAccess | undefined;
   /** The peer URLs that may get the client certificate. Default: all. */
   readonly authenticateTo?: readonly string[] | undefined;
+  /** The generations of the cluster that the data comes from, in hexadecimal. */
+  readonly ownIds?: readonly string[] | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -44,15 +46,16 @@ export interface RunningMembers {
 /** The timeout is short because the old cluster is usually down and no member responds. */
 const PROBE_TIMEOUT_MS = 2_500;
 
-/** @returns notes for the user, whether a member of the same new cluster is already running, and whether a process listens at a configured endpoint */
-export async function refuseRunningCluster(
-  options: RunningOptions,
-): Promise<Pick<RunningMembersVerdict, 'notes' | 'foreign'> & { readonly running: boolean; readonly responding: boolean }> {
+export interface RunningCheck extends RunningMembersVerdict {
+  readonly found: RunningMembers;
+  /** A member of the same new cluster is already running. */
+  readonly running: boolean;
+}
+
+export async function checkRunningMembers(options: RunningOptions): Promise<RunningCheck> {
   const found = await findRunningMembers(options);
-  const { notes, foreign, refusal } = evaluateRunningMembers(options.cluster, options.targets, found);
-  if (refusal !== undefined) throw refusal;
   const running = [...found.peers, ...found.endpoints].some(({ clusterId }) => clusterId === options.cluster.clusterId);
-  return { notes, foreign, running, responding: found.listening === true };
+  return { ...evaluateRunningMembers(options.cluster, options.targets, found, options.ownIds), found, running };
 }
 
 export async function findRunningMembers({ cluster, targets, access, authenticateTo, signal }: RunningOptions): Promise<RunningMembers> {
@@ -71,6 +74,8 @@ export async function findRunningMembers({ cluster, targets, access, authenticat
 
 export interface RunningMembersVerdict {
   readonly refusal?: WardenError;
+  /** Set if stopping etcd ends the refusal. Says so for a plan, which does that first. */
+  readonly ifStopped?: string;
   readonly notes: readonly string[];
   /** Endpoints of a cluster that uses none of the peer URLs. */
   readonly foreign: readonly string[];
@@ -81,8 +86,14 @@ export function evaluateRunningMembers(
   cluster: NewCluster,
   targets: readonly string[],
   { peers, endpoints, ownUrls }: RunningMembers,
+  ownIds: readonly string[] = [],
 ): RunningMembersVerdict {
-  const refuse = (message: string, hint: string): RunningMembersVerdict => ({ refusal: refused(message, hint), notes: [], foreign: [] });
+  const refuse = (message: string, hint: string, ifStopped?: string): RunningMembersVerdict => ({
+    refusal: refused(message, hint),
+    notes: [],
+    foreign: [],
+    ...(ifStopped === undefined ? {} : { ifStopped }),
+  });
   const newId = hex(cluster.clusterId);
   const others = new Map<string, { readonly clusterId: bigint; readonly at: string }>();
   for (const { member, url, clusterId } of peers)
@@ -105,6 +116,7 @@ export function evaluateRunningMembers(
       count === 1
         ? 'to replace its data with the backup, stop that etcd first'
         : `to repair a single broken member, use ${replace}; to roll back to the backup, stop etcd on all members first`,
+      `the plan stops the running cluster: ${descriptions.join(', ')}${count === 1 ? '' : `. To repair a single broken member instead, use ${replace}`}`,
     );
   }
   const busy = peers.find(({ url }) => ownUrls.includes(url));
@@ -114,6 +126,7 @@ export function evaluateRunningMembers(
     return refuse(
       `${listener} is listening on this host at ${busy.url}, the peer URL of ${busy.member}${restored}`,
       'stop that etcd first: its data directory is in use',
+      others.has(busy.member) ? `the plan stops what is still running: ${descriptions.join(', ')}` : undefined,
     );
   }
   const started = startedBefore(cluster, targets, [...peers, ...endpoints]);
@@ -131,9 +144,10 @@ export function evaluateRunningMembers(
         .map(
           ({ member, url, why }) => `a process is listening at ${url}, the peer URL of ${member}, but does not report a cluster ID: ${why}`,
         ),
-      ...foreignEndpoints.map(
-        ({ endpoint, clusterId }) =>
-          `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
+      ...foreignEndpoints.map(({ endpoint, clusterId }) =>
+        ownIds.includes(hex(clusterId))
+          ? `the cluster of this data is running at ${endpoint}, but on other members than these: the restore does not stop or change them`
+          : `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
       ),
     ],
   };

@@ -151,6 +151,9 @@ describe('the plan text', () => {
       'size        256 MiB, encrypted',
     ]);
     expect(text({ source, tokenGiven: true })).toContain('(as specified)');
+    expect(render(planText({ ...planRestore(plannedInput({ tokenGiven: true })), tokenGenerated: true }), 100)).toContain(
+      '(generated for this plan)',
+    );
     expect(text({ source: { ...source, revision: undefined } })).not.toContain('revision    7');
     expect(text({ source: { ...source, compactRevision: '0' } })).toContain('revision    7 (with full history)');
   });

@@ -67,7 +67,12 @@ function summaryOf(plan: RestorePlan): [string, Text][] {
     ['platform', `${platform.name}: ${platform.reason}`],
     ['etcd', `${etcd.minor}: ${etcd.reason}`],
   ];
-  const origin = tokenFrom === 'given' ? 'as specified' : `derived from the backup, the initial cluster and attempt ${attempt}`;
+  const origin =
+    plan.tokenGenerated === true
+      ? 'generated for this plan'
+      : tokenFrom === 'given'
+        ? 'as specified'
+        : `derived from the backup, the initial cluster and attempt ${attempt}`;
   if (members.length > 0)
     rows.push(
       ['builder', `${builder.name}: ${builder.reason}`],

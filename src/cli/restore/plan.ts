@@ -2,6 +2,7 @@
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, type WardenError } from '../../errors.ts';
+import { listInstances } from '../../platform/instances/list.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { chooseData } from '../../restore/candidates/choose.ts';
@@ -33,8 +34,9 @@ const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the J
 
 /** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
 export async function printPlan(call: RestoreCall, given: RestoreOptions, noBackupError?: WardenError): Promise<CommandResult> {
-  const { invocation, settings, inputs, pods } = call;
+  const { invocation, settings, pods } = call;
   const { context } = invocation;
+  const inputs = { ...call.inputs, instances: await listInstances(context.signal) };
   const inPods = pods?.podRestoreFor(given);
   const search = { ...searchOptionsOf(invocation), applier: etcdFor(undefined, settings, context.config.stateDir) };
   const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
@@ -106,7 +108,10 @@ function survivorCommandsOf({ invocation, inputs }: RestoreCall, platform: Platf
   };
 }
 
-function refusalsAndNotesText({ notes, refusals }: PreparedRestore): Text {
+/** A running cluster is no obstacle, because the plan stops it. */
+function refusalsAndNotesText({ running: { refusal, ifStopped }, ...prepared }: PreparedRestore): Text {
+  const refusals = prepared.refusals.filter((each) => each !== refusal || ifStopped === undefined);
+  const notes = [...(ifStopped === undefined ? [] : [ifStopped]), ...prepared.notes];
   if (notes.length + refusals.length === 0) return undefined;
   return [
     refusals.map(({ message, hint }) => `this restore would currently be refused: ${message}${hint === undefined ? '' : ` (${hint})`}`),

@@ -4,12 +4,14 @@
  */
 import { lookup } from 'node:dns/promises';
 import type { RequestOptions } from 'node:http';
-import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
 import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
 import type { ClusterAccess, NewMember } from '../types.ts';
+import { probePort } from './port-state.ts';
+
+export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
 
 export interface PeerObservation {
   readonly member: string;
@@ -18,6 +20,8 @@ export interface PeerObservation {
   readonly why?: string;
   /** The peer URLs of members that have been started. Only those members have client URLs in the member list. */
   readonly started: readonly string[];
+  /** The started voters in its member list. Undefined if it did not return the list. */
+  readonly voters?: readonly ListedVoter[] | undefined;
 }
 
 export interface EndpointObservation {
@@ -26,6 +30,7 @@ export interface EndpointObservation {
   /** Empty when unknown. */
   readonly peerUrls: readonly string[];
   readonly started: readonly string[];
+  readonly voters?: PeerObservation['voters'];
 }
 
 export interface ProbeLimits {
@@ -44,17 +49,19 @@ export async function probePeers(
       peerUrls.map(async (url): Promise<PeerObservation[]> => {
         const result = await probePeer(url, tls, limits);
         if (result === undefined) return [];
-        const { clusterId, started, why } = result;
-        return [{ member: name, url, clusterId, started, ...(why === undefined ? {} : { why }) }];
+        const { clusterId, started, voters, why } = result;
+        return [{ member: name, url, clusterId, started, voters, ...(why === undefined ? {} : { why }) }];
       }),
     ),
   );
   return observations.flat();
 }
 
-interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started'> {
+interface PeerProbeResult extends Pick<PeerObservation, 'clusterId' | 'why' | 'started' | 'voters'> {
   readonly clientUrls?: readonly string[];
 }
+
+type MemberUrls = Pick<PeerProbeResult, 'started' | 'clientUrls' | 'voters'>;
 
 /**
  * Returns the cluster's client URLs if the address is a member's peer port. Since 3.6, that port serves no client
@@ -92,8 +99,7 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
       response.destroy();
       return;
     }
-    const resolveMember = (found: Pick<PeerProbeResult, 'started' | 'clientUrls'>): void =>
-      resolve({ clusterId: BigInt(`0x${id}`), ...found });
+    const resolveMember = (found: MemberUrls): void => resolve({ clusterId: BigInt(`0x${id}`), ...found });
     let body = '';
     response.setEncoding('utf8');
     response.on('data', (text: string) => {
@@ -112,7 +118,7 @@ async function probePeer(url: string, tls: ClusterAccess['tls'], { signal, timeo
 }
 
 /** Members are identified by URL, because JSON.parse would round their IDs. */
-function parseMemberUrls(body: string): Required<Pick<PeerProbeResult, 'started' | 'clientUrls'>> {
+function parseMemberUrls(body: string): MemberUrls {
   let list: unknown;
   try {
     list = JSON.parse(body);
@@ -121,13 +127,24 @@ function parseMemberUrls(body: string): Required<Pick<PeerProbeResult, 'started'
   }
   const strings = (value: unknown): string[] => (Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []);
   const members = (Array.isArray(list) ? list : []).map((member: unknown) => {
-    const { peerURLs, clientURLs } = Object(member) as { readonly peerURLs?: unknown; readonly clientURLs?: unknown };
-    return { peerUrls: strings(peerURLs), clientUrls: strings(clientURLs) };
+    const { name, peerURLs, clientURLs, isLearner } = Object(member) as Readonly<Record<string, unknown>>;
+    return {
+      name: typeof name === 'string' ? name : '',
+      peerUrls: strings(peerURLs),
+      clientUrls: strings(clientURLs),
+      learner: isLearner === true,
+    };
   });
   return {
     started: members.flatMap(({ peerUrls, clientUrls }) => (clientUrls.length > 0 ? peerUrls : [])),
     clientUrls: members.flatMap(({ clientUrls }) => clientUrls),
+    voters: startedVoters(members),
   };
+}
+
+function startedVoters(members: readonly (ListedVoter & { readonly learner: boolean })[]): ListedVoter[] | undefined {
+  const voters = members.flatMap(({ name, peerUrls, learner }) => (learner || name === '' ? [] : [{ name, peerUrls }]));
+  return voters.length === 0 ? undefined : voters.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
 }
 
 /**
@@ -171,26 +188,15 @@ async function probeEndpoint(access: ClusterAccess, address: string, signal: Abo
     );
     const peerUrls = list?.members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
     const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
-    return { endpoint: status.endpoint, clusterId: status.clusterId, peerUrls, started };
+    return { endpoint: status.endpoint, clusterId: status.clusterId, peerUrls, started, voters: startedVoters(list?.members ?? []) };
   } catch {
     return undefined; // the peer URLs are probed too
   }
 }
 
 /** Opens a TCP connection and sends nothing. @throws WardenError `config-invalid` */
-export function isListening(address: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
-  const { host, port } = parseEndpoint(address, false);
-  const { promise, resolve } = Promise.withResolvers<boolean>();
-  // A host name may resolve to two addresses, so each gets half of the timeout.
-  const socket = connect({
-    host,
-    port,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
-    autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
-  });
-  socket.once('connect', () => resolve(true));
-  socket.once('error', () => resolve(false));
-  return promise.finally(() => socket.destroy());
+export async function isListening(address: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {
+  return (await probePort(address, signal, timeoutMs)) === 'open';
 }
 
 export async function resolvesToThisHost(url: string, { signal, timeoutMs }: ProbeLimits): Promise<boolean> {

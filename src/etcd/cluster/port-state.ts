@@ -8,19 +8,18 @@ export type PortState = 'open' | 'silent' | 'unknown';
 const PORT_PROBE_TIMEOUT_MS = 2_000;
 
 /** Connects without sending any data. */
-export function probePort(url: string, signal: AbortSignal): Promise<PortState> {
+export function probePort(url: string, signal: AbortSignal, timeoutMs = PORT_PROBE_TIMEOUT_MS): Promise<PortState> {
   const { host, port } = parseEndpoint(url, false);
   const { promise, resolve } = Promise.withResolvers<PortState>();
-  const socket = connect({ host, port });
-  const stop = (): void => resolve('unknown');
-  const timer = setTimeout(stop, PORT_PROBE_TIMEOUT_MS);
-  signal.addEventListener('abort', stop, { once: true });
+  // A host name may resolve to two addresses, so each gets half of the timeout.
+  const socket = connect({
+    host,
+    port,
+    signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+    autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
+  });
   socket.once('connect', () => resolve('open'));
   // A powered-off host, or a firewall that drops packets, does not prove that no etcd is running there.
   socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'));
-  return promise.finally(() => {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', stop);
-    socket.destroy();
-  });
+  return promise.finally(() => socket.destroy());
 }

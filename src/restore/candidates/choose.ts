@@ -60,14 +60,14 @@ export function asksForNewest({ source }: Pick<RestoreOptions, 'source'>): boole
 /** @returns undefined while the cluster has quorum */
 export async function rankData(
   { dataDir, walDir }: Pick<RestoreOptions, 'dataDir' | 'walDir'>,
-  { access, catalog, stores, changeStores = stores }: RestoreInputs,
+  { access, catalog, stores, changeStores = stores, instances }: RestoreInputs,
   { isAssumed, elsewhere }: SearchOptions,
   { signal, progress }: JobContext,
 ): Promise<RankedSources | undefined> {
   progress({ step: 'look', message: 'searching for the newest data' });
   const segments = async (): Promise<readonly StoredSegment[]> =>
     catalog === undefined ? [] : (await readStoredChanges(changeStores, catalog.cluster, signal)).segments;
-  return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere }, signal);
+  return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere, instances }, signal);
 }
 
 /** All hosts in a plan must use the same token, and the file from which it could be derived does not exist yet. */
@@ -77,5 +77,6 @@ function withMember(options: RestoreOptions, member: DataDirOptions): RestoreOpt
     source: { member, revision: undefined },
     attempt: 1,
     token: options.token ?? `restore-${randomBytes(12).toString('hex')}`,
+    isTokenGenerated: options.token === undefined,
   };
 }

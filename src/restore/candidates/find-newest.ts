@@ -9,6 +9,7 @@ import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { DEFAULT_CLUSTER_ID, matchInstances } from '../../platform/instances/match.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { rankSources } from './rank.ts';
 import { inspectDisk, findDiskLocations, mergeSources, storedSources, survivorsIn } from './collect.ts';
@@ -29,6 +30,8 @@ export interface SourceSearch {
   readonly walDir: string | undefined;
   /** The data directories that other hosts reported. */
   readonly elsewhere?: readonly DataSource[] | undefined;
+  /** The instances of this host, if the caller has just listed them. */
+  readonly instances?: readonly EtcdInstance[] | undefined;
 }
 
 const ENDPOINT_TIMEOUT_MS = 2_500;
@@ -94,11 +97,11 @@ async function probeRunningMembers(
 }
 
 async function locateDisks(
-  { dataDir, walDir, catalog, access }: SourceSearch,
+  { dataDir, walDir, catalog, access, instances: listed }: SourceSearch,
   view: ClusterView | undefined,
   signal: AbortSignal,
 ): Promise<{ readonly locations: readonly DiskLocation[]; readonly running: string | undefined }> {
-  const instances = await listInstances(signal);
+  const instances = listed ?? (await listInstances(signal));
   const members = view?.members ?? [];
   const wanted = {
     clusterIds: [...(members.length === 0 ? [] : [hex(view!.clusterId)]), ...(catalog === undefined ? [] : clusterIdsOf(catalog))],

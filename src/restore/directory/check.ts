@@ -21,6 +21,8 @@ export interface CheckOptions {
   /** The size of the database. Every target needs this much space. */
   readonly neededBytes: number;
   readonly replace: boolean;
+  /** A plan stops etcd before it restores, so a directory may still be in use. */
+  readonly isStoppedFirst?: boolean;
   readonly needed?: readonly NeededPath[] | undefined;
   readonly owner?: Owner | undefined;
   /** etcdutl also needs a plain snapshot file of the same size next to the first target. */
@@ -78,7 +80,7 @@ async function refuseInUse({ target }: TargetLocation, directories: readonly Dir
   if (found !== undefined) throw refused(`${paths.join(' or ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
 }
 
-async function checkLocation(location: TargetLocation, { replace, owner, signal }: CheckOptions): Promise<void> {
+async function checkLocation(location: TargetLocation, { replace, isStoppedFirst, owner, signal }: CheckOptions): Promise<void> {
   const { data } = location;
   const leftovers = await findLeftovers(location);
   const directories = directoriesOf(location);
@@ -86,7 +88,7 @@ async function checkLocation(location: TargetLocation, { replace, owner, signal 
   // The restore automatically removes the leftovers of a killed restore.
   const occupied = directories.filter((each) => each.contents.length > 0 && !isLeftover(each));
   if (replace) for (const each of occupied) refuseForeign(each, each === data);
-  await refuseInUse(location, occupied, signal);
+  if (isStoppedFirst !== true) await refuseInUse(location, occupied, signal);
   if (!replace) for (const each of occupied) refuseOccupied(each, each === data);
   const moving = [join(data.path, 'member'), location.wal?.path ?? join(data.path, location.walInside)];
   const trapped = await findTrappedPath(moving, location.needed);

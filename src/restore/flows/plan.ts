@@ -2,9 +2,11 @@
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { refused } from '../errors.ts';
 import { type PlannedSurvivor, withSurvivor } from '../from-data/plan.ts';
+import { absentMemberWarnings } from '../plan/absent-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare.ts';
@@ -49,21 +51,47 @@ export async function runPlan(
     const { platform } = prepared.platform;
     const old = await inspectOldData(prepared, inputs, context.signal);
     const [foreign] = old.warnings;
-    const replacesUnnamed = options.dataDir === undefined && options.inPods === undefined && PLATFORM_TABLE[platform].rancher === undefined;
-    if (foreign !== undefined && replacesUnnamed)
+    const replacesHosts = options.inPods === undefined && PLATFORM_TABLE[platform].rancher === undefined;
+    if (foreign !== undefined && replacesHosts && options.dataDir === undefined)
       throw refused(foreign, 'if you want to replace that cluster, name its directory with --data-dir');
     const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
-    const plan = await completePlan(input, [...old.warnings, ...(await planning.findWarnings(prepared.request.source.backup))]);
+    const found = await planning.findWarnings(prepared.request.source.backup);
+    const plan = await completePlan(input, [...(replacesHosts ? absentMembersOf(prepared, input, inputs) : []), ...old.warnings, ...found]);
     if (!('member' in options.source))
       return { prepared, plan, preview: await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context) };
     const { path, walDir, etcd, onto } = options.source.member;
     const { storeFlags, ...commands } = planning.survivorCommands(platform);
     const ontoFlags = onto === undefined ? [] : ['--onto', onto, ...storeFlags];
     const survivor = { ...prepared.survivor!, ...commands, dataDir: path, walDir, etcd, onto: ontoFlags };
-    return { prepared, plan: withSurvivor(plan, survivor), preview: undefined };
+    return {
+      prepared,
+      plan: { ...withSurvivor(plan, survivor), ...(options.isTokenGenerated === true ? { tokenGenerated: true } : {}) },
+      preview: undefined,
+    };
   } finally {
     await prepared.close();
   }
+}
+
+function absentMembersOf(
+  { request, summary, running, clusterIds, platform }: PreparedRestore,
+  { targets }: PlanInput,
+  { catalog }: RestoreInputs,
+): string[] {
+  const { backup } = request.source;
+  const later =
+    backup && catalog?.backups.findLast(({ asOfMs, manifest }) => asOfMs > backup.asOfMs && clusterIds.includes(manifest.clusterId));
+  const from = later?.manifest.member?.name;
+  return absentMemberWarnings({
+    planned: request.cluster.members
+      .map((member) => ({ ...member, here: targets.some((each) => each.member === member.name && each.here === true) }))
+      .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })),
+    old: summary?.members ?? [],
+    clusterIds,
+    found: running.found,
+    later: later !== undefined && from ? { backup: later.id, member: from } : undefined,
+    canRecover: mayRecover(platform),
+  });
 }
 
 /** Adds what only this host knows about Rancher, and puts the given warnings first. */

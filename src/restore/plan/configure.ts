@@ -30,6 +30,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
       }),
     ];
   const manifest = platform === 'kubeadm';
+  const common = manifest ? { ...COMMON, why: MANIFEST_REASON } : COMMON;
   const write = manifest ? manifestLine : FORMS[form];
   const all = members.map((member) => ({ member, pairs: pairsOf(member).filter(([name]) => !manifest || IN_MANIFEST.test(name)) }));
   const isShared = ([name, value]: Pair): boolean =>
@@ -39,7 +40,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
     : form === 'file'
       ? 'with a configuration file, etcd ignores environment variables and most flags'
       : 'etcd rejects a setting that is given as both a flag and an environment variable, such as --name and ETCD_NAME';
-  const commands = manifest ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-[a-z-]+)=|path: ' ${PARKED}/${unit}.yaml`] : [];
+  const commands = manifest ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-advertise-peer-urls)=|path: ' ${PARKED}/${unit}.yaml`] : [];
   const lines = (heading: string, pairs: readonly Pair[]): string => [heading, ...pairs.map(write)].join('\n');
   const where = settings === undefined ? 'set' : `set in ${settings}, which the systemd unit on this host reads`;
   const first = manifest
@@ -47,12 +48,12 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
     : `these settings must be ${where}; keep all other settings, such as certificates and the quota`;
   const [only] = all;
   if (all.length === 1 && only !== undefined)
-    return [step({ ...COMMON, where: whereOf(only.member), member: only.member.name, commands, notes: [intro, lines(first, only.pairs)] })];
+    return [step({ ...common, where: whereOf(only.member), member: only.member.name, commands, notes: [intro, lines(first, only.pairs)] })];
   return [
-    step({ ...COMMON, where: EACH_MEMBER_HOST, commands, notes: [intro, lines(first, (only?.pairs ?? []).filter(isShared))] }),
+    step({ ...common, where: EACH_MEMBER_HOST, commands, notes: [intro, lines(first, (only?.pairs ?? []).filter(isShared))] }),
     ...all.map(({ member, pairs }) =>
       step({
-        ...COMMON,
+        ...common,
         where: whereOf(member),
         member: member.name,
         notes: [
@@ -70,8 +71,13 @@ export function isInContainer({ targets }: PlanInput): boolean {
   return targets.some(({ inside }) => inside !== undefined);
 }
 
-/** The listen URLs are left out: they are either correct in the existing manifest or specific to the host. */
-const IN_MANIFEST = /^(?:name|data-dir|wal-dir|initial-)/u;
+/**
+ * The listen URLs are left out: they are either correct in the existing manifest or specific to the host. etcd ignores the
+ * `initial-cluster*` settings once it has data.
+ */
+const IN_MANIFEST = /^(?:name|data-dir|wal-dir|initial-advertise-peer-urls)$/u;
+const MANIFEST_REASON =
+  'from a different directory, etcd would serve the old data or an empty database. The --initial-cluster settings can stay as they are: etcd ignores them once it has data';
 
 function manifestLine([name, value]: Pair): string {
   const flag = `--${name}=${value}`;

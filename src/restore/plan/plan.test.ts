@@ -399,16 +399,7 @@ describe('the etcd startup configuration', () => {
 
   test('is printed once: first the shared settings, then those of each member', () => {
     const [shared, ...own] = configured({ platform: 'kubeadm' });
-    const token = planRestore(plannedInput({ platform: 'kubeadm' })).token;
-    expect(shared).toEqual([
-      undefined,
-      [
-        '- --data-dir=/var/lib/etcd',
-        '- --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',
-        `- --initial-cluster-token=${token}`,
-        '- --initial-cluster-state=existing',
-      ],
-    ]);
+    expect(shared).toEqual([undefined, ['- --data-dir=/var/lib/etcd']]);
     expect(own[1]).toEqual(['m2', ['- --name=m2', '- --initial-advertise-peer-urls=https://10.0.0.2:2380']]);
     for (const form of ['flag', 'variable', 'file'] as const) {
       const lines = configured({ form }).flatMap(([, found]) => found);

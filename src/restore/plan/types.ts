@@ -152,6 +152,8 @@ export interface RestorePlan {
   readonly attempt: number;
   readonly token: string;
   readonly tokenFrom: 'derived' | 'given';
+  /** The plan chose the token that its commands give. */
+  readonly tokenGenerated?: true;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   readonly initialCluster: string;

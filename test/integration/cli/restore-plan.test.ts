@@ -109,6 +109,9 @@ describe('restore --plan', () => {
     expect(members[0]!.restore).toContain(`m2=${cluster.members[1]!.peer}`);
     expect(steps.find(({ name }) => name === 'check')!.commands.join()).toContain(cluster.endpoints.join(','));
     expect(notes[0]).toContain('addresses of the backup');
+    const { text } = await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access);
+    expect(text).toMatch(/^note: the plan stops the running cluster: m\d at /);
+    expect(text).not.toContain('refused');
     const alone = await runWarden([
       'restore',
       '--latest',
@@ -135,13 +138,18 @@ describe('restore --plan', () => {
     await expect.poll(first, { timeout: 60_000 }).toEqual([expect.stringMatching(/^etcd-warden backup /)]);
   });
 
-  test('uses the data directory of the local etcd', async () => {
+  test('uses the data directory of the local etcd, and says if the member has moved since the backup', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const taken = join(directory, 'of-one');
     const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', directory];
     expect((await runWarden(['backup', '--to', taken, ...access])).code).toBe(0);
     const { members } = (await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access, '--json')).json();
     expect(members.map(({ dataDir }) => dataDir)).toEqual([cluster.members[0]!.dataDir]);
+    const [id] = (await cluster.etcdctl(['member', 'list'])).split(',');
+    await cluster.etcdctl(['member', 'update', id!, '--peer-urls=http://127.0.0.1:1']);
+    const { text } = await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access);
+    expect(text.replaceAll(/\s+/g, ' ')).toContain('To restore those members instead, use `--initial-cluster m1=http://127.0.0.1:1`');
+    expect(text).not.toContain('refused');
   });
 
   test('shows what would be refused, also in text output', async () => {

@@ -183,10 +183,7 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
     const wanted = cp1!.flags.map(relocate);
     expect(present.filter((flag) => !wanted.includes(flag))).toEqual([]);
     const missing = wanted.filter((flag) => !present.includes(flag)).map((flag) => flag.replace(/=.*/u, ''));
-    expect(missing.filter((flag) => flag.startsWith('--initial-') || flag === '--name' || flag === '--data-dir')).toEqual([
-      '--initial-cluster-token',
-      '--initial-cluster-state',
-    ]);
+    expect(missing.filter((flag) => ['--initial-advertise-peer-urls', '--name', '--data-dir'].includes(flag))).toEqual([]);
     expect(shown).toMatch(new RegExp(`path: ${join(workDir, 'etcd')}$`, 'mu'));
   }
 });
