@@ -49,11 +49,12 @@ describe('without quorum, only the steps that restore it are shown', () => {
     { code: 'no-space', measured: 'NOSPACE is active' },
   ];
 
-  test('the stopped members are started, and a restore is planned only if they are lost', () => {
+  test('the stopped members are started, and the cluster is recovered only if they are lost', () => {
     expect(stepLines({ view, host: SYSTEMD }, others)).toEqual([
       'start member m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
       'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
-      `! only if a majority of the members is permanently lost: restore the cluster\n  etcd-warden restore --latest --plan ${FLAGS}`,
+      `! only if the members cannot be started: recover the cluster on one host @ m1 (10.0.0.1)\n  etcd-warden recover ${FLAGS}`,
+      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden restore --latest --plan ${FLAGS}`,
     ]);
     expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
   });
@@ -67,10 +68,16 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
   });
 
-  test('the newest available data is named', () => {
+  test.each(['rke2', 'k3s', 'docker'] as const)('%s keeps its plan', (platform) => {
+    const lines = stepLines({ view, host: { platform, reason: '' } });
+    expect(lines.join()).not.toContain('recover');
+    expect(lines.at(-1)).toContain('restore --latest --plan');
+  });
+
+  test('the newest available data is named, and so are the members that must stay off', () => {
     const newest = { sources: [], best: undefined, open: [], why: 'the data of m1, which still runs, is 3h newer than the backup B' };
-    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-1);
-    expect(step?.notes).toEqual([`the newest available data: ${newest.why}`]);
+    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-2);
+    expect(step?.notes).toEqual([`the newest available data: ${newest.why}`, expect.stringMatching(/--lost m2,m3$/)]);
   });
 
   test('starting etcd is a manual step if the platform is unknown', () => {
@@ -80,7 +87,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
   test('without the member list, etcd is started at the unreachable endpoints', () => {
     const error = { code: 'unreachable', message: 'no connection' } as const;
     const silent = ['http://10.0.0.2:2379', 'http://10.0.0.3:2379'].map((endpoint) => ({ endpoint, error }));
-    const [first, second] = stepLines({ view: clusterViewOf([memberView(1n, { is: 'deaf' })], { listed: undefined, silent }) });
+    const [first, , second] = stepLines({ view: clusterViewOf([memberView(1n, { is: 'deaf' })], { listed: undefined, silent }) });
     expect(first).toBe('! start etcd at http://10.0.0.2:2379, http://10.0.0.3:2379');
     expect(second).toContain('only if a majority of the members is permanently lost');
   });
@@ -94,9 +101,20 @@ describe('without quorum, only the steps that restore it are shown', () => {
   test('if no member responds, the endpoints determine where to start etcd', () => {
     expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
       '! start etcd @ the host of http://10.0.0.1:2379',
-      '! only if a majority of the members is permanently lost: restore the cluster',
+      `! only if the members cannot be started: recover the cluster on one host @ the host of one member\n  etcd-warden recover ${FLAGS}`,
+      '! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually',
     ]);
   });
+});
+
+test('if the backups of the only voter are suspect, it is restored, because it cannot be replaced', () => {
+  const suspect: Finding = { code: 'newest-suspect', measured: 'a page is damaged', steps: [{ title: 'keep this backup', commands: [] }] };
+  expect(stepLines({ view: clusterViewOf([memberView(1n)]), host: SYSTEMD }, [suspect])).toEqual([
+    'keep this backup',
+    `! only if the next backup is suspect too: restore m1, the only voter, from the newest intact backup @ m1 (10.0.0.1)\n  etcd-warden recover latest ${FLAGS}`,
+    `! or restore it manually\n  etcd-warden restore --latest --plan ${FLAGS}`,
+  ]);
+  expect(stepLines({ host: SYSTEMD }, [suspect])).toEqual(['keep this backup']);
 });
 
 test('if authentication fails because quorum is lost, the members are started', () => {

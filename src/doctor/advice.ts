@@ -11,6 +11,7 @@ import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps } from './advice/data.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps } from './advice/members.ts';
+import { suspectSteps } from './advice/recover.ts';
 import { spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
@@ -49,6 +50,7 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-backup': backupSteps,
   'too-old': backupSteps,
   'verification-failed': backupSteps,
+  'newest-suspect': suspectSteps,
   'generation-unaccepted': acceptSteps,
 };
 

@@ -46,8 +46,8 @@ export function reachGates(view: ClusterView, subject: Member | undefined): Memb
 export function quorumRecoveryHint({ cluster }: Pick<ClusterView, 'cluster'>): string {
   return (
     'first start the stopped members, which loses no data. ' +
-    `If they are lost, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` finds the newest data that remains, ` +
-    'including in a running member or on its disk, and prints every step'
+    `If they are lost, \`${command('etcd-warden', 'recover', '--cluster', cluster)}\` brings the cluster back from the newest data that remains. ` +
+    `Without kubeadm or systemd, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` prints every step`
   );
 }
 

@@ -6,9 +6,9 @@ import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
-import { viaKubectlExec, planCommand } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
 import { isUnknown, strayOf } from '../../etcd/cluster/presence.ts';
+import { restoreSteps } from './recover.ts';
 import { replaceSteps } from './replace.ts';
 import { logCommand, startCommands, startStep } from './start.ts';
 import { locationOf } from '../rolling/command-builders.ts';
@@ -19,18 +19,18 @@ export const quorumSteps: Adviser = ({ measured, summary = measured, isCutOff },
   const { view } = facts;
   if (view === undefined) {
     const start = startAllStep(summary, facts);
-    if (isCutOff !== true) return [start, ...restoreStep(facts)];
+    if (isCutOff !== true) return [start, ...restoreSteps(facts)];
     const conditional = { ...start, title: `only if it is not running: ${start.title}`, decision: true };
-    return [reachStep(facts), conditional, ...restoreStep(facts)];
+    return [reachStep(facts), conditional, ...restoreSteps(facts)];
   }
   // Only the members that respond are known then, so the size of a majority is unknown.
-  if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreStep(facts)];
+  if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreSteps(facts)];
   const voters = votersOf(view).toSorted(byName);
   const missing = voters.filter((member) => member.started && !member.reachable && !isUnknown(member, view));
   const running = voters.filter(({ reachable, presence }) => reachable || presence === 'connected').length;
   if (running >= majority(voters.length)) return [disagreementStep(facts)];
   const steps = missing.map((member) => (strayOf(member, view) === undefined ? startStep(member, facts) : strayStep(member)));
-  return [...steps, ...restoreStep(facts)];
+  return [...steps, ...restoreSteps(facts)];
 };
 
 function byName(a: Member, b: Member): number {
@@ -74,30 +74,6 @@ function unreachableEndpointsStep({ silent }: ClusterView): Step {
     notes: ['the members keep their data'],
     decision: true,
   };
-}
-
-export function restoreStep({ hasStore, newest, warden, host }: AdviceFacts): Step[] {
-  const title = 'only if a majority of the members is permanently lost: restore the cluster';
-  const why = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
-  if (!hasStore) return [{ title, why, commands: [], decision: true, notes: ['docs/restore.md has the steps'] }];
-  const pods = host?.platform === 'statefulset' ? host.unit : undefined;
-  const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
-  const hasSidecar = pods !== undefined && viaKubectlExec(pods, planner) !== planner;
-  return [
-    {
-      title,
-      why,
-      commands: [pods === undefined ? planner : planCommand(pods, planner)],
-      answer: 'the restore plan; the command changes nothing',
-      notes: [
-        ...(newest === undefined ? [] : [`the newest available data: ${newest.why}`]),
-        ...(pods === undefined || hasSidecar
-          ? []
-          : ['if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan']),
-      ],
-      decision: true,
-    },
-  ];
 }
 
 function disagreementStep({ etcdctl }: AdviceFacts): Step {

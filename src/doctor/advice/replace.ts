@@ -10,6 +10,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import { podReplacement } from './pods.ts';
+import { onlyVoterSteps } from './recover.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
 
 /** @param why the reason for the replacement */
@@ -23,6 +24,8 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
     const procedure = 'follow the OpenShift procedure for replacing an unhealthy etcd member';
     return [{ title: `replace ${label} with the procedure of its platform`, why, commands: [], notes: [procedure], decision: true }];
   }
+  const restore = member.learner ? [] : onlyVoterSteps('only if its data is damaged', why, facts);
+  if (restore.length > 0) return restore;
   const refusals = [false, true].map((degraded) => refusalsFor(member, facts, degraded));
   const refusal = refusals.every(({ length }) => length > 0) ? refusals[0]![0] : undefined;
   if (refusal !== undefined)

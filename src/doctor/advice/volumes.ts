@@ -6,7 +6,7 @@ import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { volumeFile } from '../../platform/sidecar/volume.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
-import { restoreStep } from './members.ts';
+import { restoreSteps } from './recover.ts';
 import { inSidecar, KUBECTL_HOST, podOf, podReplacement } from './pods.ts';
 import { replaceSteps } from './replace.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
@@ -96,7 +96,7 @@ function lostQuorum(finding: Finding, facts: AdviceFacts): Finding {
   const stopped = pods.filter((pod) => !empty.includes(pod) && !running.includes(pod));
   if (empty.length === 0 && running.length * 2 > pods.length) return finding;
   const isMajorityLost = empty.length * 2 >= pods.length;
-  const restore = restoreStep(facts).map((step) =>
+  const restore = restoreSteps(facts).map((step) =>
     isMajorityLost ? { ...step, title: 'restore the cluster', why: 'too few members have data to form a quorum' } : step,
   );
   const { dataDir } = sidecar.pod;

@@ -1,7 +1,8 @@
 /** Turns the events in a log into findings, with the commands that fix the cause. */
 import { formatDurationShort } from '../../util/units.ts';
-import { quote } from '../../util/quote.ts';
+import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
+import { MANUAL_REASON } from '../advice/recover.ts';
 import type { Finding } from '../types.ts';
 import { causeOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
@@ -56,7 +57,11 @@ function faultFinding(member: History, names: Names): Finding[] {
       code: fault.code,
       subject,
       measured: `etcd exited${again === '' ? '' : ` ${again}`}: ${shorten(fault.text)}`,
-      steps: KEEPS_DATA.includes(fault.code) ? [] : replaceSteps(member, names, fault.code === 'member-was-removed'),
+      steps: KEEPS_DATA.includes(fault.code)
+        ? []
+        : fault.code === 'member-was-removed'
+          ? replaceSteps(member, names, true)
+          : [...replaceSteps(member, names, false), ...recoverSteps(member)],
     },
   ];
 }
@@ -64,8 +69,8 @@ function faultFinding(member: History, names: Names): Finding[] {
 function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {
   const name = names.nameOf(member.id) || member.name || member.id;
   const urls = removed ? names.urlsOf(member.id) : [];
-  const command = ['etcd-warden member replace', name === '' ? 'NAME' : quote(name)];
-  if (urls.length > 0) command.push(`--peer-urls ${quote(urls.join(','))}`);
+  const replace = ['etcd-warden member replace', name === '' ? 'NAME' : quote(name)];
+  if (urls.length > 0) replace.push(`--peer-urls ${quote(urls.join(','))}`);
   const directories = [
     member.dataDir.startsWith('/') && `--data-dir ${quote(member.dataDir)}`,
     member.dataDir.startsWith('/') && member.walDir.startsWith('/') && `--wal-dir ${quote(member.walDir)}`,
@@ -73,14 +78,35 @@ function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'
   return [
     {
       title: 'show what is wrong and what would be done',
-      commands: [[...command, '--dry-run'].join(' ')],
+      commands: [[...replace, '--dry-run'].join(' ')],
       notes: [NO_ENDPOINTS_NOTE],
     },
     {
       title: 'replace the member',
       where: directories.length === 0 ? undefined : name || 'the host of the member',
-      commands: [[...command, '--yes', ...directories].join(' ')],
+      commands: [[...replace, '--yes', ...directories].join(' ')],
       notes: [NO_ENDPOINTS_NOTE],
+    },
+  ];
+}
+
+/** A log rarely shows whether other members exist: etcd can exit before it lists them, and --initial-cluster may be out of date. */
+function recoverSteps({ name, dataDir }: History): Step[] {
+  const directory = dataDir.startsWith('/') ? ['--data-dir', dataDir] : [];
+  return [
+    {
+      title: 'only if it is the only member, or the others have no quorum: recover the cluster instead',
+      why: 'no other member can then provide the data. The command uses the newest intact data, and asks first',
+      where: name || 'the host of the member',
+      commands: ['etcd-warden recover'],
+      notes: ['without a configuration file, add --from with the store of the backups'],
+      decision: true,
+    },
+    {
+      title: 'or restore the cluster manually',
+      why: MANUAL_REASON,
+      commands: [command('etcd-warden', 'restore', '--latest', '--plan', ...directory)],
+      decision: true,
     },
   ];
 }

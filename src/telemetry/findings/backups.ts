@@ -34,7 +34,7 @@ export const BACKUP_FINDINGS = {
     unready: true,
     title: 'the newest backup is suspect',
     why: "The backup is damaged, or its data differs from the members' data. A member may be corrupt.",
-    act: 'Keep this backup and the earlier ones with `etcd-warden hold ID` until you know which member is corrupt.',
+    act: 'Keep this backup and the earlier ones with `etcd-warden hold ID` until you know which member is corrupt. If it is the only member, restore it with `etcd-warden recover latest`.',
   },
   'verification-failed': {
     verdict: 'bad',

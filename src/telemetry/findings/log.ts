@@ -1,6 +1,7 @@
 import type { FindingText } from './types.ts';
 
-const REPLACEMENT_NOTE = 'The replacement gets its data from the other members.';
+const REPLACEMENT_NOTE =
+  'The replacement gets its data from the other members. If there are none, or they have no quorum, run `etcd-warden recover` instead: docs/restore.md.';
 const REPLACE_REMEDY = `Replace the member: docs/replace.md. ${REPLACEMENT_NOTE}`;
 
 /** The findings that `doctor --log` detects in an etcd log. */
@@ -39,7 +40,7 @@ export const LOG_FINDINGS = {
     verdict: 'bad',
     title: 'members of two different clusters are contacting each other',
     why: 'A member was started as a new cluster, or its data is from a different cluster. The member adds no fault tolerance to this cluster.',
-    act: REPLACE_REMEDY,
+    act: 'Replace the member: docs/replace.md. The replacement gets its data from the other members.',
   },
   'leader-missing': {
     verdict: 'bad',

@@ -7,7 +7,10 @@ export const MEMBER_FINDINGS = {
     unready: true,
     title: 'the cluster has no quorum',
     why: 'Without a majority of its members, etcd rejects writes.',
-    ...actWithNote('Start the stopped members.', 'If a majority of the members is permanently lost, restore the cluster: docs/restore.md.'),
+    ...actWithNote(
+      'Start the stopped members.',
+      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden restore --latest --plan`: docs/restore.md.',
+    ),
   },
   'corrupt-alarm': {
     verdict: 'bad',

@@ -17,7 +17,7 @@ export function harmfulAdvice({ cluster, harmed }: World, steps: readonly Printe
       [...text.matchAll(/\b(?:stop|restart|replace|remove)\b(?: member| etcd on)? (\S+?)(?=[\s:,]|$)/g)].map(([, name]) => name),
     );
     const affected = healthy.filter(({ name }) => named.includes(name) || stops.startsWith(`${name} `)).map(({ name }) => name);
-    const restores = healthy.length > 1 && commands.some((line) => /^etcd-warden restore\b/.test(line)) ? ['the cluster'] : [];
+    const restores = healthy.length > 1 && commands.some((line) => /^etcd-warden (?:restore|recover)\b/.test(line)) ? ['the cluster'] : [];
     return [...affected, ...restores].map((name) => `the advice is to stop, replace or restore ${name}, which is healthy: ${title}`);
   });
 }

@@ -1,0 +1,98 @@
+/** Advice for a cluster that only a restore can bring back. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { majority, votersOf } from '../../etcd/cluster/voters.ts';
+import { mayRecover } from '../../platform/platform.ts';
+import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import type { Step } from '../../step.ts';
+import { locationOf } from '../rolling/command-builders.ts';
+import type { Adviser, AdviceFacts } from './types.ts';
+
+const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
+const ANSWER = 'the restore plan; the command changes nothing';
+export const MANUAL_REASON = 'the plan also works on hosts without kubeadm or systemd';
+
+/** `recover` comes first where it may work. The plan works everywhere. */
+export function restoreSteps(facts: AdviceFacts): Step[] {
+  const { hasStore, newest, warden, host } = facts;
+  const notes = newest === undefined ? [] : [`the newest available data: ${newest.why}`];
+  const title = 'only if a majority of the members is permanently lost';
+  const pods = host?.platform === 'statefulset' ? host.unit : undefined;
+  const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
+  const plan = {
+    title: `${title}: restore the cluster`,
+    why: LAST_RESORT,
+    decision: true,
+    ...(hasStore
+      ? { commands: [pods === undefined ? planner : planCommand(pods, planner)], answer: ANSWER, notes }
+      : { commands: [], notes: ['docs/restore.md has the steps'] }),
+  };
+  if (mayRecover(host))
+    return [
+      recoverStep(facts, notes),
+      {
+        ...plan,
+        title: `${title}, as an alternative: restore the cluster manually`,
+        why: MANUAL_REASON,
+        ...(hasStore ? { notes: [] } : {}),
+      },
+    ];
+  if (!hasStore || pods === undefined || viaKubectlExec(pods, planner) !== planner) return [plan];
+  const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan';
+  return [{ ...plan, notes: [...notes, image] }];
+}
+
+/** `--lost` is never part of the command: with it, the operator states that those hosts are off. */
+function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly string[]): Step {
+  const voters = view === undefined ? [] : votersOf(view);
+  const lost = voters
+    .filter(({ reachable }) => !reachable)
+    .map(labelOf)
+    .toSorted();
+  const running = voters.filter(({ reachable }) => reachable);
+  const best = newest?.best?.kind === 'member' || newest?.best?.kind === 'disk' ? newest.best.name : undefined;
+  const survivor = running.find((member) => labelOf(member) === best) ?? (running.length === 1 ? running[0] : undefined);
+  const couldFormQuorum = lost.length > 0 && lost.length >= majority(voters.length);
+  return {
+    title: 'only if the members cannot be started: recover the cluster on one host',
+    why: LAST_RESORT,
+    where: survivor === undefined ? 'the host of one member' : locationOf(survivor),
+    commands: [warden('recover')],
+    answer: 'the data that it would use and what is lost, then a question. At the end, the command for each other host',
+    notes: [
+      ...notes,
+      ...(couldFormQuorum ? [`first make sure that ${lost.join(', ')} stay off, and then confirm that with --lost ${lost.join(',')}`] : []),
+    ],
+    decision: true,
+  };
+}
+
+/** The only voter cannot be replaced, because no other member has its data. */
+export function onlyVoterSteps(condition: string, why: string, { view, host, hasStore, warden }: AdviceFacts): Step[] {
+  const [only, another] = view?.listed === undefined ? [] : votersOf(view);
+  if (only === undefined || another !== undefined || !hasStore) return [];
+  const planner = warden('restore', '--latest', '--plan', ...(host?.platform === 'statefulset' ? ['--manifest', '-'] : []));
+  const plan = {
+    commands: [host?.platform === 'statefulset' ? planCommand(host.unit ?? '', planner) : planner],
+    answer: ANSWER,
+    decision: true,
+  };
+  const what = `restore ${labelOf(only)}, the only voter, from the newest intact backup`;
+  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why }];
+  return [
+    {
+      title: `${condition}: ${what}`,
+      why,
+      where: locationOf(only),
+      commands: [warden('recover', 'latest')],
+      answer: 'what is lost, then a question',
+      decision: true,
+    },
+    { ...plan, title: 'or restore it manually', why: MANUAL_REASON },
+  ];
+}
+
+/** A backup is kept as suspect if the database of the last available member is damaged. */
+export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
+  ...steps,
+  ...onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
+];
