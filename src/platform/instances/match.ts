@@ -86,10 +86,20 @@ export async function isAnyOnThisHost(urls: readonly string[], signal: AbortSign
 
 /** Whether the instance holds the data of a cluster that is none of the wanted generations. */
 export function isForeign({ identity }: Pick<EtcdInstance, 'identity'>, { clusterIds = [], members = [] }: WantedCluster): boolean {
-  const ids = members.flatMap(({ id }) => (id === undefined ? [] : hex(id)));
-  // A snapshot file has no cluster ID, but it has the member IDs.
-  if (identity === undefined || clusterIds.length + ids.length === 0) return false;
-  return clusterIds.length > 0 ? !clusterIds.includes(identity.clusterId) : !ids.includes(identity.memberId);
+  const memberIds = members.flatMap(({ id }) => (id === undefined ? [] : hex(id)));
+  return (
+    identity !== undefined &&
+    areDifferentClusters({ clusterIds: [identity.clusterId], memberIds: [identity.memberId] }, { clusterIds, memberIds })
+  );
+}
+
+/** In hexadecimal. A list is empty if those IDs are unknown. */
+type KnownIds = Readonly<Record<'clusterIds' | 'memberIds', readonly string[]>>;
+
+/** The cluster IDs decide. A snapshot file has none, but it has the member IDs. Returns false if nothing can be compared. */
+export function areDifferentClusters(a: KnownIds, b: KnownIds): boolean {
+  const field = (['clusterIds', 'memberIds'] as const).find((each) => a[each].length > 0 && b[each].length > 0);
+  return field !== undefined && !a[field].some((id) => b[field].includes(id));
 }
 
 async function matchInstance(

@@ -6,7 +6,7 @@ import type { Catalog } from '../../catalog/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, readWalIdentity } from '../../local-data/data-dir.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
-import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
+import { areDifferentClusters, DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
 
 export interface ClusterFacts {
   /** In hex. A snapshot file does not record it. */
@@ -56,7 +56,6 @@ export async function findDoubt(paths: DataPaths, source: SourceCluster, signal:
 }
 
 export function kindOf(found: ClusterFacts, source: Omit<SourceCluster, 'name'>): Doubt['kind'] | undefined {
-  const isComparable = found.members.length > 0 && source.members.length > 0;
   const shared = found.members.filter(({ id }) => source.members.some((member) => member.id === id));
   const isKnown = found.clusterId !== undefined && [source.clusterId, ...source.lineage].includes(found.clusterId);
   if (found.clusterId === DEFAULT_CLUSTER_ID && (shared.length > 0 || isKnown)) {
@@ -65,9 +64,11 @@ export function kindOf(found: ClusterFacts, source: Omit<SourceCluster, 'name'>)
       source.members.some((each) => each.id === id && (each.name !== name || areDisjoint(each.clientUrls, clientUrls)));
     return shared.some(differs) ? 'foreign' : 'unproved';
   }
-  if (isKnown) return undefined;
-  if (found.clusterId !== undefined && source.clusterId !== undefined) return 'foreign';
-  return isComparable && shared.length === 0 ? 'foreign' : undefined;
+  return !isKnown && areDifferentClusters(idsOf(found), idsOf(source)) ? 'foreign' : undefined;
+}
+
+function idsOf({ clusterId, members }: ClusterFacts): Parameters<typeof areDifferentClusters>[0] {
+  return { clusterIds: clusterId === undefined ? [] : [clusterId], memberIds: members.map(({ id }) => hex(id)) };
 }
 
 function areDisjoint(some: readonly string[], others: readonly string[]): boolean {
