@@ -3,17 +3,11 @@
  * step depends on it. Buffers are transferred to the thread without copying, and freed as soon as they are hashed.
  */
 import { once } from 'node:events';
-import { extname } from 'node:path';
-import { getAsset, isSea } from 'node:sea';
-import { Worker } from 'node:worker_threads';
-import { zstdDecompressSync } from 'node:zlib';
 import { asError } from '../errors.ts';
+import { startWorker } from '../runtime/worker.ts';
 
 /** The number of buffers that may be queued for the thread, so that the decoder can run ahead. */
 const MAX_QUEUED_BUFFERS = 6;
-
-/** The thread needs hardly any heap, and the default young generation would cost 10 MiB. */
-const WORKER_LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 };
 
 export interface HashThread {
   /** Takes ownership of the buffer, which must not share its memory. Await the result before the next call. */
@@ -28,17 +22,8 @@ export type HashInput = Uint8Array<ArrayBuffer> | undefined;
 /** Messages from the thread: undefined for each hashed buffer, then the digest. */
 export type HashOutput = string | undefined;
 
-/** The extension is .ts in a checkout and .js in dist. The single executable embeds the script as a compressed asset instead. */
-function startWorker(): Worker {
-  if (isSea()) {
-    const script = zstdDecompressSync(getAsset('hash-worker.js')).toString();
-    return new Worker(script, { eval: true, resourceLimits: WORKER_LIMITS });
-  }
-  return new Worker(new URL(`./hash-worker${extname(import.meta.url)}`, import.meta.url), { resourceLimits: WORKER_LIMITS });
-}
-
 export function createHashThread(): HashThread {
-  const worker = startWorker();
+  const worker = startWorker('hash-worker', import.meta.url);
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   promise.catch(() => undefined); // `digest` and `update` report the error
   let failure: Error | undefined;

@@ -11,6 +11,8 @@ import type { Catalog } from './types.ts';
 
 /** Buckets list this many objects per response, so a new request to skip irrelevant objects only pays off after this many. */
 const SKIP_AFTER_OBJECTS = 1_000;
+/** In a directory, each object takes a call. */
+const SKIP_AFTER_FILES = 50;
 
 interface ListedCluster {
   readonly name: string;
@@ -57,7 +59,7 @@ async function* listStoreClusters(
       isOurs ||= parsed !== undefined;
       if (!namesOnly && parsed !== undefined && parsed.type !== 'changes') objects.push(info);
       else irrelevant += 1;
-      if (irrelevant < SKIP_AFTER_OBJECTS) continue;
+      if (irrelevant < (namesOnly && store.spoolDirectory !== undefined && isOurs ? SKIP_AFTER_FILES : SKIP_AFTER_OBJECTS)) continue;
       startAfter = endOf(namesOnly || !isOurs ? directory : parsed?.type === 'changes' ? `${directory}/changes` : undefined);
       irrelevant = 0;
       if (startAfter !== undefined) break;

@@ -16,8 +16,8 @@ const SUFFIX_LENGTH = 6;
 /** With 80 bits, two histories never get the same lineage, even across clusters. */
 const LINEAGE_LENGTH = 16;
 
-const STAMP = /^(\d{4})(\d{2})(\d{2})T(\d{2})(\d{2})(\d{2})(\d{3})Z$/;
-const STAMP_LENGTH = 19;
+const STAMP = /^\d{8}T\d{9}Z$/;
+const ID = /^\d{8}T\d{9}Z-[0-9a-hjkmnp-tv-z]{6}$/;
 const RANDOM = /^[0-9a-hjkmnp-tv-z]+$/;
 
 /** `crypto.randomBytes`, or a seeded replacement in tests. It is injected because this directory must stay pure. */
@@ -59,8 +59,7 @@ export function isId(text: string): boolean {
 
 /** Returns the time in epoch ms, or undefined if `text` is not an ID. */
 export function timeOfId(text: string): number | undefined {
-  if (text[STAMP_LENGTH] !== '-' || !isSuffix(text.slice(STAMP_LENGTH + 1))) return undefined;
-  return timeOfStamp(text.slice(0, STAMP_LENGTH));
+  return ID.test(text) ? timeAtStart(text) : undefined;
 }
 
 /** Formats a time as `20261122T100000123Z`, which sorts by time and is safe in file names and object keys on every system. */
@@ -76,12 +75,27 @@ export function stampOf(time: Date): string {
 }
 
 export function timeOfStamp(stamp: string): number | undefined {
-  const parts = STAMP.exec(stamp);
-  if (parts === null) return undefined;
-  const [, year, month, day, hour, minute, second, ms] = parts;
-  const time = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}.${ms}Z`);
-  // Date.parse reads June 31 and 24:00 as the next day. Only a stamp that stampOf would write is valid.
-  return time >= 0 && stampOf(new Date(time)) === stamp ? time : undefined;
+  return STAMP.test(stamp) ? timeAtStart(stamp) : undefined;
+}
+
+/** Allocates nothing, because it runs for every object in a store. */
+function timeAtStart(text: string): number | undefined {
+  const year = digitsOf(text, 0, 4);
+  const month = digitsOf(text, 4, 6);
+  const day = digitsOf(text, 6, 8);
+  const hour = digitsOf(text, 9, 11);
+  const minute = digitsOf(text, 11, 13);
+  const ms = digitsOf(text, 13, 18);
+  if (year < 1970 || month < 1 || month > 12 || day < 1 || hour > 23 || minute > 59 || ms >= 60_000) return undefined;
+  const time = Date.UTC(year, month - 1, day, hour, minute, 0, ms);
+  // Date.UTC reads June 31 as July 1. Only a stamp that stampOf would write is valid.
+  return day <= 28 || time < Date.UTC(year, month) ? time : undefined;
+}
+
+function digitsOf(text: string, from: number, to: number): number {
+  let value = 0;
+  for (let at = from; at < to; at += 1) value = value * 10 + text.charCodeAt(at) - 48;
+  return value;
 }
 
 function base32(length: number, random: RandomBytes): string {

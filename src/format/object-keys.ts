@@ -28,12 +28,14 @@ export type ParsedKey =
 /** The name of a cluster or store must be safe in paths, object keys and metric labels. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 
+const BACKUP_OBJECT = /^([^/]+)\/([^./]+)\.(?:(db|index)\.zst(\.age)?|r(\d+)\.json|(files)\.tar\.zst\.age)$/;
+
 const MAX_INT64 = 2n ** 63n - 1n;
 const DECIMAL = /^(?:0|[1-9]\d{0,18})$/;
 
 /** Whether the text is a non-negative int64 without leading zeros. */
 export function isDecimal(text: string): boolean {
-  return DECIMAL.test(text) && BigInt(text) <= MAX_INT64;
+  return DECIMAL.test(text) && (text.length < 19 || BigInt(text) <= MAX_INT64);
 }
 
 export function dataKey(cluster: string, id: string, encryption: Encryption): string {
@@ -76,19 +78,26 @@ export function checksPrefix(cluster: string, id: string): string {
 
 /** Returns undefined for a foreign object key. */
 export function parseKey(key: string): ParsedKey | undefined {
+  const parts = BACKUP_OBJECT.exec(key);
+  if (parts !== null) return parseBackupObject(parts);
   const segments = key.split('/');
   const cluster = segments[0]!;
   if (!NAME.test(cluster)) return undefined;
-  if (segments.length === 2) return parseBackupObject(cluster, segments[1]!);
+  if (segments.length === 2) return undefined;
   if (segments[1] === 'changes') return { type: 'changes', cluster };
   if (segments[1] === 'checks' && segments.length === 4) return parseFact(cluster, segments[2]!, segments[3]!);
   return undefined;
 }
 
-function parseBackupObject(cluster: string, name: string): ParsedKey | undefined {
-  const [, id = '', payload, age, revision = '', files] =
-    /^([^.]+)\.(?:(db|index)\.zst(\.age)?|r(\d+)\.json|(files)\.tar\.zst\.age)$/.exec(name) ?? [];
-  if (!isId(id)) return undefined;
+function parseBackupObject({
+  1: cluster = '',
+  2: id = '',
+  3: payload,
+  4: age,
+  5: revision = '',
+  6: files,
+}: RegExpExecArray): ParsedKey | undefined {
+  if (!NAME.test(cluster) || !isId(id)) return undefined;
   if (files !== undefined) return { type: 'files', cluster, id };
   if (payload !== undefined)
     return { type: payload === 'db' ? 'data' : 'index', cluster, id, encryption: age === undefined ? 'none' : 'age' };

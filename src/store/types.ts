@@ -10,6 +10,8 @@ export interface ObjectInfo {
   readonly size: number;
   /** The modification time according to the store's clock. */
   readonly modified: Date;
+  /** An opaque value that changes with the object, even if its size and time do not. Only listings need to report it. */
+  readonly etag?: string | number | undefined;
 }
 
 export interface StoredObject {

@@ -28,15 +28,18 @@ const NAMED_EXPORTS = 'module.exports={__esModule:true,...module.exports.default
 const MODULE_URL_NAME = 'MODULE_URL';
 const MODULE_URL_BANNER = `const ${MODULE_URL_NAME}=require('node:url').pathToFileURL(__filename).href;`;
 
+/** The scripts of worker threads: see src/runtime/worker.ts. */
+const WORKERS = ['src/archive/hash-worker.ts', 'src/store/local/stat-worker.ts'];
+
 /** Builds the bundle for the single executable. */
 export function bundle(): Promise<Bundle> {
   // Code that uses `import.meta` never runs in the single executable.
-  return bundleFrom(['src/cli/executable.ts', 'src/archive/hash-worker.ts'], { logOverride: { 'empty-import-meta': 'silent' } });
+  return bundleFrom(['src/cli/executable.ts', ...WORKERS], { logOverride: { 'empty-import-meta': 'silent' } });
 }
 
 /** Builds the bundle for one directory, in which the entry points of jobs and worker threads are next to the main module. */
 export function bundleAsFiles(): Promise<Bundle> {
-  return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', 'src/archive/hash-worker.ts'], {
+  return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', ...WORKERS], {
     define: { 'import.meta.url': MODULE_URL_NAME },
   });
 }

@@ -2,6 +2,7 @@
  * Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. The
  * listing is therefore sorted here once it is complete.
  */
+import { crc32 } from 'node:zlib';
 import type { ContainerListBlobFlatSegmentResponse } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
@@ -27,7 +28,9 @@ export async function* listBlobs(
       const key = name.slice(container.prefix.length);
       const isDirectory = metadata?.['hdi_isfolder'] === 'true' || name.endsWith('/');
       if (!name.startsWith(fullPrefix) || isDirectory || key === '' || compareKeys(key, startAfter) <= 0) continue;
-      found.set(key, { key, size: properties.contentLength ?? 0, modified: properties.lastModified });
+      // A lifecycle rule that archives a blob changes only its tier. A checksum takes less memory than the texts.
+      const etag = crc32(`${properties.etag} ${properties.accessTier}`) | 0;
+      found.set(key, { key, size: properties.contentLength ?? 0, modified: properties.lastModified, etag });
     }
     const next = page.continuationToken ?? '';
     if (next === '') break;

@@ -10,7 +10,8 @@ const IO_TIMEOUT_MS = 20_000;
 /** Node has four pool threads for file I/O. A hung disk must not occupy all of them. */
 const semaphore = new Semaphore(2);
 
-function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> {
+/** Runs one call to the disk of a file outside the stores. */
+export function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> {
   return semaphore.run(() => withDiskTimeout(path, call, { timeoutMs: IO_TIMEOUT_MS }));
 }
 

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseKey } from '../../format/object-keys.ts';
+import { compareKeys } from '../keys.ts';
 import { readSmallFile, replaceSmallFile } from './small-file.ts';
 
 const SCHEMA = 1;
@@ -77,12 +78,22 @@ export function openStoreState(stateDir: string, path: string): StoreStateFile {
  * Returns the newest manifests of all clusters, oldest backup first. If there are none, returns a few other objects
  * that identify the store.
  */
-export function newestOf(keys: Iterable<string>): string[] {
-  const nameOf = (key: string): string => key.slice(key.indexOf('/') + 1);
-  const byName = (some: readonly string[]): string[] => some.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
-  const all = [...new Set(keys)];
-  const manifests = all.filter(isManifest);
-  return manifests.length > 0 ? byName(manifests).slice(-MAX_KEYS) : byName(all.filter(isStandaloneObject)).slice(-MAX_STANDALONE_KEYS);
+export function newestOf(keys: readonly string[]): string[] {
+  const manifests = lastByName(keys.filter(mayBeManifest), isManifest, MAX_KEYS);
+  return manifests.length > 0 ? manifests : lastByName(keys, isStandaloneObject, MAX_STANDALONE_KEYS);
+}
+
+/** Tests only as many keys as needed, because a listing may have tens of thousands. */
+function lastByName(keys: readonly string[], isWanted: (key: string) => boolean, count: number): string[] {
+  const named = keys.map((key) => ({ key, name: key.slice(key.indexOf('/') + 1) }));
+  named.sort((a, b) => compareKeys(a.name, b.name));
+  const last = new Set<string>();
+  for (let at = named.length - 1; at >= 0 && last.size < count; at -= 1) if (isWanted(named[at]!.key)) last.add(named[at]!.key);
+  return [...last].reverse();
+}
+
+function mayBeManifest(key: string): boolean {
+  return key.endsWith('.json') && !key.includes('/checks/');
 }
 
 export function isManifest(key: string): boolean {

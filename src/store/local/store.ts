@@ -15,7 +15,7 @@ import { diskFull, readNearestFreeBytes, isErrno, localError } from './errors.ts
 import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
 import { readDiskSpace } from './free-space.ts';
 import { requireNoStuckProcess } from './stuck-processes.ts';
-import { statObject, walk } from './list.ts';
+import { statObject, walkInBatches } from './list.ts';
 import { openStoreState } from './store-state.ts';
 import { startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
@@ -168,18 +168,20 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         return at === undefined ? undefined : statObject(await resolveObjectPath(at, validKey(key)), key);
       }, signal),
 
-    list: (prefix, { startAfter = '', signal }) =>
-      guardedStream(async function* () {
+    async *list(prefix, { startAfter = '', signal }) {
+      const batches = guardedStream(async function* () {
         const at = await root.forListing();
         if (at === undefined) return;
         await presence?.confirmDisk(at, prefix);
         const keys: string[] = [];
-        for await (const info of walk(at, { prefix: validPrefix(prefix), startAfter, signal })) {
-          keys.push(info.key);
-          yield info;
+        for await (const batch of walkInBatches(at, { prefix: validPrefix(prefix), startAfter, signal })) {
+          for (const { key } of batch) keys.push(key);
+          yield batch;
         }
         if (prefix.endsWith('/') && startAfter === '') await presence?.listed(prefix, keys);
-      }, signal),
+      }, signal);
+      for await (const batch of batches) for (const info of batch) yield info;
+    },
 
     delete: (key, { signal }) =>
       guarded(async () => {

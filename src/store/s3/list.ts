@@ -1,9 +1,11 @@
 /** Lists objects and checks the order of the pages, because repeated or unsorted pages would show backups twice or hide some. */
-import { ListObjectsV2Command, type ListObjectsV2CommandOutput } from '@aws-sdk/client-s3';
+import { crc32 } from 'node:zlib';
+import { ListObjectsV2Command } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import type { Bucket } from './bucket.ts';
+import { takeEntries, type ListedEntry } from './list-entries.ts';
 
 /** AWS returns some empty pages where many versions were deleted, but a broken server returns them forever. */
 const MAX_EMPTY_PAGES = 1_000;
@@ -28,10 +30,12 @@ export async function* listObjects(
       Prefix: fullPrefix,
       ...(token === undefined ? (after === '' ? {} : { StartAfter: after }) : { ContinuationToken: token }),
     };
-    const page = await bucket.call('LIST', (send) => send(new ListObjectsV2Command(input)), { signal });
+    const command = new ListObjectsV2Command(input);
+    const taken = takeEntries(command, 'Contents');
+    const page = await bucket.call('LIST', (send) => send(command), { signal });
     const isLast = page.IsTruncated !== true;
     // Some servers ignore StartAfter.
-    const objects = sorted(page, bucket, fullPrefix).filter(({ full }) => compareKeys(full, after) > 0);
+    const objects = sorted([...taken, ...(page.Contents ?? [])], bucket, fullPrefix).filter(({ full }) => compareKeys(full, after) > 0);
     const fresh = objects.filter(({ full }) => compareKeys(full, last) > 0);
     const hasSameToken = !isLast && token !== undefined && page.NextContinuationToken === token;
     if (fresh.length < objects.length || hasSameToken) {
@@ -50,11 +54,13 @@ export async function* listObjects(
 }
 
 /** Omits the objects that some tools create as directory markers. */
-function sorted(page: ListObjectsV2CommandOutput, bucket: Bucket, fullPrefix: string): { full: string; info: ObjectInfo }[] {
+function sorted(entries: readonly ListedEntry[], bucket: Bucket, fullPrefix: string): { full: string; info: ObjectInfo }[] {
   const objects = new Map<string, ObjectInfo>();
-  for (const { Key: full = '', Size: size = 0, LastModified: modified = new Date(0) } of page.Contents ?? []) {
+  for (const { Key: full = '', Size: size = 0, LastModified: modified = new Date(0), ETag = '', StorageClass = '' } of entries) {
     const key = full.slice(bucket.prefix.length);
-    if (full.startsWith(fullPrefix) && key !== '' && !full.endsWith('/')) objects.set(full, { key, size, modified });
+    // A lifecycle rule that archives an object changes only its storage class. A checksum takes less memory than the texts.
+    const etag = crc32(ETag + StorageClass) | 0;
+    if (full.startsWith(fullPrefix) && key !== '' && !full.endsWith('/')) objects.set(full, { key, size, modified, etag });
   }
   return [...objects].map(([full, info]) => ({ full, info })).sort((a, b) => compareKeys(a.full, b.full));
 }

@@ -11,6 +11,7 @@ import { validPrefix } from '../keys.ts';
 import type { Versions } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import type { Attempt } from './calls.ts';
+import { takeEntries } from './list-entries.ts';
 import { defaultRetentionMs } from './locks.ts';
 
 export function openVersions(bucket: Bucket): Versions {
@@ -45,9 +46,11 @@ export function openVersions(bucket: Bucket): Versions {
       const Prefix = bucket.prefix + validPrefix(prefix);
       let markers: { KeyMarker?: string; VersionIdMarker?: string | undefined } = {};
       for (;;) {
-        const input = { Bucket, Prefix, ...markers };
-        const page = await query('LIST of versions', 's3:ListBucketVersions', (send) => send(new ListObjectVersionsCommand(input)), signal);
-        for (const { Key = '', Size = 0, LastModified = new Date(0), VersionId, IsLatest, ETag } of page?.Versions ?? []) {
+        const command = new ListObjectVersionsCommand({ Bucket, Prefix, ...markers });
+        const taken = takeEntries(command, 'Version');
+        const page = await query('LIST of versions', 's3:ListBucketVersions', (send) => send(command), signal);
+        const entries = page === undefined ? [] : [...taken, ...(page.Versions ?? [])];
+        for (const { Key = '', Size = 0, LastModified = new Date(0), VersionId, IsLatest, ETag } of entries) {
           const [key, state] = [Key.slice(bucket.prefix.length), IsLatest === true ? 'current' : 'old'] as const;
           if (Key.startsWith(Prefix)) yield { key, size: Size, modified: LastModified, version: VersionId, state, digest: ETag };
         }
