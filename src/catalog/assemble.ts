@@ -1,5 +1,5 @@
 /** Combines the scans of several stores into one catalog. */
-import { dataKey, filesKey, parseKey } from '../format/object-keys.ts';
+import { dataKey, filesKey } from '../format/object-keys.ts';
 import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
@@ -202,8 +202,9 @@ function dataOf(scan: StoreScan, { cluster, id, stored }: Manifest): Copy['data'
 
 /** Unless the manifest lists separate stores for the files, every copy must include them. */
 function filesOf(scan: StoreScan, { cluster, id, files }: Manifest): Copy['files'] {
+  if (files === undefined) return undefined;
   const object = scan.files.get(filesKey(cluster, id));
-  if (files === undefined || (object === undefined && files.stores?.includes(scan.store) === false)) return undefined;
+  if (object === undefined && files.stores?.includes(scan.store) === false) return undefined;
   return object?.size === files.bytes ? 'present' : 'missing';
 }
 
@@ -216,12 +217,12 @@ function differenceOf(scan: StoreScan, manifest: Manifest): Anomaly[] {
 
 /** Decoded manifests have their fields in the same order, so equal manifests have equal JSON. */
 function isSameManifest(one: Manifest, other: Manifest): boolean {
-  return JSON.stringify(comparableWith(one, other)) === JSON.stringify(comparableWith(other, one));
+  return one === other || JSON.stringify(comparableWith(one, other)) === JSON.stringify(comparableWith(other, one));
 }
 
 function dataWithoutManifest(scan: StoreScan): Anomaly[] {
   return Array.from(scan.data.values())
-    .filter(({ key }) => !scan.manifests.has(key.slice(key.indexOf('/') + 1, key.indexOf('.'))))
+    .filter(({ key }) => !scan.manifests.has(idOfObject(key)))
     .map(({ key, modified, size }) => ({
       store: scan.store,
       key,
@@ -232,10 +233,13 @@ function dataWithoutManifest(scan: StoreScan): Anomaly[] {
 }
 
 function leftoversOf({ store, manifests, data, indexes, files, checks }: StoreScan): Leftover[] {
-  return [...data.values(), ...indexes, ...files.values(), ...checks].flatMap(({ key, modified }) => {
-    const parsed = parseKey(key);
-    return parsed !== undefined && 'id' in parsed && !manifests.has(parsed.id) ? [{ store, key, modified }] : [];
-  });
+  const objects = [...data.values(), ...indexes, ...files.values()].filter(({ key }) => !manifests.has(idOfObject(key)));
+  return [...objects, ...checks.filter(({ id }) => !manifests.has(id))].map(({ key, modified }) => ({ store, key, modified }));
+}
+
+/** @param key the key of a backup's data, index or files */
+function idOfObject(key: string): string {
+  return key.slice(key.indexOf('/') + 1, key.indexOf('.'));
 }
 
 function distinct<T extends Acceptance | Check>(facts: readonly T[]): T[] {

@@ -10,6 +10,7 @@ import { withStoreRetention } from '../config/load/build-retention.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
+import { isIdPrefix } from '../format/ids.ts';
 import type { Store } from '../store/types.ts';
 
 /**
@@ -60,7 +61,13 @@ export interface TrustedCatalogOptions extends Omit<ReadOptions, 'signal' | 'tru
   readonly except?: readonly string[] | undefined;
 }
 
-/** All commands and jobs list backups with this function, which omits backups that no trusted key has signed. */
+/** Fewer objects are read within a second, so a command need not leave a file in the state directory. */
+const MIN_CACHED_OBJECTS = 100;
+
+/**
+ * All commands and jobs list backups with this function, which omits backups that no trusted key has signed. By default,
+ * only large catalogs are cached, and the manifests of the newest and the named backups always come from the stores.
+ */
 export async function readTrustedCatalog(
   stores: readonly Store[],
   cluster: string,
@@ -68,7 +75,9 @@ export async function readTrustedCatalog(
   { except, ...options }: TrustedCatalogOptions = {},
 ): Promise<Catalog> {
   const settings = settingsOf(config, cluster);
-  const catalog = await readCatalog(stores, cluster, { ...options, signal, trust: trustOf(settings, except) });
+  const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
+  const caching = options.cache === undefined ? { cache: catalogCache(config, MIN_CACHED_OBJECTS), reread } : {};
+  const catalog = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
   if (settings === undefined) return catalog;
   // The rules of a store also explain the copies of a watched cluster.
   return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));
@@ -93,8 +102,8 @@ function requireReachableStore(stores: readonly Store[], { unreachable }: Pick<C
   if (unreachable.length > 0 && unreachable.length === stores.length) throw unreachable[0]!.error;
 }
 
-/** Creates the cache for recurring jobs. */
-export function catalogCache({ stateDir, storePrefix }: Pick<Config, 'stateDir' | 'storePrefix'>): CatalogCache {
+/** Recurring jobs pass this as `cache`, so that they read no object twice. */
+export function catalogCache({ stateDir, storePrefix }: Pick<Config, 'stateDir' | 'storePrefix'>, minObjects = 0): CatalogCache {
   // No cluster name starts with an underscore.
-  return fileCache(join(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`));
+  return fileCache(join(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`), minObjects);
 }

@@ -23,8 +23,14 @@ export function memberLabel({ id, name }: NonNullable<Manifest['member']>): stri
 
 /** Returns the members named by the backups of each lineage. Older manifests do not record the number of voters. */
 export function namedMembers(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
-  const lineages = Map.groupBy(manifests, ({ lineage }) => lineage);
-  return new Map(Array.from(lineages, ([lineage, own]) => [lineage, new Set(own.flatMap((one) => [...holdersOf(one), ...othersOf(one)]))]));
+  const named = new Map<string, Set<string>>();
+  for (const manifest of manifests) {
+    const names = named.get(manifest.lineage) ?? new Set();
+    for (const name of holdersOf(manifest)) names.add(name);
+    for (const name of othersOf(manifest)) names.add(name);
+    named.set(manifest.lineage, names);
+  }
+  return named;
 }
 
 /**

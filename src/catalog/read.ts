@@ -4,14 +4,12 @@ import { WardenError } from '../errors.ts';
 import { queryStores } from '../store/grace-period.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
-import type { CatalogCache } from './cache.ts';
-import { scanStore, type StoreScan } from './scan.ts';
+import { scanStore, type ScanOptions, type StoreScan } from './scan.ts';
 import { signedObjects, trustedScans } from './signing/trust.ts';
 import type { Catalog, Trust } from './types.ts';
 
-export interface ReadOptions {
+export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
   readonly signal: AbortSignal;
-  readonly cache?: CatalogCache | undefined;
   /** By default, signatures are not checked. Use `readTrustedCatalog` in load.ts, which follows the configuration. */
   readonly trust?: Trust | undefined;
   /**
@@ -31,7 +29,7 @@ export interface ReadOptions {
 export async function readCatalog(
   stores: readonly Store[],
   cluster: string,
-  { signal, cache, trust, timeoutMs = Infinity, listed }: ReadOptions,
+  { signal, cache, reread, trust, timeoutMs = Infinity, listed }: ReadOptions,
 ): Promise<Catalog> {
   const startedMs = performance.now();
   let lastResponseMs = startedMs;
@@ -56,15 +54,12 @@ export async function readCatalog(
     };
   }
 
+  const shared = stores.length > 1 ? new Map<string, object>() : undefined;
+  const scanning = { cache, reread, onResponse, shared, signatures: trust !== undefined };
   const results = await queryStores<StoreScan>(
     stores,
     signal,
-    async (store, reading) => {
-      const cached = (await cache?.load(store.name, cluster)) ?? new Map();
-      const scan = await scanStore(store, cluster, { cached, signal: reading, onResponse, listed: listed?.get(store) });
-      await cache?.save(store.name, cluster, scan.cacheable);
-      return scan;
-    },
+    (store, reading) => scanStore(store, cluster, { ...scanning, signal: reading, listed: listed?.get(store) }),
     (sinceMs, soFar) =>
       typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
   );

@@ -1,15 +1,14 @@
 /** Lists one cluster on one store, and reads its small objects. The content of an object must match its key. */
-import { asError, WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/object-keys.ts';
 import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../format/manifest.ts';
 import type { Acceptance, Check, Manifest } from '../format/types.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
-import type { CachedObject, CachedObjects } from './cache.ts';
+import type { CachedObjects, CatalogCache } from './cache.ts';
+import { openReader, type ReaderOptions } from './small-objects.ts';
 import type { Anomaly } from './types.ts';
 
-/** This is enough to hide the 50 ms latency of an S3 request, and low enough for a disk. */
-const READ_CONCURRENCY = 8;
+type NewerSchema = Extract<DecodedManifest, { readonly kind: 'newer-schema' }>;
 
 export interface FoundManifest {
   readonly info: ObjectInfo;
@@ -40,7 +39,7 @@ export interface StoreScan {
   readonly checks: readonly FoundCheck[];
   readonly acceptances: readonly Acceptance[];
   readonly anomalies: readonly Anomaly[];
-  /** The objects to cache for the next scan. */
+  /** The valid manifests, checks and acceptances, by object key. */
   readonly cacheable: CachedObjects;
 }
 
@@ -49,21 +48,20 @@ interface Listed<T extends ParsedKey['type']> {
   readonly parsed: Extract<ParsedKey, { readonly type: T }>;
 }
 
-export interface ScanOptions {
-  readonly cached: CachedObjects;
-  readonly signal: AbortSignal;
-  /** Called after every response from the store. */
-  readonly onResponse?: () => void;
+export interface ScanOptions extends ReaderOptions {
+  readonly cache?: CatalogCache | undefined;
+  /**
+   * The manifests that are read from the store even if they are cached, because a listing does not show bit rot: ID
+   * prefixes, or `latest` for the newest.
+   */
+  readonly reread?: readonly string[] | undefined;
   /** The objects of the cluster, if they have already been listed. */
   readonly listed?: readonly ObjectInfo[] | undefined;
 }
 
 /** @throws the store's error if the store cannot be listed */
-export async function scanStore(
-  store: Store,
-  cluster: string,
-  { cached, signal, onResponse = () => {}, listed }: ScanOptions,
-): Promise<StoreScan> {
+export async function scanStore(store: Store, cluster: string, options: ScanOptions): Promise<StoreScan> {
+  const { cache, reread = [], signal, onResponse = () => {}, listed } = options;
   const anomalies: Anomaly[] = [];
   const report = ({ key, modified }: ObjectInfo, kind: Anomaly['kind'], detail: string): void =>
     void anomalies.push({ store: store.name, key, kind, detail, modified });
@@ -86,15 +84,27 @@ export async function scanStore(
     else if (parsed.type === 'acceptance') listedAcceptances.push({ info, parsed });
   }
 
-  const cacheable = new Map<string, CachedObject>();
-  const read = createReader(store, cached, cacheable, signal, onResponse);
+  const small = new Map<string, ObjectInfo>();
+  for (const some of [listedManifests, listedChecks, listedAcceptances]) for (const { info } of some) small.set(info.key, info);
+  const reader = await openReader(store, small, cache?.open(store, cluster, small.size), options);
+  const { read, objects: cacheable } = reader;
+  const prefixes = reread.flatMap((each) => (each === 'latest' ? (listedManifests.at(-1)?.parsed.id ?? []) : each));
+  const isReread = ({ parsed }: Listed<'manifest'>): boolean => prefixes.some((prefix) => parsed.id.startsWith(prefix));
+  const readAll = async () =>
+    [
+      await read(listedManifests, MANIFEST_READ_BYTES, readManifest, isReread),
+      await read(listedChecks, FACT_MAX_BYTES, decodeCheck),
+      await read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance),
+    ] as const;
+  // A scan that times out saves its progress too. Otherwise a large, slow store would never be cached.
+  const [readManifests, readChecks, readAcceptances] = await readAll().finally(() => reader.save());
 
   const manifests = new Map<string, FoundManifest>();
-  for (const { info, parsed, result } of await read(listedManifests, MANIFEST_READ_BYTES, (body) => decodeManifest(body))) {
-    const { anomaly, ...found } = classifyManifest(result, info.key, cluster);
+  for (const { info, parsed, result } of readManifests) {
+    const { anomaly, status, manifest } = classifyManifest(result, info.key, cluster);
     if (anomaly !== undefined) report(info, anomaly.kind, anomaly.detail);
     const earlier = manifests.get(parsed.id)?.info;
-    if (earlier === undefined) manifests.set(parsed.id, { info, ...found });
+    if (earlier === undefined) manifests.set(parsed.id, { info, status, manifest });
     else {
       // The object keys differ only in the revision. An operator or a tool added one of the two, and either may be wrong.
       report(info, 'unreadable-manifest', `${earlier.key} is another manifest for the same backup`);
@@ -103,109 +113,40 @@ export async function scanStore(
   }
 
   const checks: FoundCheck[] = [];
-  for (const { info, parsed, result } of await read(listedChecks, FACT_MAX_BYTES, decodeCheck)) {
+  for (const { info, parsed, result } of readChecks) {
     const { id, kind, timeMs } = parsed;
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     checks.push({ key: info.key, modified: info.modified, id, kind, timeMs, check: result instanceof Error ? undefined : result });
   }
 
   const acceptances: Acceptance[] = [];
-  for (const { info, result } of await read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance)) {
+  for (const { info, result } of readAcceptances) {
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     else acceptances.push(result);
   }
   return { store: store.name, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
 }
 
-type ReadAll = <T, L extends { readonly info: ObjectInfo }>(
-  listed: readonly L[],
-  maxLength: number,
-  decode: (body: Buffer, key: string) => T,
-) => Promise<(L & { readonly result: T | Error })[]>;
-
-/** Creates a function that reads from the cache where possible, and omits objects that were deleted after the listing. */
-function createReader(
-  store: Store,
-  cached: CachedObjects,
-  cacheable: Map<string, CachedObject>,
-  signal: AbortSignal,
-  onResponse: () => void,
-): ReadAll {
-  async function readOne<T>(info: ObjectInfo, maxLength: number, decode: (body: Buffer, key: string) => T): Promise<T | Error | undefined> {
-    const { key, size } = info;
-    const entry = cached.get(key);
-    const modifiedMs = info.modified.getTime();
-    if (entry?.size === size && entry.modifiedMs === modifiedMs) {
-      try {
-        const value = decode(entry.body, key);
-        cacheable.set(key, entry);
-        return value;
-      } catch {
-        // The cache may be damaged, so read the object from the store.
-      }
-    }
-    try {
-      if (size > maxLength) throw new WardenError('manifest-invalid', `${key} has ${size} bytes, but at most ${maxLength} are allowed`);
-      const body = await store.get(key, { signal, maxLength });
-      onResponse();
-      const value = decode(body, key);
-      cacheable.set(key, { size, modifiedMs, body });
-      return value;
-    } catch (thrown) {
-      signal.throwIfAborted();
-      const error = asError(thrown);
-      return error instanceof WardenError && error.code === 'object-missing' ? undefined : error;
-    }
-  }
-
-  return async (listed, maxLength, decode) => {
-    const results = await inParallel(listed, READ_CONCURRENCY, signal, ({ info }) => readOne(info, maxLength, decode));
-    return listed.flatMap((each, index) => {
-      const result = results[index];
-      return result === undefined ? [] : [{ ...each, result }];
-    });
-  };
+/** Returns a manifest unwrapped, because the cache needs a value that serializes to the stored bytes. */
+function readManifest(body: Buffer): Manifest | NewerSchema {
+  const decoded = decodeManifest(body);
+  return decoded.kind === 'manifest' ? decoded.manifest : decoded;
 }
 
 function classifyManifest(
-  result: DecodedManifest | Error,
+  result: Manifest | NewerSchema | Error,
   key: string,
   cluster: string,
 ): Omit<FoundManifest, 'info'> & { readonly anomaly?: Pick<Anomaly, 'kind' | 'detail'> } {
   const unreadable = { status: 'unreadable', manifest: undefined } as const;
   if (result instanceof Error) return { ...unreadable, anomaly: { kind: 'unreadable-manifest', detail: result.message } };
-  if (result.kind === 'newer-schema') {
+  if ('kind' in result) {
     const detail = `a newer etcd-warden wrote this manifest with schema ${result.schema}; upgrade etcd-warden to read it`;
     return { status: 'newer-schema', manifest: undefined, anomaly: { kind: 'newer-schema', detail } };
   }
-  const { manifest } = result;
+  const manifest = result;
   const expected = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   if (expected === key) return { status: 'present', manifest };
   const kind = manifest.cluster === cluster ? 'unreadable-manifest' : 'manifest-of-another-cluster';
   return { ...unreadable, anomaly: { kind, detail: `contains the manifest for ${expected}: the object was copied or renamed` } };
-}
-
-/** Processes at most `limit` items at a time. No further item is started after an error. */
-export async function inParallel<T, R>(
-  items: readonly T[],
-  limit: number,
-  signal: AbortSignal,
-  work: (item: T) => Promise<R>,
-): Promise<R[]> {
-  const results: R[] = [];
-  let next = 0;
-  async function worker(): Promise<void> {
-    while (next < items.length) {
-      signal.throwIfAborted();
-      const index = next++;
-      try {
-        results[index] = await work(items[index]!);
-      } catch (error) {
-        next = items.length;
-        throw error;
-      }
-    }
-  }
-  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, worker));
-  return results;
 }

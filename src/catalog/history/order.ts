@@ -3,7 +3,7 @@
  * a lower revision means older data. Where timestamps contradict that order, src/catalog/history/time-uncertainty.ts determines which of
  * them are uncertain.
  */
-import { withTimeBounds } from './time-uncertainty.ts';
+import { withTimeBounds, type TimeBounded } from './time-uncertainty.ts';
 import { isImported, type Backup } from '../types.ts';
 
 type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
@@ -13,13 +13,14 @@ type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
  * @param backups sorted by ID
  */
 export function sortByDataAge<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
-  const known = new Map(
-    sequencesOf(backups)
-      .flatMap((sequence) => withTimeBounds(sequence, ({ timeMs }) => timeMs))
-      .map(({ item, asOfMs, doubt }) => [item.id, { asOfMs, doubt }]),
-  );
+  const known = new Map<T, TimeBounded<T>>();
+  for (const sequence of sequencesOf(backups))
+    for (const bounded of withTimeBounds(sequence, ({ timeMs }) => timeMs)) known.set(bounded.item, bounded);
   return backups
-    .map((backup) => ({ ...backup, ...(known.get(backup.id) ?? { asOfMs: backup.timeMs, doubt: undefined }) }))
+    .map((backup) => {
+      const bounded = known.get(backup);
+      return { ...backup, asOfMs: bounded?.asOfMs ?? backup.timeMs, doubt: bounded?.doubt };
+    })
     .sort(
       (a, b) =>
         Number(b.undated === true) - Number(a.undated === true) ||
@@ -58,6 +59,7 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
  * consistent with its own history decides.
  */
 function lineagesInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
+  if (histories.size === 1) return [...histories.keys()];
   const left = new Map(
     Array.from(histories, ([lineage, own]) => {
       const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;

@@ -7,7 +7,7 @@ import type { Store } from '../../store/types.ts';
 import { assembleCatalog } from '../assemble.ts';
 import { type FactContext, type FactOutcome, writeAcceptance, writeCheck } from '../facts.ts';
 import { scanStore, type StoreScan } from '../scan.ts';
-import { digestOf, trustedScans } from './trust.ts';
+import { trustedScans } from './trust.ts';
 import type { Backup, Catalog, Generation, Trust } from '../types.ts';
 
 export interface UnsignedObjects {
@@ -39,7 +39,7 @@ export async function findUnsigned(
   trust: Trust | undefined,
   signal: AbortSignal,
 ): Promise<UnsignedObjects> {
-  const scans = await Promise.all(stores.map((store) => scanStore(store, cluster, { cached: new Map(), signal })));
+  const scans = await Promise.all(stores.map((store) => scanStore(store, cluster, { signatures: true, signal })));
   const all = assembleCatalog(cluster, scans, []);
   const signedBy = (keys: ReadonlySet<string>): Catalog => assembleCatalog(cluster, trustedScans(scans, cluster, { keys, except: [] }), []);
   const signed = signedBy(new Set([publicKey]));
@@ -59,8 +59,8 @@ export async function findUnsigned(
 
 function objectsOf(id: string, scans: readonly StoreScan[]): readonly string[] | undefined {
   const digests = (scan: StoreScan, key: string | undefined): string[] => {
-    const body = key === undefined ? undefined : scan.cacheable.get(key)?.body;
-    return body === undefined ? [] : [digestOf(body)];
+    const digest = key === undefined ? undefined : scan.cacheable.get(key)?.digest;
+    return digest === undefined ? [] : [digest];
   };
   const manifests = new Set(scans.flatMap((scan) => digests(scan, scan.manifests.get(id)?.info.key)));
   if (manifests.size !== 1) return undefined;

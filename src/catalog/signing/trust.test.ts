@@ -10,7 +10,7 @@ import { writeAcceptance, writeCheck, type FactContext } from '../facts.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { signObjects } from './sign-existing.ts';
-import { digestOf } from './trust.ts';
+import { digestOf } from '../small-objects.ts';
 import type { Backup, Catalog, Trust } from '../types.ts';
 
 const { signal } = new AbortController();

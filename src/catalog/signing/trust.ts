@@ -5,18 +5,14 @@
  * Facts that can only make a backup less trusted count without a signature. They never cause a different backup to be
  * chosen silently, because a restore reports the newer backups that it skips.
  */
-import { createHash } from 'node:crypto';
-import { decodeAcceptance } from '../../format/facts.ts';
 import { manifestKey, parseKey } from '../../format/object-keys.ts';
-import { decodeManifest } from '../../format/manifest.ts';
-import { signerOfJson } from '../../format/signed-json.ts';
-import type { Acceptance } from '../../format/types.ts';
+import type { Acceptance, Manifest } from '../../format/types.ts';
 import type { FoundCheck, FoundManifest, StoreScan } from '../scan.ts';
 import type { Anomaly, Trust } from '../types.ts';
 
 /**
  * Returns the SHA-256 digests of the objects that signed checks list.
- * @param scans the scans of all stores, because a signature on one store counts for all
+ * @param scans the scans of all stores, with `signatures`, because a signature on one store counts for all
  */
 export function signedObjects(scans: readonly StoreScan[], cluster: string, trust: Trust): ReadonlySet<string> {
   const lists = scans.flatMap((scan) =>
@@ -26,13 +22,12 @@ export function signedObjects(scans: readonly StoreScan[], cluster: string, trus
   );
   const signed = new Set(lists.filter(({ scan, key }) => isSigned(scan, key, trust)).flatMap(({ objects }) => objects));
   // After a key rotation, the new key has signed the lists of the old key.
-  const older = lists.filter(({ scan, key }) => signed.has(digestOf(scan.cacheable.get(key)!.body)));
+  const older = lists.filter(({ scan, key }) => signed.has(scan.cacheable.get(key)!.digest));
   return new Set([...signed, ...older.flatMap(({ objects }) => objects)]);
 }
 
 function isSigned({ cacheable }: StoreScan, key: string, { keys }: Trust): boolean {
-  const body = cacheable.get(key)?.body;
-  const signer = body && signerOfJson(body);
+  const signer = cacheable.get(key)?.signer;
   return signer !== undefined && keys.has(signer);
 }
 
@@ -43,8 +38,8 @@ export function trustedScans(
   accepted = signedObjects(scans, cluster, trust),
 ): StoreScan[] {
   const isAccepted = ({ cacheable }: StoreScan, key: string): boolean => {
-    const body = accepted.size === 0 ? undefined : cacheable.get(key)?.body;
-    return body !== undefined && accepted.has(digestOf(body));
+    const digest = cacheable.get(key)?.digest;
+    return digest !== undefined && accepted.has(digest);
   };
   return scans.map((scan) => {
     const anomalies: Anomaly[] = [];
@@ -54,7 +49,7 @@ export function trustedScans(
       if (status === 'unreadable') return [id, findTrustedManifest(scan, id, isTrustedKey) ?? found];
       const isExcepted = trust.except.some((prefix) => id.startsWith(prefix));
       if (status !== 'present' || isTrustedKey(info.key)) return [id, found];
-      const detail = scan.cacheable.get(info.key)?.body.includes('"signature": ') === true ? UNTRUSTED_DETAIL : UNSIGNED_DETAIL;
+      const detail = found.manifest?.signature === undefined ? UNSIGNED_DETAIL : UNTRUSTED_DETAIL;
       anomalies.push({ store: scan.store, key: info.key, kind: 'not-signed', detail, modified: info.modified });
       return [id, isExcepted ? found : { info, status: 'unreadable', manifest: undefined }];
     });
@@ -75,19 +70,14 @@ const UNTRUSTED_DETAIL = 'its signature is invalid, or the signing key is not in
 
 /** A second manifest with the ID of a signed backup must not make that backup unreadable. */
 function findTrustedManifest({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {
-  for (const [key, { body, size, modifiedMs }] of cacheable) {
-    const parsed = parseKey(key);
-    if (parsed?.type !== 'manifest' || parsed.id !== id || !isTrusted(key)) continue;
-    const decoded = decodeManifest(body);
-    if (decoded.kind !== 'manifest' || manifestKey(decoded.manifest.cluster, id, decoded.manifest.revision) !== key) continue;
-    return { info: { key, size, modified: new Date(modifiedMs) }, status: 'present', manifest: decoded.manifest };
+  for (const [key, { info, value }] of cacheable) {
+    const parsed = key.includes(id) ? parseKey(key) : undefined;
+    // A manifest with a newer schema has no ID.
+    if (parsed?.type !== 'manifest' || parsed.id !== id || !isTrusted(key) || !('id' in value)) continue;
+    const manifest = value as Manifest;
+    if (manifestKey(manifest.cluster, manifest.id, manifest.revision) === key) return { info, status: 'present', manifest };
   }
   return undefined;
-}
-
-/** Returns the SHA-256 digest of the entire object, in hex. */
-export function digestOf(body: Buffer): string {
-  return createHash('sha256').update(body).digest('hex');
 }
 
 /** Whether the fact can only make a backup less trusted, or keep it longer. */
@@ -97,9 +87,8 @@ function isCautious({ kind, check }: FoundCheck): boolean {
 }
 
 function signedAcceptances(scan: StoreScan, cluster: string, trust: Trust): Acceptance[] {
-  return Array.from(scan.cacheable).flatMap(([key, { body }]) => {
-    if (parseKey(key)?.type !== 'acceptance' || !isSigned(scan, key, trust)) return [];
-    const acceptance = decodeAcceptance(body, key);
-    return acceptance.cluster === cluster ? [acceptance] : [];
-  });
+  const listed = new Set<object>(scan.acceptances);
+  const signed = new Set<object>();
+  for (const [key, { value }] of scan.cacheable) if (listed.has(value) && isSigned(scan, key, trust)) signed.add(value);
+  return scan.acceptances.filter((acceptance) => signed.has(acceptance) && acceptance.cluster === cluster);
 }

@@ -252,7 +252,8 @@ function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine
       import('../../verify/verify.ts'),
     ]);
     const identities = await loadIdentities(cluster);
-    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+    const reread = request.which === 'all' ? [''] : request.which;
+    const { backups } = await loadCatalog(stores, cluster.name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS, reread });
     const lines: VerifyLine[] = [];
     for (const store of stores.filter(({ name }) => request.store === undefined || request.store === name)) {
       for (const backup of backups) {

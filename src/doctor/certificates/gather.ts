@@ -1,7 +1,7 @@
 /** Collects the certificates of a cluster: those on its ports, their CAs, and etcd-warden's client certificate. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { inParallel } from '../../catalog/scan.ts';
+import { inParallel } from '../../catalog/small-objects.ts';
 import { asError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { CertificateKind } from '../types.ts';

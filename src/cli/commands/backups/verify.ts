@@ -1,5 +1,5 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import { findBackup, idOfManifest } from '../../../catalog/find.ts';
+import { findBackup, periodOf, idOfManifest } from '../../../catalog/find.ts';
 import { type Backup, type Catalog, isImported, type Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, WardenError, type ErrorDetails, usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
@@ -57,7 +57,9 @@ async function verifyBackups(invocation: Invocation, reference: string | undefin
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
     const identities = await loadIdentities(settings);
-    const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments });
+    // Manifests are verified too, so they must not come from the cache. Any backup may match a time.
+    const reread = options['all'] === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
+    const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments, reread });
     const lines: Line[] = [];
     const unread: Anomaly[] = [];
     for (const store of stores) {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { inParallel } from './scan.ts';
+import { inParallel } from './small-objects.ts';
 
 const { signal } = new AbortController();
 
