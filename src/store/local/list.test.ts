@@ -13,7 +13,16 @@ const numbered = (start: string, count: number): string[] => Array.from({ length
 const keys = [
   ...numbered('big/f', 1_600),
   ...numbered('big/large/', 70),
-  ...['big/m-1', 'big/m.1', 'big/m/b', 'big/m/a', 'big/m0', 'big/nested/deeper/a', 'big/nested/z', 'big/\u{1f600}', 'big/\uff5e', 'other'],
+  'big/m-1',
+  'big/m.1',
+  'big/m/b',
+  'big/m/a',
+  'big/m0',
+  'big/nested/deeper/a',
+  'big/nested/z',
+  'big/\u{1f600}',
+  'big/\uff5e',
+  'other',
 ].sort(compareKeys);
 for (const key of [...keys, 'big/m/.etcd-warden-tmp', 'big/.etcd-warden-tmp/x', '.tmp/x']) {
   mkdirSync(dirname(join(root, key)), { recursive: true });
