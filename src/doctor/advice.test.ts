@@ -111,7 +111,7 @@ test('if the backups of the only voter are suspect, it is restored, because it c
   const suspect: Finding = { code: 'newest-suspect', measured: 'a page is damaged', steps: [{ title: 'keep this backup', commands: [] }] };
   expect(stepLines({ view: clusterViewOf([memberView(1n)]), host: SYSTEMD }, [suspect])).toEqual([
     'keep this backup',
-    `! only if the next backup is suspect too: restore m1, the only voter, from the newest intact backup @ m1 (10.0.0.1)\n  etcd-warden recover latest ${FLAGS}`,
+    `! only if the next backup is suspect too: restore m1, the only voter, from the newest intact backup @ m1 (10.0.0.1)\n  etcd-warden recover --from-data-dir /var/lib/etcd --onto latest ${FLAGS}`,
     `! or restore it manually\n  etcd-warden restore --latest --plan ${FLAGS}`,
   ]);
   expect(stepLines({ host: SYSTEMD }, [suspect])).toEqual(['keep this backup']);

@@ -77,13 +77,22 @@ export function onlyVoterSteps(condition: string, why: string, { view, host, has
     decision: true,
   };
   const what = `restore ${labelOf(only)}, the only voter, from the newest intact backup`;
+  const { dataDir, walDir } = host ?? {};
+  const withLog =
+    dataDir === undefined
+      ? undefined
+      : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', 'latest'];
   if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why }];
   return [
     {
       title: `${condition}: ${what}`,
       why,
       where: locationOf(only),
-      commands: [warden('recover', 'latest')],
+      commands: [warden('recover', ...(withLog ?? ['latest']))],
+      notes:
+        withLog === undefined
+          ? []
+          : ['its raft log adds the later writes. If that is refused, `etcd-warden recover latest` uses the backup alone'],
       answer: 'what is lost, then a question',
       decision: true,
     },
