@@ -11,11 +11,12 @@ export interface ActionResult {
   readonly action: Action['kind'];
   readonly member: string | undefined;
   readonly tookMs: number;
-  /** This field and the next three are set only for a defragmentation. */
+  /** This field and the next four are set only for a defragmentation. It is the longest time in which the member did not respond. */
+  readonly pausedMs?: number;
   readonly beforeBytes?: number;
   readonly afterBytes?: number;
   readonly predictedMs?: number;
-  /** The step took longer than both a minute and three times the predicted time. */
+  /** The pause or the call took much longer than predicted. */
   readonly overdue?: boolean;
   readonly revision?: string;
   readonly message: string;

@@ -267,13 +267,10 @@ export const METRICS = {
   ),
   etcd_warden_maintenance_running: gauge('1 while a maintenance round is running.', CLUSTER),
   etcd_warden_maintenance_next_timestamp_seconds: gauge('Time of the next scheduled maintenance check.', CLUSTER),
-  etcd_warden_defrag_seconds: histogram(
-    'Duration of defragmentations, during which the member serves no requests.',
-    CLUSTER,
-    DEFRAG_BUCKETS_SECONDS,
-  ),
+  etcd_warden_defrag_seconds: histogram('Duration of defragmentations.', CLUSTER, DEFRAG_BUCKETS_SECONDS),
   etcd_warden_defrag_last_seconds: gauge('Duration of the last defragmentation.', CLUSTER),
-  etcd_warden_defrag_predicted_seconds: gauge('Predicted duration of the last defragmentation.', CLUSTER),
+  etcd_warden_defrag_pause_seconds: gauge('Longest time in which the member did not respond during the last defragmentation.', CLUSTER),
+  etcd_warden_defrag_predicted_seconds: gauge('Predicted pause of the last defragmentation.', CLUSTER),
   etcd_warden_defrag_reclaimed_bytes_total: counter('Bytes reclaimed by defragmentation across all members.', CLUSTER),
   etcd_warden_defrag_overdue: gauge(
     '1 while a defragmentation exceeds its timeout; maintenance waits until the member responds again.',

@@ -203,7 +203,7 @@ function roundCommandResult(result: RoundResult, observation: Observation, recov
       dryRun: false,
       outcome,
       actions: actions.map((action) => ({
-        ...pick(action, 'action', 'member', 'tookMs', 'predictedMs', 'beforeBytes', 'afterBytes', 'revision', 'message'),
+        ...pick(action, 'action', 'member', 'tookMs', 'pausedMs', 'predictedMs', 'beforeBytes', 'afterBytes', 'revision', 'message'),
         reclaimedBytes: reclaimed(action) ?? null,
       })),
       plan: planJson(plan, observation.state),
@@ -250,6 +250,7 @@ const COLUMNS: readonly Column<ActionResult>[] = [
   { title: 'ACTION', value: 'action' },
   { title: 'MEMBER', value: 'member' },
   { title: 'TOOK', type: 'duration', value: 'tookMs' },
+  { title: 'PAUSE', type: 'duration', value: 'pausedMs' },
   { title: 'PREDICTED', type: 'duration', spare: 1, value: 'predictedMs' },
   { title: 'BEFORE', type: 'bytes', value: 'beforeBytes' },
   { title: 'AFTER', type: 'bytes', value: 'afterBytes' },

@@ -163,12 +163,13 @@ export function recordRound(metrics: Metrics, cluster: string, round: RoundSumma
 }
 
 function recordAction(metrics: Metrics, cluster: string, done: ActionResult, nowMs: number): void {
-  const { action, tookMs, beforeBytes, afterBytes, predictedMs } = done;
+  const { action, tookMs, pausedMs = tookMs, beforeBytes, afterBytes, predictedMs } = done;
   metrics.add('etcd_warden_maintenance_actions_total', { cluster, action });
   metrics.set('etcd_warden_maintenance_last_timestamp_seconds', { cluster, action }, nowMs / 1000);
   if (action !== 'defrag') return;
   metrics.observe('etcd_warden_defrag_seconds', { cluster }, tookMs / 1000);
   metrics.set('etcd_warden_defrag_last_seconds', { cluster }, tookMs / 1000);
+  metrics.set('etcd_warden_defrag_pause_seconds', { cluster }, pausedMs / 1000);
   if (predictedMs !== undefined) metrics.set('etcd_warden_defrag_predicted_seconds', { cluster }, predictedMs / 1000);
   if (beforeBytes !== undefined && afterBytes !== undefined && beforeBytes > afterBytes)
     metrics.add('etcd_warden_defrag_reclaimed_bytes_total', { cluster }, beforeBytes - afterBytes);

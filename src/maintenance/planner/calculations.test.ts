@@ -255,3 +255,13 @@ test('a timestamp in the future delays the next step by no more than the usual i
   expect(isWithin(NOW_MS - 1000, 1000, NOW_MS)).toBe(false);
   expect(isWithin(NOW_MS + 86_400_000, 1000, NOW_MS)).toBe(false);
 });
+
+test('the prediction follows the pause, and starts over when a member stops or starts blocking', () => {
+  const blocking = { atMs: 1, tookMs: 40_012, beforeBytes: 8e9, afterBytes: 4e9, inUseBytes: 4e9, rates: [1e8, 1e8, 1e8] };
+  const measured = { ...blocking, atMs: 2, tookMs: 90_000, pausedMs: 212 };
+  const background = { ...measured, rates: ratesToStore(measured, blocking) };
+  const past = { compaction: undefined, defrags: { '1a': background }, disarmedMs: undefined, failure: undefined };
+  expect([rateOf(past, '1a').bytesPerSecond, rateOf(past, '2a').learned]).toEqual([2e10, false]);
+  expect(ratesToStore({ ...background, pausedMs: 412 }, background)).toEqual([1e10, 2e10]);
+  expect(ratesToStore({ ...blocking, pausedMs: 40_012 }, background)).toEqual([1e8]);
+});

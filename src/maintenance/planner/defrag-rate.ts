@@ -1,4 +1,4 @@
-/** Predicts how long a defragmentation blocks a member, from the speed of earlier ones. */
+/** Predicts how long a defragmentation blocks a member, from the pauses of earlier ones. */
 import type { MemberState, MaintenanceHistory, PastDefrag } from './types.ts';
 
 /**
@@ -18,16 +18,29 @@ export const MIN_MEASURABLE_BYTES = 8 * 1024 * 1024;
 /** The median of this many rates is used. Other load on the host can change a single rate by half. */
 const MAX_STORED_RATES = 5;
 
-/** Returns the rates to store with this defragmentation, including those of earlier ones. */
-export function ratesToStore(defrag: PastDefrag, before: PastDefrag | undefined): readonly number[] {
-  return [...(rateIn(defrag) === undefined ? [] : [rateIn(defrag)!]), ...ratesOf(before)].slice(0, MAX_STORED_RATES);
+/** Whether the member served requests for most of the defragmentation. */
+export function wasInBackground({ tookMs, pausedMs = tookMs }: Pick<PastDefrag, 'tookMs' | 'pausedMs'>): boolean {
+  return pausedMs < tookMs / 2;
 }
 
-/** Uses the member's own defragmentations, then those of other members, then the default rate. */
+/**
+ * Returns the rates to store with this defragmentation, including those of earlier ones. An upgrade or a feature gate
+ * can change whether a member blocks, and earlier rates then predict nothing.
+ */
+export function ratesToStore(defrag: PastDefrag, before: PastDefrag | undefined): readonly number[] {
+  const earlier = before !== undefined && wasInBackground(before) === wasInBackground(defrag) ? ratesOf(before) : [];
+  return [...(rateIn(defrag) === undefined ? [] : [rateIn(defrag)!]), ...earlier].slice(0, MAX_STORED_RATES);
+}
+
+/**
+ * Uses the member's own defragmentations, then those of other members, then the default rate. A member may block
+ * although another one does not, so only the blocking ones of other members count.
+ */
 export function rateOf(past: MaintenanceHistory, memberId: string): { bytesPerSecond: number; learned: boolean } {
   const own = medianOf(ratesOf(past.defrags[memberId]));
   if (own !== undefined) return { bytesPerSecond: own, learned: true };
-  const others = medianOf(Object.values(past.defrags).flatMap((each) => medianOf(ratesOf(each)) ?? []));
+  const blocking = Object.values(past.defrags).filter((each) => !wasInBackground(each));
+  const others = medianOf(blocking.flatMap((each) => medianOf(ratesOf(each)) ?? []));
   return others === undefined ? { bytesPerSecond: DEFAULT_RATE, learned: false } : { bytesPerSecond: others, learned: true };
 }
 
@@ -46,6 +59,8 @@ export function predictedPauseMs(member: Pick<MemberState, 'dbSizeInUse' | 'rate
 }
 
 function rateIn(defrag: PastDefrag | undefined): number | undefined {
-  if (defrag === undefined || defrag.inUseBytes < MIN_MEASURABLE_BYTES || !(defrag.tookMs > FIXED_OVERHEAD_MS)) return undefined;
-  return (defrag.inUseBytes / (defrag.tookMs - FIXED_OVERHEAD_MS)) * 1000;
+  if (defrag === undefined) return undefined;
+  const { inUseBytes, tookMs, pausedMs = tookMs } = defrag;
+  if (inUseBytes < MIN_MEASURABLE_BYTES || !(pausedMs > FIXED_OVERHEAD_MS)) return undefined;
+  return (inUseBytes / (pausedMs - FIXED_OVERHEAD_MS)) * 1000;
 }

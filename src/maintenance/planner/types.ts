@@ -77,6 +77,8 @@ export interface AlarmState {
 export interface PastDefrag {
   readonly atMs: number;
   readonly tookMs: number;
+  /** The longest time in which the member did not respond. In records that lack it, this is `tookMs`. */
+  readonly pausedMs?: number;
   readonly beforeBytes: number;
   readonly afterBytes: number;
   /** The bytes in use before the defragmentation, which etcd had to copy. */
@@ -84,7 +86,7 @@ export interface PastDefrag {
   /** The cluster's revisions at that time, as decimal strings. Records written by earlier versions lack them. */
   readonly revision?: string;
   readonly compactRevision?: string;
-  /** The bytes per second of this defragmentation and earlier ones, newest first. Copies that were too small to measure are omitted. */
+  /** The bytes per second of pause, for this defragmentation and earlier ones, newest first. Copies too small to measure are omitted. */
   readonly rates?: readonly number[];
 }
 

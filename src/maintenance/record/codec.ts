@@ -34,6 +34,7 @@ const anyString: Reader<string> = (value, path) => {
 const readDefrag = record<PastDefrag>({
   atMs: nonNegative,
   tookMs: nonNegative,
+  pausedMs: optional(nonNegative),
   beforeBytes: nonNegative,
   afterBytes: nonNegative,
   inUseBytes: nonNegative,

@@ -1,5 +1,5 @@
 /**
- * Defragments one member, which serves no requests in the meantime. The call is sent once, on a dedicated connection.
+ * Defragments one member, which pauses it. The call is sent once, on a dedicated connection.
  * The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
  * therefore ends only when the member has served a linearizable read, even if the call failed.
  */
@@ -9,8 +9,10 @@ import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { wasInBackground } from '../planner/defrag-rate.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
+import { startPauseMeter, type PauseMeter } from './pause-meter.ts';
 import { seemsDead, waitUntilServing } from './wait-for-member.ts';
 import { memberOf, pause, unexpectedResult, withMember, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
@@ -18,6 +20,8 @@ type Defrag = Extract<Action, { kind: 'defrag' }>;
 
 /** A defragmentation is overdue after this many times its predicted time. */
 const OVERDUE_FACTOR = 3;
+/** A member that copies its database in the background harms nobody, so the call may take this many times longer than a pause. */
+const BACKGROUND_FACTOR = 30;
 /** The file must shrink by this share of the expected gain. Clients may write in the meantime, and new pages are not filled completely. */
 const EXPECTED_SHARE = 0.25;
 /** For a smaller gain the file need not shrink: a few writes can use it up. */
@@ -74,18 +78,22 @@ async function runDefragmentation(
   events.logger.info({ member: name, predictedMs, bytes: beforeBytes, inUse: member.dbSizeInUse, leads }, LOG_MESSAGES.defragStarted);
   let started = performance.now();
   const end = new AbortController();
+  const stop = AbortSignal.any([signal, end.signal]);
+  const meter = startPauseMeter(client, stop);
   const rpc = client.defragment({
-    signal: AbortSignal.any([signal, end.signal]),
+    signal: stop,
     memberId: BigInt(`0x${member.id}`),
     onSent: () => {
       // Authentication and a check of the member ID come first. They block nothing, so they must not count toward the
       // defragmentation time.
       started = performance.now();
+      meter.restart();
       setTimeout(() => crashPoint('mid-defrag'), REQUEST_ARRIVAL_MS).unref();
     },
   });
-  const call = await watchCall(rpc, action, member, context).finally(() => end.abort());
+  const call = await watchCall(rpc, action, member, meter, context).finally(() => end.abort());
   const tookMs = Math.round(performance.now() - started);
+  const pausedMs = Math.min(tookMs, Math.round(meter.longestMs()));
   crashPoint('after-defrag');
   const after = await waitUntilServing(member, context);
   const afterBytes = (memberOf(after, member.id) ?? member).dbSize;
@@ -107,7 +115,7 @@ async function runDefragmentation(
     const message = `the defragmentation of ${name} should have freed ${formatBytes(gainBytes)}, but ${sizes}`;
     throw unexpectedResult(message, 'a client may be writing as fast as space is freed; see `etcd-warden status`');
   }
-  events.logger.info({ member: name, predictedMs, tookMs, before: beforeBytes, after: afterBytes }, LOG_MESSAGES.defragFinished);
+  events.logger.info({ member: name, predictedMs, tookMs, pausedMs, before: beforeBytes, after: afterBytes }, LOG_MESSAGES.defragFinished);
   const { revision, compactRevision } = after;
   await context.note({
     kind: 'defragmented',
@@ -115,6 +123,7 @@ async function runDefragmentation(
     defrag: {
       atMs: context.now().getTime(),
       tookMs,
+      pausedMs,
       beforeBytes,
       afterBytes,
       inUseBytes: member.dbSizeInUse,
@@ -122,15 +131,17 @@ async function runDefragmentation(
       ...(compactRevision === undefined ? {} : { compactRevision: String(compactRevision) }),
     },
   });
+  const pauseText = wasInBackground({ tookMs, pausedMs }) ? ` with a pause of ${formatDurationShort(Math.max(1, pausedMs))}` : '';
   return {
     action: 'defrag',
     member: name,
     tookMs,
+    pausedMs,
     beforeBytes,
     afterBytes,
     predictedMs,
     ...(call.overdue ? { overdue: true } : {}),
-    message: `${name} was defragmented in ${formatDurationShort(Math.max(1, tookMs))}, from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}`,
+    message: `${name} was defragmented in ${formatDurationShort(Math.max(1, tookMs))}${pauseText}, from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}`,
   };
 }
 
@@ -143,7 +154,7 @@ type Call =
   /** The call is overdue, although the member responds to everything else. */
   | { readonly outcome: 'lost' };
 
-async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState, context: StepContext): Promise<Call> {
+async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState, meter: PauseMeter, context: StepContext): Promise<Call> {
   const { events, timings } = context;
   const { name } = member;
   const started = performance.now();
@@ -152,6 +163,8 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
   const done = new AbortController();
   const stop = AbortSignal.any([context.signal, done.signal]);
   let overdue = false;
+  let isCopying = mayBeCopying(member, member);
+  const watch = { isOverdue: () => overdue, onServing: (serving: MemberState) => void (isCopying = mayBeCopying(member, serving)) };
   const response = rpc.then(
     (): Call => ({ outcome: 'responded', overdue }),
     (error: unknown): Call => ({ outcome: 'failed', error: asError(error) }),
@@ -159,20 +172,20 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
   const progress = (message: string): void => events.progress({ step: 'defrag', subject: name, message, ...(overdue ? { overdue } : {}) });
   const report = (): void => {
     const tookMs = performance.now() - started;
-    if (!overdue && tookMs > overdueMs) {
+    if (!overdue && (meter.longestMs() > overdueMs || tookMs > overdueMs * (isCopying ? BACKGROUND_FACTOR : 1))) {
       overdue = true;
       const fields = { member: name, tookMs: Math.round(tookMs), predictedMs: action.predictedMs };
       events.logger.error(fields, 'defragmentation is taking much longer than predicted; waiting for the member');
     }
     const took = formatDurationShort(Math.max(1, Math.round(tookMs / 1000) * 1000));
-    progress(
-      `defragmenting ${name}: ${took} elapsed, ${overdue ? `much longer than the predicted ${predicted}` : `about ${predicted} predicted`}`,
-    );
+    const isServing = wasInBackground({ tookMs, pausedMs: meter.longestMs() });
+    const expected = isServing ? `and ${name} serves requests` : `about ${predicted} predicted`;
+    progress(`defragmenting ${name}: ${took} elapsed, ${overdue ? `much longer than the predicted ${predicted}` : expected}`);
   };
   progress(`defragmenting ${name}, which blocks its requests for about ${predicted}`);
   const reports = setInterval(report, timings.progressIntervalMs);
   try {
-    const call = await Promise.race([response, watchCluster(member, action.leads, () => overdue, context, stop)]);
+    const call = await Promise.race([response, watchCluster(member, action.leads, watch, context, stop)]);
     context.signal.throwIfAborted();
     return call;
   } catch (error) {
@@ -187,11 +200,19 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
   }
 }
 
+/**
+ * Whether a member that serves requests may be copying its database in the background. Its metrics show that. Without
+ * them, it is possible since etcd 3.8, until the file has shrunk.
+ */
+function mayBeCopying(before: MemberState, { gauges, version, dbSize }: MemberState): boolean {
+  return gauges?.defragInflight === true || (Number(/^v?3\.(\d+)/.exec(version)?.[1]) >= 8 && dbSize >= before.dbSize);
+}
+
 /** Resolves only for an overdue call, if the member is dead or responds to everything else. */
 async function watchCluster(
   { id, name }: MemberState,
   leads: boolean,
-  isOverdue: () => boolean,
+  { isOverdue, onServing }: { readonly isOverdue: () => boolean; readonly onServing: (member: MemberState) => void },
   context: StepContext,
   stop: AbortSignal,
 ): Promise<Call> {
@@ -207,6 +228,7 @@ async function watchCluster(
     );
     stop.throwIfAborted();
     const target = state && memberOf(state, id);
+    if (target?.readMs !== undefined) onServing(target);
     const leader = state?.members.find((one) => one.reachable && one.leader !== '' && one.id !== id)?.leader;
     const isLedByOther = leader !== undefined && leader !== id;
     // etcd cannot cancel the defragmentation, so this can only be logged.

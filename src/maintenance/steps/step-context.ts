@@ -8,7 +8,10 @@ import type { ClusterState, MemberState } from '../planner/types.ts';
 import type { Change } from '../record/maintenance-record.ts';
 import type { ActionResult, Observation } from '../types.ts';
 
-export type StepClient = Pick<MemberClient, 'status' | 'compact' | 'defragment' | 'moveLeader' | 'disarmNoSpace' | 'close'>;
+export type StepClient = Pick<
+  MemberClient,
+  'status' | 'linearizableRead' | 'compact' | 'defragment' | 'moveLeader' | 'disarmNoSpace' | 'close'
+>;
 
 export interface StepContext {
   readonly probe: (signal: AbortSignal) => Promise<Observation>;
@@ -28,7 +31,7 @@ export interface StepTimings {
   readonly pollMs: number;
   /** The interval between progress messages, and between probes of the other members during a defragmentation. */
   readonly progressIntervalMs: number;
-  /** A defragmentation is overdue when it has exceeded both this time and three times its predicted time. */
+  /** A defragmentation is overdue when its pause has exceeded both this time and three times its predicted time. */
   readonly overdueMs: number;
   /** A member that responds again must catch up within this time. */
   readonly recoverMs: number;

@@ -130,6 +130,7 @@ function clientOf(simulated: SimulatedCluster, endpoint: string): StepClient {
       };
       return ids as MemberStatus;
     },
+    linearizableRead: async () => now().readMs ?? Promise.reject(new Error('no response')),
     compact: async () => (await simulated.onMemberCompact?.(id)) ?? 'already',
     defragment: async (options) => {
       simulated.calls.push(`defrag ${id}`);
