@@ -1,15 +1,17 @@
 import { readManifest } from './setup/find.cjs';
 
 /** The minor versions of etcd that the tests run against, oldest first. */
-export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7'] as const;
+export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
+/** Later versions are pre-releases, which only `npm run test:all` builds. */
+const NEWEST_STABLE_MINOR = '3.7';
 
 /**
- * Returns the versions for tests that repeat for each minor version: the oldest and the newest, or all of them with
- * `ETCD_WARDEN_TEST_ALL=1`, which `npm run test:all` sets.
+ * Returns the versions for tests that repeat for each minor version: the oldest and the newest stable one, or all of them
+ * with `ETCD_WARDEN_TEST_ALL=1`, which `npm run test:all` sets.
  */
 export function minorsUnderTest(): readonly EtcdMinor[] {
-  return isEveryVariantTested() ? ETCD_MINORS : [ETCD_MINORS[0], ETCD_MINORS.at(-1)!];
+  return isEveryVariantTested() ? ETCD_MINORS : [ETCD_MINORS[0], NEWEST_STABLE_MINOR];
 }
 
 /** Returns whether the additional cases of `npm run test:all` are enabled. */

@@ -123,8 +123,8 @@ describe('revisions', () => {
   });
 
   test('bad input: a file with a newer schema is readable, with a warning', async () => {
-    const newer = await readRevisionRange(snapshotOf(history, 'x', [['storageVersion', '3.8.0']]), signal);
-    expect(newer).toMatchObject({ last: history.revision, newer: expect.stringContaining('written by etcd 3.8') });
+    const newer = await readRevisionRange(snapshotOf(history, 'x', [['storageVersion', '3.9.0']]), signal);
+    expect(newer).toMatchObject({ last: history.revision, newer: expect.stringContaining('written by etcd 3.9') });
     expect(await readRevisionRange(snapshotOf(history, 'x', [['storageVersion', '3.7.0']]), signal)).not.toMatchObject({
       newer: expect.anything(),
     });

@@ -80,7 +80,8 @@ async function inspectOnce({ dataDir, walDir }: DataPaths, signal: AbortSignal):
   const present = wal.length > 0 || (await hasData(dataDir));
   const snapshots = join(dataDir, 'member', 'snap');
   const usedBy = await findProcessUsing([snapshots, walDirectory], signal);
-  const damage = present ? await findDamage(snapshots, wal.length > 0, usedBy !== undefined) : [];
+  const walPaths = wal.map((name) => join(walDirectory, name));
+  const damage = present ? await findDamage(snapshots, walPaths, usedBy !== undefined) : [];
   return {
     dataDir,
     walDir,

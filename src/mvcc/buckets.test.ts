@@ -137,15 +137,15 @@ describe('users and roles', () => {
 });
 
 describe('a file of a newer schema', () => {
-  test('is any version after 3.7', () => {
-    for (const storageVersion of [undefined, '3.6.0', '3.7.0', '3.7.99', '3.7.0-alpha.1', '2.9.0'])
+  test('is any version after 3.8', () => {
+    for (const storageVersion of [undefined, '3.6.0', '3.7.0', '3.8.99', '3.7.0-alpha.1', '2.9.0'])
       expect(newerSchema({ storageVersion })).toBeUndefined();
     expect(() => requireKnownSchema({ storageVersion: '3.7.0' }, 'its proof')).not.toThrow();
   });
 
   test('cannot be proved, but its keys can be read', () => {
-    for (const storageVersion of ['3.8.0', '4.0.0', '10.1.2', '3.10.0']) {
-      expect(newerSchema({ storageVersion })).toContain('this version supports etcd up to 3.7');
+    for (const storageVersion of ['3.9.0', '4.0.0', '10.1.2', '3.10.0']) {
+      expect(newerSchema({ storageVersion })).toContain('this version supports etcd up to 3.8');
       expect(() => requireKnownSchema({ storageVersion }, 'its proof')).toThrow(
         expect.objectContaining({ code: 'newer-schema', exitCode: 14, hint: expect.stringContaining('keys can be read') as string }),
       );

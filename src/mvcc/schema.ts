@@ -13,7 +13,7 @@ export interface Versioned {
   readonly storageVersion?: string | undefined;
 }
 
-const NEWEST_SUPPORTED = { major: 3, minor: 7 };
+const NEWEST_SUPPORTED = { major: 3, minor: 8 };
 
 /**
  * @returns a user-facing explanation when the schema is newer, otherwise undefined

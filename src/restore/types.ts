@@ -8,7 +8,7 @@ import type { Proof, RestoreRecord } from '../format/types.ts';
 import type { NeededPath } from '../local-data/other-files.ts';
 import type { Owner } from '../local-data/owner.ts';
 
-export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7'] as const;
+export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
 
 export interface NewCluster {

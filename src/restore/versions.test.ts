@@ -53,9 +53,9 @@ describe('the release that a data directory is built for', () => {
   });
 
   test('data from an unsupported release is refused, and an invalid --etcd-version is a usage error', () => {
-    expect(() => minor({ backup: '3.8.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
+    expect(() => minor({ backup: '3.9.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     expect(() => minor({ backup: '3.2.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
-    for (const asked of ['3.8', '4.0', 'latest'])
+    for (const asked of ['3.9', '4.0', 'latest'])
       expect(() => minor({ backup: '3.6.4', requested: asked })).toThrow(expect.objectContaining({ code: 'usage' }));
     expect(() => minor({})).toThrow(expect.objectContaining({ code: 'usage' }));
   });

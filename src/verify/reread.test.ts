@@ -74,7 +74,7 @@ describe('proving a stored backup again', () => {
   });
 
   test('never proves a file with a newer schema', async () => {
-    const source = await encodedSnapshot({ storageVersion: '3.8.0' });
+    const source = await encodedSnapshot({ storageVersion: '3.9.0' });
     const proof = { ...source.fields.proof!, hash: 1 };
     expect(await verify({ of: source, fields: { proof } })).toMatchObject({
       level: 'content',

@@ -68,7 +68,7 @@ function olderThan(version, wanted) {
 /** The name includes a hash of the pinned versions, so a changed go.sum causes a new build next to the old one. */
 function cachedToolDirectory(name) {
   const suffix = PROGRAMS[name].go ? `${pinnedVersion(name)}-${hashPins(moduleOf(name))}` : 'debian';
-  return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[567]$/, '')}-${suffix}`);
+  return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[5-8]$/, '')}-${suffix}`);
 }
 
 /** Returns the directory in tools/go that pins a tool's version. */

@@ -33,7 +33,7 @@ const PROGRAMS = {
     suite: 'bookworm',
     install: 'etcd 3.4',
   },
-  ...Object.fromEntries(['3.5', '3.6', '3.7'].map((minor) => [`etcd-${minor}`, etcd(minor)])),
+  ...Object.fromEntries(['3.5', '3.6', '3.7', '3.8'].map((minor) => [`etcd-${minor}`, etcd(minor)])),
   // The demo can use the distribution's etcd.
   'etcd-any': { commands: ['etcd', 'etcdctl'], debian: ['etcd-server', 'etcd-client'], install: `${GO} etcd` },
   versitygw: { commands: ['versitygw'], go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' }, install: `${GO} VersityGW` },

@@ -13,8 +13,8 @@ async function limits(fields: ManifestFields, hasProofWindow?: boolean) {
 }
 
 test.each([
-  { etcdVersion: '3.8.0-alpha.0', storageVersion: '3.8.0' },
-  { etcdVersion: '3.8.1', storageVersion: '3.7.0' },
+  { etcdVersion: '3.9.0-alpha.0', storageVersion: '3.9.0' },
+  { etcdVersion: '3.9.1', storageVersion: '3.7.0' },
   { etcdVersion: '4.0.0' },
 ])('the first backup of etcd $etcdVersion names export and etcdutl', async (fields) => {
   expect(await limits(fields)).toEqual([

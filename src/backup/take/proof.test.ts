@@ -41,8 +41,8 @@ async function verdictOn(storageVersion: string, enabled = true): Promise<Backup
 }
 
 test('a backup with a newer schema is published without a proof, and no member is queried', async () => {
-  const reason = 'its proof would not be reliable: it was written by etcd 3.8, and this version supports etcd up to 3.7';
-  expect(await verdictOn('3.8.0')).toEqual({
+  const reason = 'its proof would not be reliable: it was written by etcd 3.9, and this version supports etcd up to 3.8';
+  expect(await verdictOn('3.9.0')).toEqual({
     unproved: { code: 'newer-schema', reason },
     warnings: [{ code: 'unproved', message: `not compared with the cluster: ${reason}` }],
   });
@@ -70,6 +70,6 @@ test('a backup waits for a member that is hashing for an earlier snapshot, and r
 });
 
 test('no member is queried if proofs are disabled', async () => {
-  for (const version of ['3.7.0', '3.8.0'])
+  for (const version of ['3.8.0', '3.9.0'])
     expect(await verdictOn(version, false)).toMatchObject({ unproved: { code: 'disabled' }, warnings: [] });
 });

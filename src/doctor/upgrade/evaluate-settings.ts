@@ -13,10 +13,13 @@ export function evaluateSettings({ view, target, settings }: UpgradeFacts): Find
   for (const member of view.members) {
     const from = releaseOf(member.status?.version ?? '')?.minor ?? target.minor;
     const own = settings.get(member.id)?.settings ?? [];
+    const reported = new Set<Setting>();
     for (const removed of removedBetween(from, target.minor)) {
       const used = own.find(({ name, value }) => name === removed.flag && (removed.value === undefined || removed.value === value));
-      if (used === undefined) continue;
-      const key = `${removed.flag} ${used.source}`;
+      // One release may remove a value, and a later one the whole setting. The first matters.
+      if (used === undefined || reported.has(used)) continue;
+      reported.add(used);
+      const key = `${removed.flag} ${removed.minor} ${used.source}`;
       const entry = found.get(key) ?? { used, removed, members: [] };
       entry.members.push(member);
       found.set(key, entry);

@@ -116,6 +116,9 @@ describe('settings', () => {
     ['log-output', 'file', 'x', '3.5', 'setting-ignored', 'use log-outputs instead when you install etcd 3.5'],
     ['logger', 'file', 'capnslog', '3.5', 'setting-refused', 'use logger: zap instead when you install etcd 3.5'],
     ['enable-v2', 'flag', 'false', '3.6', 'setting-refused', 'remove it when you install etcd 3.6'],
+    ['max-snapshots', 'flag', '5', '3.8', 'setting-refused', 'remove it when you install etcd 3.8'],
+    ['v2-deprecation', 'flag', 'gone', '3.8', 'setting-refused', 'remove it when you install etcd 3.8'],
+    ['v2-deprecation', 'flag', 'not-yet', '3.8', 'setting-refused', 'remove it when you install etcd 3.6'],
     ['v2-deprecation', 'variable', 'not-yet', '3.6', 'setting-refused', 'remove it when you install etcd 3.6'],
     [
       'experimental-corrupt-check-time',

@@ -7,6 +7,8 @@ test.each([
   ['3.6.x', { minor: 6, patch: undefined }],
   ['3.6.4', { minor: 6, patch: 4 }],
   ['v3.7.0', { minor: 7, patch: 0 }],
+  ['3.8', { minor: 8, patch: undefined }],
+  ['v3.8.0-alpha.0', { minor: 8, patch: 0 }],
 ])('--upgrade accepts %s', (text, target) => {
   expect(parseTarget(text)).toEqual(target);
 });
@@ -20,8 +22,8 @@ test.each(['', '3', '3.', 'latest', '3.6.4.1', '3.6-rc.1', '3.-6', '3.6 3.7', 'ï
   },
 );
 
-test.each(['3.3', '3.8', '4.0', '2.3', '3.99'])('--upgrade refuses %s, which it does not know', (text) => {
-  expect(() => parseTarget(text)).toThrow(expect.objectContaining({ code: 'usage', hint: expect.stringContaining('3.4 to 3.7') }));
+test.each(['3.3', '3.9', '4.0', '2.3', '3.99'])('--upgrade refuses %s, which it does not know', (text) => {
+  expect(() => parseTarget(text)).toThrow(expect.objectContaining({ code: 'usage', hint: expect.stringContaining('3.4 to 3.8') }));
 });
 
 test('a downgrade is refused, even of a single member', () => {

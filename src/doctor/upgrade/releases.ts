@@ -8,8 +8,8 @@ export interface Target {
   readonly patch: number | undefined;
 }
 
-/** The newest minor version whose flags and upgrade guide etcd-warden knows. */
-const NEWEST_MINOR = 7;
+/** The newest minor version whose flags etcd-warden knows. */
+const NEWEST_MINOR = 8;
 const OLDEST_TARGET = 4;
 
 /**
@@ -21,11 +21,11 @@ const MIN_PATCH_FOR_UPGRADE: Readonly<Record<number, number>> = { 5: 26, 6: 11 }
 const MIN_RECOMMENDED_PATCH: Readonly<Record<number, number>> = { 5: 32 };
 
 /**
- * Accepts `3.6`, `v3.6`, `3.6.x` and `3.6.4`.
+ * Accepts `3.6`, `v3.6`, `3.6.x`, `3.6.4` and `3.8.0-rc.1`.
  * @throws WardenError `usage`
  */
 export function parseTarget(text: string): Target {
-  const [, major, minor, patch] = /^v?(\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}|x))?$/.exec(text.trim()) ?? [];
+  const [, major, minor, patch] = /^v?(\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}|x)(?:-(?:alpha|beta|rc)\.\d{1,3})?)?$/.exec(text.trim()) ?? [];
   const known = `3.${OLDEST_TARGET} to 3.${NEWEST_MINOR}`;
   if (major === undefined || minor === undefined)
     throw usageError(`--upgrade needs an etcd release such as 3.6, not ${JSON.stringify(text)}`, `the supported releases are ${known}`);

@@ -1,4 +1,7 @@
-/** Settings that etcd releases have removed, taken from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3. */
+/**
+ * Settings that etcd releases have removed, taken from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3,
+ * and of the main branch after 3.8.0-alpha.0.
+ */
 
 export interface RemovedSetting {
   readonly flag: string;
@@ -60,6 +63,8 @@ export const REMOVED_SETTINGS: readonly RemovedSetting[] = [
   { flag: 'discovery-proxy', minor: 7 },
   ...GRADUATED.map((name) => ({ flag: `experimental-${name}`, minor: 7, instead: name })),
   ...Object.entries(GATES).map(([name, gate]) => ({ flag: `experimental-${name}`, minor: 7, instead: `feature-gates=${gate}=` })),
+  { flag: 'max-snapshots', minor: 8 },
+  { flag: 'v2-deprecation', minor: 8 },
 ];
 
 /** @param from the minor version that is running now */

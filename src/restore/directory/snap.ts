@@ -1,6 +1,7 @@
 /**
  * Writes the .snap file next to the database. It contains the v2 store as JSON in a raft snapshot with a CRC.
  * etcd 3.4 to 3.6 load the members from this file. etcd 3.7 reads them from the database, but its etcdutl writes the file too.
+ * etcd 3.8 ignores the file.
  *
  * Sources: etcd server/etcdserver/api/snap (snapshotter.go, snappb), api/v2store (store.go, node.go), api/membership (storev2.go).
  */

@@ -4,7 +4,7 @@
  * With a log from index 1 on, the added member would start without the restored data.
  *
  * Sources: etcd server/storage/wal (wal.go Create, encoder.go), etcdutl/snapshot/v3_snapshot.go saveWALAndSnap,
- * raft raftpb. 3.4 to 3.7 differ only as FORMS says.
+ * raft raftpb. 3.4 to 3.8 differ only as FORMS says.
  */
 import type { NewMember } from '../../etcd/types.ts';
 import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../local-data/wal.ts';
@@ -22,7 +22,7 @@ export const WAL_FILE_NAME = `${'0'.repeat(16)}-${'0'.repeat(16)}.wal`;
 interface Form {
   /** The snapshot record has a ConfState since 3.5. */
   readonly confStateInWal: boolean;
-  /** The protobuf library of 3.7 omits unset fields. Earlier releases write ConfChange.ID = 0 and ConfState.auto_leave = false. */
+  /** The protobuf library of 3.7 and later omits unset fields. Earlier releases write ConfChange.ID = 0 and ConfState.auto_leave = false. */
   readonly unsetFields: boolean;
 }
 
@@ -31,6 +31,7 @@ const FORMS: Readonly<Record<EtcdMinor, Form>> = {
   '3.5': { confStateInWal: true, unsetFields: true },
   '3.6': { confStateInWal: true, unsetFields: true },
   '3.7': { confStateInWal: true, unsetFields: false },
+  '3.8': { confStateInWal: true, unsetFields: false },
 };
 
 const CONF_CHANGE_ENTRY = 1;

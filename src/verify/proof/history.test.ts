@@ -82,7 +82,7 @@ describe('backups that can still be proved', () => {
 
   test('include one with a newer schema only if this version knows it', () => {
     const newer = unproved('newer-schema');
-    expect(ids(backup(1, { ...newer, storageVersion: '3.8.0' }), backup(2, { ...newer, storageVersion: '3.7.0' }))).toEqual(['at-2']);
+    expect(ids(backup(1, { ...newer, storageVersion: '3.9.0' }), backup(2, { ...newer, storageVersion: '3.7.0' }))).toEqual(['at-2']);
   });
 
   test('exclude backups of a different lineage, suspect, proved or missing backups, and backups that predate proofs', () => {

@@ -14,7 +14,7 @@ afterAll(() => removeDirectory(directory));
 
 /** Returns the global flags of an etcdctl release, without dashes. */
 function globalFlags(minor: (typeof ETCD_MINORS)[number]): string[] {
-  const help = execFileSync(program('etcdctl', minor), minor === '3.7' ? ['options'] : ['--help'], { encoding: 'utf8' });
+  const help = execFileSync(program('etcdctl', minor), minor >= '3.7' ? ['options'] : ['--help'], { encoding: 'utf8' });
   return [...help.matchAll(/^\s+(?:-\w, )?--([a-z-]+)/gm)].map(([, name]) => name!).filter((name) => name !== 'help');
 }
 
