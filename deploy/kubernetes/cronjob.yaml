@@ -53,7 +53,7 @@ metadata:
 spec:
   schedule: "17 * * * *"
   timeZone: UTC
-  # Backups must never run concurrently.
+  # Runs must never overlap.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 1800
   successfulJobsHistoryLimit: 3
@@ -80,7 +80,7 @@ spec:
           # etcd-warden does not use the Kubernetes API.
           automountServiceAccountToken: false
           enableServiceLinks: false
-          # This allows time to abort an upload. If the pod is killed earlier, the next run removes the leftovers.
+          # This allows time to abort an upload or release the lock. If the pod is killed earlier, the next run cleans up.
           terminationGracePeriodSeconds: 60
           securityContext:
             runAsNonRoot: true
@@ -99,7 +99,7 @@ spec:
                 - --cluster=main
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log
-              # This covers failures before the backup starts.
+              # This covers failures before the command starts its work.
               terminationMessagePolicy: FallbackToLogsOnError
               env:
                 # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
@@ -108,7 +108,7 @@ spec:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
-              # A backup needs at most 200 MiB, regardless of the database size.
+              # A run needs at most 200 MiB, regardless of the database size.
               resources:
                 limits:
                   memory: 512Mi

@@ -10,8 +10,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Prometheus receives no metrics from etcd-warden: backups may have stopped'
-          description: The daemon is down, or Prometheus cannot reach it. No other backup alert works in the meantime.
+          summary: 'Prometheus receives no metrics from etcd-warden: it may have stopped'
+          description: The daemon is down, or Prometheus cannot reach it. No other alert on its backups or maintenance works in the meantime.
           runbook: docs/alerts.md#etcdwardengone
       - alert: EtcdWardenBackupTooOld
         expr: time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds)

@@ -88,6 +88,7 @@ export const COMMANDS: readonly CommandEntry[] = [
     summary: 'stop watching a decommissioned cluster',
     load: () => import('./commands/backups/dismiss.ts'),
   },
+  { name: 'maintain', summary: 'run the maintenance that is due, without a daemon', load: () => import('./commands/cluster/maintain.ts') },
   { name: 'compact', summary: 'compact the revision history of etcd', load: () => import('./commands/cluster/compact.ts') },
   { name: 'defrag', summary: 'defragment members one at a time; recover from NOSPACE', load: () => import('./commands/cluster/defrag.ts') },
   { name: 'disarm', summary: 'disarm the NOSPACE alarm', load: () => import('./commands/cluster/disarm.ts') },

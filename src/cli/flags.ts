@@ -13,6 +13,10 @@ export const SHORT_FLAGS: ReadonlyMap<string, string> = new Map([
 
 export const DRY_RUN = ['--dry-run', 'show the plan and the verdict of every rule, without changing anything'] as const;
 export const YES = ['--yes', 'do not ask for confirmation'] as const;
+export const TERMINATION_MESSAGE = [
+  '--termination-message <path>',
+  'write the reason for a failure to this file; Kubernetes shows the contents of /dev/termination-log',
+] as const;
 export const FROM_STORE = ['--store <name>', 'read only from this store'] as const;
 export const AT = [
   '--at <time>',

@@ -158,7 +158,13 @@ function configuredStores({ config, selected }: LoadedConfig): readonly string[]
  * @throws WardenError `usage` if the cluster has no backup store
  */
 export function requireStore(cluster: ClusterConfig): void {
-  requiredStores(cluster.backup.stores);
+  const { enabled, stores } = cluster.backup;
+  if (!enabled && stores.length === 0)
+    throw usageError(
+      `cluster ${cluster.name} has no store, because backup.enabled is false`,
+      'add --to with a store name or a path such as /var/backups/etcd',
+    );
+  requiredStores(stores);
 }
 
 /** @throws WardenError `usage` if the list is empty */

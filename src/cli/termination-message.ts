@@ -1,4 +1,4 @@
-/** Writes the file of `backup --termination-message`. Kubernetes shows its text in the pod status. */
+/** Writes the file of `--termination-message`. Kubernetes shows its text in the pod status. */
 import { writeFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import type { PruneResult } from '../backup/cleanup/prune.ts';

@@ -132,6 +132,32 @@ describe('the daemon', () => {
     };
   }
 
+  test('a reload that switches backups off ends their jobs, findings and metrics, and another one brings them back', async () => {
+    const failure = new WardenError('store-unavailable', 'the store is down');
+    const answer = (job: JobRequest): unknown => {
+      if (job.verb === 'backup') throw failure;
+      return job.verb === 'survey' ? inventoryResult(START - 9 * HOUR) : undefined;
+    };
+    const { url, clock, jobs, reload } = await start({ answer });
+    const get = async (path: string): Promise<string> => (await fetch(`${url}${path}`)).text();
+    await clock.advance(1000);
+    expect(await get('/readyz')).toContain('too-old');
+    const schedule = { cron: undefined, timeZone: 'UTC', jitterMs: 0 };
+    await reload(() => daemonConfig(directory, [clusterConfig({ backup: { enabled: false, stores: [], schedule } })], { stores: {} }));
+    const before = jobs.started.length;
+    await clock.advance(2 * HOUR);
+    expect(jobs.verbs().slice(before)).toEqual([]);
+    expect(JSON.parse(await get('/readyz'))).toMatchObject({
+      ready: true,
+      clusters: { prod: { maxAgeSeconds: null } },
+    });
+    expect(await get('/metrics')).not.toMatch(/^etcd_warden_(backup|store_reachable|proof|drill)|too-old|backup-failed/m);
+    await reload(() => daemonConfig(directory));
+    await clock.advance(1000);
+    expect(await get('/readyz')).toContain('too-old');
+    expect(jobs.verbs().slice(before)).toContain('backup');
+  });
+
   test('starts, is ready, serves metrics and stops', async () => {
     const { url, clock, stop, daemon, notices, campaigns } = await start();
     expect(notices).toContain('READY=1');

@@ -207,7 +207,7 @@ class Daemon {
     this.#disks.tick();
     void this.#abandonedJobs.tick();
     const configured = this.#scheduler.statuses();
-    this.#discovery.tick(configured.every(({ inventory }) => inventory !== undefined));
+    this.#discovery.tick(configured.every(({ inventory, backupsOff }) => inventory !== undefined || backupsOff === true));
     const statuses = [...configured, ...this.#discovery.watched()];
     const ready = this.#ready(statuses);
     // The problems of a dismissed cluster are resolved. They have not passed to another daemon.
@@ -380,6 +380,7 @@ class Daemon {
         // The listeners open before the clusters are initialized.
         if (controller === undefined) return { outcome: Object.hasOwn(this.#config.clusters, name) ? 'starting' : 'unknown-cluster' };
         if (signal.aborted) return { outcome: 'stopping' };
+        if (controller.status().backupsOff === true) return { outcome: 'backups-off' };
         const { joined, job } = controller.backupNow();
         this.#logger.info({ cluster: name, job: job.id, joined }, 'a backup was requested through the API');
         return { outcome: joined ? 'joined' : 'started', job: job.id };
@@ -415,7 +416,7 @@ class Daemon {
       sinceTickMs: this.#scheduler.sinceTickMs(),
       stopping: this.#options.signal.aborted,
       stuck: this.#abandonedJobs.known,
-      pending: this.#pendingClusters(),
+      pending: this.#pendingClusters().filter((name) => this.#config.clusters[name]!.backup.enabled),
       discoveryFindings: this.#discovery.findings(this.#config),
       advise: this.#advise,
     });

@@ -53,6 +53,7 @@ export class Scheduler {
       const settings = cluster.changes.keepMs === undefined ? '' : settingsOf(name, config);
       const settingsChanged = this.#settings.get(name) !== settings;
       this.#settings.set(name, settings);
+      initCounters(metrics, cluster);
       const existing = this.#controllers.get(name);
       if (existing !== undefined) {
         await existing.configure(cluster, { storesChanged, settingsChanged });
@@ -60,7 +61,6 @@ export class Scheduler {
       }
       const ports = { ...this.#ports, logger: logger.child({ cluster: name }), wake: () => this.wake() };
       const controller = new ClusterController(cluster, stateDir, ports);
-      initCounters(metrics, cluster);
       await controller.open();
       this.#controllers.set(name, controller);
     }
@@ -163,8 +163,9 @@ function settingsOf(name: string, config: Config): string {
     .digest('hex');
 }
 
-/** Changes when a store of the cluster is added, removed or moved. */
+/** Changes when a store of the cluster is added, removed or moved, and when backups are switched on or off. */
 function storeLocationsOf({ backup }: ClusterConfig, stores: Config['stores']): string {
+  if (!backup.enabled) return 'off';
   return JSON.stringify(
     backup.stores.toSorted().map((name) => {
       const { type, path, bucket, container, prefix, endpoint } = { ...stores[name] } as Readonly<Record<string, unknown>>;

@@ -91,6 +91,8 @@ function startBackup(source: ApiSource, cluster: string): HttpResponse {
       return json(202, { job: result.job, joined: result.outcome === 'joined' }, { Location: `/api/v1/jobs/${result.job}` });
     case 'unknown-cluster':
       return problem(404, 'unknown-cluster', `no cluster named ${cluster} is configured`);
+    case 'backups-off':
+      return problem(409, 'backups-off', `cluster ${cluster} gets no backups, because backup.enabled is false`);
     case 'starting':
       return problem(503, 'starting', 'the daemon is starting', { 'Retry-After': '1' });
     case 'stopping':

@@ -19,7 +19,7 @@ export interface ReadyReport {
       {
         readonly newestBackup: string | null;
         readonly ageSeconds: number | null;
-        readonly maxAgeSeconds: number;
+        readonly maxAgeSeconds: number | null;
         readonly role: string;
         /** The point-in-time recovery window. Absent if there is no change log. */
         readonly window?: object;
@@ -39,7 +39,7 @@ export interface ProbeSource {
 
 export type StartResult =
   | { readonly outcome: 'started' | 'joined'; readonly job: string }
-  | { readonly outcome: 'unknown-cluster' | 'starting' | 'stopping' };
+  | { readonly outcome: 'unknown-cluster' | 'backups-off' | 'starting' | 'stopping' };
 
 export interface ApiSource {
   startBackup(cluster: string): StartResult;

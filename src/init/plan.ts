@@ -1,6 +1,8 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/choose-file.ts';
+import { mergeGiven } from '../config/load/given-values.ts';
+import { OPTIONS } from '../config/options/table.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { usageError, WardenError } from '../errors.ts';
@@ -45,6 +47,11 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const { signal, logger, progress } = context;
   const given = (flag: string): unknown => request.flags[flag] ?? (env[`ETCD_WARDEN_${flag.toUpperCase()}`] || undefined);
   const path = resolve((given('config') as string | undefined) ?? DEFAULT_FILE);
+  if (mergeGiven(OPTIONS.cluster, { env, flags: request.flags }).has('backup.enabled'))
+    throw usageError(
+      'init sets up backups, so it does not accept --no-backups or ETCD_WARDEN_BACKUPS',
+      'for maintenance alone, write the configuration in docs/maintenance.md#maintenance-without-backups',
+    );
   const etcd = await chooseEtcd(request, signal);
   const question = 'Store for the backups (a directory, s3://BUCKET/PREFIX or azure://CONTAINER/PREFIX)';
   const store = (given('to') ?? given('from')) === undefined ? { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE } : {};

@@ -37,6 +37,8 @@ export interface MaintainRequest {
   readonly elected: boolean;
   /** A manually started command waits until another process has finished its work. */
   readonly manual?: boolean;
+  /** No daemon samples the cluster, so the round records the current revision. Later rounds then know its age. */
+  readonly withoutDaemon?: boolean;
 }
 
 export interface Timing {
@@ -61,6 +63,9 @@ export async function maintain(
     const voters = prefetched.access === undefined ? voterFallbackAccess(access, observation.state.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
     for (const note of observation.notes) context.logger.warn({ cluster: cluster.name }, note);
+    const { nowMs: timeMs, revision } = observation.state;
+    if (request.withoutDaemon === true && servesReads(observation.state))
+      await record.note({ kind: 'observed', mark: { timeMs, revision } }, context.signal);
     if (initialPlan.action === undefined && !isWorthWaiting(initialPlan)) {
       // Nothing to do, so do not take the lock.
       const outcome = initialPlan.complete ? 'nothing' : 'refused';
@@ -145,7 +150,7 @@ async function withResources<T>(
       maintenanceClient,
       first: prefetched.view,
       past: (clusterId) => record.current(clusterId),
-      marks: (clusterId) => marksOf(clusterId, stored.marks, samples),
+      marks: (clusterId) => marksOf(clusterId, stored.marks, samples, record.current(clusterId).marks),
       disagreement: () => stored.disagreement,
       lock: () => resources?.lock?.state ?? { state: 'unasked', detail: undefined, elected },
       now,
@@ -158,7 +163,10 @@ async function withResources<T>(
       if (state.alarms.some(({ type }) => type === 'NOSPACE'))
         live ??= import('./observe/live-data.ts').then(({ measureLiveData }) => measureLiveData(access, state, inner));
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
-      return { notes: [...notes, ...stored.notes], state: { ...state, recorded, backup, live: await live } };
+      return {
+        notes: [...notes, ...stored.notes],
+        state: { ...state, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live },
+      };
     };
     try {
       resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };
@@ -217,6 +225,11 @@ async function withLock<T>(
   } finally {
     await coordination?.close();
   }
+}
+
+/** The revision of a member without quorum may be far behind, which would look like a rollback. */
+function servesReads({ members }: ClusterState): boolean {
+  return members.some(({ readMs }) => readMs !== undefined);
 }
 
 function roundRequestOf(work: Work, state: ClusterState, since: number): RoundRequest {

@@ -10,6 +10,7 @@ import type { RecordedDifference } from '../etcd/hashkv/recorded-difference.ts';
 import { withStores } from '../store/stores.ts';
 import { proofHistory } from '../verify/proof/history.ts';
 import type { ClusterState, RevisionMark } from './planner/types.ts';
+import { withoutRolledBack } from './record/marks.ts';
 import type { Samples } from './types.ts';
 
 /** Planning works without the stores, so it waits no longer than this for them. */
@@ -79,16 +80,14 @@ function newestVerified({ backups }: Catalog, lineage: string | undefined): Stor
   return { clusterId, atMs: found.timeMs, revision: BigInt(revision), noSpace };
 }
 
-/** Returns this cluster's marks from backups and from the daemon's samples, oldest first. */
-export function marksOf(clusterId: string, stored: StoredTimes['marks'], samples: Samples): RevisionMark[] {
+/** Returns this cluster's marks from backups, the daemon's samples and the maintenance record, oldest first. */
+export function marksOf(
+  clusterId: string,
+  stored: StoredTimes['marks'],
+  samples: Samples,
+  recorded: readonly RevisionMark[] = [],
+): RevisionMark[] {
   const own = stored.filter((mark) => mark.clusterId === clusterId).map(({ timeMs, revision }) => ({ timeMs, revision }));
   const sampled = samples.clusterId === clusterId ? samples.marks : [];
-  return withoutRolledBack([...own, ...sampled].toSorted((a, b) => a.timeMs - b.timeMs));
-}
-
-/** A later mark with a lower revision means that the cluster was rolled back and reused revision numbers for different writes. */
-function withoutRolledBack(marks: readonly RevisionMark[]): RevisionMark[] {
-  const kept: RevisionMark[] = [];
-  for (const mark of marks.toReversed()) if (kept.length === 0 || mark.revision <= kept.at(-1)!.revision) kept.push(mark);
-  return kept.toReversed();
+  return withoutRolledBack([...own, ...sampled, ...recorded].toSorted((a, b) => a.timeMs - b.timeMs));
 }

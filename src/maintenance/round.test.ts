@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WardenError } from '../errors.ts';
 import { compactRequest, DISARM, fullCluster, MIB, ROUTINE, POLICY } from '../../test/support/maintenance/planner.ts';
 import { simulatedCluster, type SimulatedCluster } from '../../test/support/maintenance/simulated-cluster.ts';
@@ -130,26 +130,6 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(fake.progress.some(({ overdue }) => overdue === true)).toBe(true);
     expect(result.actions[0]).toMatchObject({ action: 'defrag', overdue: true });
     expect(defragsOf(fake)).toEqual(['defrag 2a', 'defrag 3a', 'defrag 1a']);
-  });
-
-  test.each([
-    ['its metrics show the copy', '3.6.16', true],
-    ['it runs etcd 3.8 and has no metrics', '3.8.0', undefined],
-  ])('a long call is neither overdue nor a long pause if the member responds, and %s', async (_, version, defragInflight) => {
-    const fake = simulatedCluster(3, { each: (number) => ({ version, dbSize: 20 * MIB, dbSizeInUse: number === 2 ? 100_000 : 20 * MIB }) });
-    const { gauges } = fake.state.members[0]!;
-    fake.onDefrag = async (id, succeed) => {
-      fake.change(id, { gauges: defragInflight && { ...gauges!, defragInflight } });
-      await sleep(2_000);
-      fake.change(id, { gauges });
-      succeed();
-    };
-    const { outcome, actions } = await runRound(fake.round({ pace: { overdueMs: 1_000, progressIntervalMs: 50 } }));
-    expect({ outcome, errors: fake.errors }).toEqual({ outcome: 'done', errors: [] });
-    const [{ tookMs, pausedMs, overdue, message }] = actions as [ActionResult];
-    expect(pausedMs).toBeLessThan(tookMs / 2);
-    expect([overdue, message]).toEqual([undefined, expect.stringContaining('with a pause of')]);
-    expect(fake.state.past.defrags['2a']).toMatchObject({ tookMs, pausedMs });
   });
 
   test('ends the round if the member responds to everything but the overdue call', async () => {
@@ -695,4 +675,29 @@ describe.concurrent('NOSPACE recovery', () => {
     expect(fake.calls).toEqual(['disarm dead']);
     expect(fake.notes).toEqual([]);
   });
+});
+
+test.each([
+  ['its metrics show the copy', '3.6.16', true],
+  ['it runs etcd 3.8 and has no metrics', '3.8.0', undefined],
+])('a long call is neither overdue nor a long pause if the member responds, and %s', async (_, version, defragInflight) => {
+  const fake = simulatedCluster(3, { each: (number) => ({ version, dbSize: 20 * MIB, dbSizeInUse: number === 2 ? 100_000 : 20 * MIB }) });
+  const { gauges } = fake.state.members[0]!;
+  // Time passes only with the reads, so a busy host cannot add a pause.
+  let nowMs = 0;
+  fake.onRead = () => void (nowMs += 200);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  fake.onDefrag = async (id, succeed) => {
+    fake.change(id, { gauges: defragInflight === undefined ? undefined : { ...gauges!, defragInflight } });
+    while (performance.now() < 3_000) await sleep(1);
+    fake.change(id, { gauges });
+    succeed();
+  };
+  const { outcome, actions } = await runRound(fake.round({ pace: { overdueMs: 1_000 } }));
+  expect({ outcome, errors: fake.errors }).toEqual({ outcome: 'done', errors: [] });
+  const [{ tookMs, pausedMs, overdue, message }] = actions as [ActionResult];
+  expect([pausedMs, tookMs >= 2_000]).toEqual([200, true]);
+  expect([overdue, message]).toEqual([undefined, expect.stringContaining('with a pause of')]);
+  expect(fake.state.past.defrags['2a']).toMatchObject({ tookMs, pausedMs });
 });

@@ -3,8 +3,9 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { type Prefetched, previewMaintenance } from './maintain.ts';
+import { policyOf, type Prefetched, previewMaintenance } from './maintain.ts';
 import { forecast, type SizeSample, soonest } from './planner/forecast.ts';
+import { type AlertedMember, alertedMembers } from './planner/fragmentation-alert.ts';
 import type { MemberState, Plan } from './planner/types.ts';
 import { samplesFile } from './samples.ts';
 import type { Samples, Observation } from './types.ts';
@@ -16,6 +17,8 @@ export interface MaintenanceReport {
   readonly enabled: boolean;
   /** The samples taken by a daemon on this host. */
   readonly samples: Samples;
+  /** The members for which etcd's own fragmentation alert fires. */
+  readonly fragmented?: readonly AlertedMember[];
 }
 
 /** The quota forecast for the member that will reach its quota first. */
@@ -41,7 +44,8 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
       previewMaintenance({ cluster: cluster.name, work: { kind: 'routine' }, elected: false }, quiet, prefetched),
       samplesFile(context.config.stateDir, cluster.name).read(),
     ]);
-    return { observation, plan, enabled: cluster.maintenance.enabled, samples };
+    const fragmented = alertedMembers(observation.state, policyOf(cluster.maintenance, false));
+    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented };
   } catch (error) {
     context.signal.throwIfAborted();
     if (!deadline.aborted) throw error;

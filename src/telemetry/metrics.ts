@@ -14,8 +14,8 @@ export interface Metrics {
   observe<N extends NamesOf<'histogram'>>(name: N, labels: Labels<N>, value: number): void;
   /** Removes one series, so that a stale value does not look current. */
   remove<N extends MetricName>(name: N, labels: Labels<N>): void;
-  /** Removes all series of a cluster that a reload dropped. */
-  forgetCluster(cluster: string): void;
+  /** Removes the series of a cluster that a reload dropped: all of them, or those of the matching metrics. */
+  forgetCluster(cluster: string, names?: RegExp): void;
   /** Renders the metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
@@ -63,8 +63,9 @@ export function createMetrics(): Metrics {
     add: (name, labels, by = 1) => counter(name).inc(trackSeries(name, labels), by),
     observe: (name, labels, value) => (all.get(name) as Histogram<string>).observe(trackSeries(name, labels), value),
     remove: (name, labels) => drop(name, { ...labels } as Record<string, string>),
-    forgetCluster(cluster) {
+    forgetCluster(cluster, names) {
       for (const [name, known] of series) {
+        if (names?.test(name) === false) continue;
         for (const labels of known.values()) if (labels['cluster'] === cluster) drop(name, labels);
       }
     },

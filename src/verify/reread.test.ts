@@ -80,7 +80,7 @@ describe('proving a stored backup again', () => {
       level: 'content',
       outcome: 'ok',
       code: 'newer-schema',
-      reason: expect.stringMatching(/^cannot check the proof: it was written by etcd 3\.8/),
+      reason: expect.stringMatching(/^cannot check the proof: it was written by etcd 3\.9/),
     });
     expect(await verify({ of: await encodedSnapshot({ storageVersion: '3.7.0' }) })).toMatchObject({ level: 'proved', outcome: 'ok' });
   });

@@ -58,7 +58,7 @@ test('the result of a file with only keys has no members or users', async () => 
 test('a file with a newer schema is refused, not reported as damaged', async () => {
   await expect(verify({ meta: [['storageVersion', '3.9.0']], members: [['no id', 'no JSON']] })).rejects.toMatchObject({
     code: 'newer-schema',
-    message: expect.stringMatching(/^verifying .*snapshot\.db would not be reliable: it was written by etcd 3\.8/),
+    message: expect.stringMatching(/^verifying .*snapshot\.db would not be reliable: it was written by etcd 3\.9/),
   });
 });
 

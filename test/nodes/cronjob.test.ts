@@ -32,6 +32,19 @@ describe('the chart in cronjob mode, in a restricted namespace', () => {
     expect(await cluster.paste(read, { env: WORKSTATION_S3.env })).toContain('color: green');
   });
 
+  test('without backups, runs a round of maintenance that needs no store', async () => {
+    const endpoints = cluster.nodes.map(({ address }) => `https://${address}:2379`).join(',');
+    const values = `--values=${CURRENT.chart}/examples/maintenance.yaml '--set=config.clusters.main.endpoints={${endpoints}}'`;
+    const log = await cluster.paste([
+      `helm install upkeep ${CURRENT.chart} -n backups ${values} '--set=config.clusters.main.maintenance.schedule=0 0 29 2 *' >/dev/null`,
+      `${kubectl} create job round --from=cronjob/upkeep-etcd-warden >/dev/null`,
+      `${kubectl} wait --for=condition=Complete job/round --timeout=4m >/dev/null`,
+      `${kubectl} logs job/round`,
+    ]);
+    expect(log).toContain('cluster main: nothing to do');
+    expect(log).not.toContain('cannot write the maintenance record');
+  });
+
   test('fails without a retry when a credential is missing, and leaves the reason in the termination message', async () => {
     const pods = await cluster.paste([
       `${kubectl} patch secret etcd-client-tls --type=json -p '[{"op":"remove","path":"/data/tls.key"}]' >/dev/null`,

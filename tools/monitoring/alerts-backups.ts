@@ -19,8 +19,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: 'absent(etcd_warden_build_info)',
       after: '10m',
       severity: 'critical',
-      summary: 'Prometheus receives no metrics from etcd-warden: backups may have stopped',
-      means: 'The daemon is down, or Prometheus cannot reach it. No other backup alert works in the meantime.',
+      summary: 'Prometheus receives no metrics from etcd-warden: it may have stopped',
+      means: 'The daemon is down, or Prometheus cannot reach it. No other alert on its backups or maintenance works in the meantime.',
       check:
         '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
       act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',

@@ -1,10 +1,11 @@
 # README.md describes all values, and docs/kubernetes.md describes the installation.
 
-# `cronjob` takes one backup per run. `deployment` runs the daemon for an external etcd. `sidecar` runs an etcd cluster with a daemon in
-# each pod. `control-plane` runs the daemon on the control-plane nodes, for the Kubernetes cluster's own etcd.
+# `cronjob` takes one backup per run, or with `backup.enabled: false` runs one round of maintenance. `deployment` runs the daemon for an
+# external etcd. `sidecar` runs an etcd cluster with a daemon in each pod. `control-plane` runs the daemon on the control-plane nodes, for
+# the Kubernetes cluster's own etcd.
 mode: cronjob
 
-# The etcd-warden configuration file. It needs at least one store.
+# The etcd-warden configuration file. It needs at least one store, unless all clusters have `backup.enabled: false`.
 config:
   clusters: {}
   stores: {}

@@ -79,7 +79,7 @@ function offlineText({ options }: Invocation): string | undefined {
 }
 
 /** Exits with code 14 or 11 if a rule blocks every step. */
-function dryRun(
+export function dryRun(
   request: MaintainRequest,
   observation: Observation,
   plan: Plan,
@@ -187,7 +187,7 @@ function warningsOf(request: MaintainRequest, observation: Observation, { steps 
   return 'warning: NOSPACE remains active after these steps; `etcd-warden disarm --dry-run` shows the reason';
 }
 
-function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
+export function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
   const { cluster, outcome, actions, plan, failure } = result;
   const code = failure?.code ?? 'failed';
   return {

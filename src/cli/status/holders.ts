@@ -72,10 +72,12 @@ export function describeWork({ elected, lock, error }: WorkReport): Record<keyof
 }
 
 /** @param startAdvice how to start the daemon; undefined unless one is expected to be running */
-export function workText(work: WorkReport, startAdvice: string | undefined): Text {
+export function workText(work: WorkReport, startAdvice: string | undefined, hasBackups = true): Text {
   const { elected, lock, error } = describeWork(work);
   const isScheduled = startAdvice !== undefined;
   if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
-  const none = `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: ${startAdvice}, or run \`etcd-warden backup\` from a timer`;
+  const none = hasBackups
+    ? `NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: ${startAdvice}, or run \`etcd-warden backup\` from a timer`
+    : `none is active. Unless a timer or a CronJob runs \`etcd-warden maintain\`, the cluster gets no maintenance: ${startAdvice}`;
   return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
 }

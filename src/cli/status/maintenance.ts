@@ -1,6 +1,7 @@
 /** Reports the next maintenance step and the quota forecast for `status`. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { CRITICAL_RULES } from '../../maintenance/planner/defragmentation.ts';
+import { FRAGMENTATION_ALERT } from '../../maintenance/planner/fragmentation-alert.ts';
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';
@@ -36,8 +37,22 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, forecast
     ),
     plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
     failure !== undefined && `the last round failed ${duration(nowMs - failure.atMs)} ago (${failure.rule}): ${failure.reason}`,
+    fragmentationText(maintenance),
     forecastText(forecast, nowMs),
   ];
+}
+
+/** Members with the same rules share a line. */
+function fragmentationText({ fragmented = [], enabled }: MaintenanceReport): Text {
+  const groups = Map.groupBy(fragmented, ({ refusals }) => refusals.map(({ rule }) => rule).join());
+  return Array.from(groups.values(), (group) => {
+    const reasons = [
+      ...(enabled ? [] : ['maintenance.enabled: false']),
+      ...group[0]!.refusals.map(({ rule, message }) => `rule ${rule}: ${message}`),
+    ];
+    const members = group.map(({ member }) => member).join(', ');
+    return `alert ${FRAGMENTATION_ALERT} for ${members}: ${reasons.length === 0 ? 'the next round clears it' : `keeps firing, because of ${reasons.join('; ')}`}`;
+  });
 }
 
 /** While the cluster is unhealthy, it is unknown whether anything is due. */
@@ -78,7 +93,7 @@ function forecastText(forecast: QuotaForecast | undefined, nowMs: number): strin
 
 export function maintenanceJson(maintenance: MaintenanceReport | Error, forecast: QuotaForecast | undefined): Record<string, unknown> {
   if (maintenance instanceof Error) return { error: maintenance.message };
-  const { observation, plan, enabled } = maintenance;
+  const { observation, plan, enabled, fragmented = [] } = maintenance;
   const { state, notes } = observation;
   const { compaction, failure } = state.past;
   const { steps, refusals, noSpace, again } = planJson(plan, state);
@@ -90,6 +105,7 @@ export function maintenanceJson(maintenance: MaintenanceReport | Error, forecast
     steps,
     refusals,
     again,
+    fragmented,
     revision: state.revision,
     compactRevision: state.compactRevision,
     kubernetes: state.kubernetes,

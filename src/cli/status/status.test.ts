@@ -212,6 +212,16 @@ describe('maintenance', () => {
     ]);
   });
 
+  test("names the rule that keeps etcd's fragmentation alert firing", () => {
+    const refusals = [{ rule: 'cooldown', message: 'm1 was defragmented 1h ago' }] as const;
+    const fragmented = [{ member: 'm1', refusals }, ...['m2', 'm3'].map((member) => ({ member, refusals: [] }))];
+    expect(lines({ fragmented }).slice(-3, -1)).toEqual([
+      'alert etcdDatabaseHighFragmentationRatio for m1: keeps firing, because of rule cooldown: m1 was defragmented 1h ago',
+      'alert etcdDatabaseHighFragmentationRatio for m2, m3: the next round clears it',
+    ]);
+    expect(lines({ fragmented, enabled: false }).at(-2)).toContain('m2, m3: keeps firing, because of maintenance.enabled: false');
+  });
+
   test('without quorum, does not claim that maintenance is due', () => {
     const refusals = [{ rule: 'no-quorum', member: undefined, message: 'there is no leader' }] as const;
     expect(lines({ plan: planOf([], { complete: false, refusals }) }).slice(1, 3)).toEqual([

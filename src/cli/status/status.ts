@@ -43,9 +43,10 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   if (options['watched'] === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
   const startedMs = context.now().getTime();
+  const isBackupsOff = !cluster.backup.enabled && loaded.selected.from.length === 0;
   // Both requests are shared, so that each member and each store is queried only once.
   const probing = probeCluster(accessOf(cluster), { signal: context.signal, logger: context.logger, reads: true });
-  const listing = options['clusterOnly'] === true ? undefined : listStores(invocation, cluster);
+  const listing = options['clusterOnly'] === true || isBackupsOff ? undefined : listStores(invocation, cluster);
   const listedBackups = listing?.then((both) => both.catalog);
   // Maintenance may finish before it awaits the backups. A failure is reported below.
   listedBackups?.catch(() => undefined);
@@ -135,6 +136,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
       etcd: report instanceof Error ? { error: report.message } : { cluster: name, ...report },
       maintenance: maintenanceJson(maintenance, forecast),
       ...(writer && { largestWriter: writer.json }),
+      backupsEnabled: cluster.backup.enabled,
       schedule: schedule ?? null,
       work: work && nullable(describeWork(work)),
       protection:
@@ -156,6 +158,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
         : [clusterText(report, maintenance, name, nowMs), report.quorum === true && ['', maintenanceText(maintenance, forecast, nowMs)]],
       writer?.text,
       '',
+      isBackupsOff && 'backups: off (backup.enabled is false)',
       catalog instanceof Error
         ? errorText('backups', catalog)
         : protection &&
@@ -176,7 +179,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
       // If there is no backup yet, the daemon does not wait for the scheduled time.
       schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),
-      work && workText(work, startAdvice),
+      work && workText(work, startAdvice, cluster.backup.enabled),
       // Checking the watched clusters takes seconds, so only the command is suggested.
       hasWatched(loaded) && 'to see the other clusters in the stores: `etcd-warden status --watched`',
       findingsText(advised, faults, steps),

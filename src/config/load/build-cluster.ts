@@ -5,6 +5,7 @@ import { buildSigning } from './build-signing.ts';
 import { runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
 import { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import type { Schedule } from '../values.ts';
 import type { Section } from './section.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { ambiguousZone } from '../formats/time-zone.ts';
@@ -31,7 +32,8 @@ export function buildCluster(
   const endpoints = (get<readonly string[] | undefined>('endpoints') ?? []).map((endpoint) => withScheme(endpoint, secure));
   // `config print` shows the addresses with their scheme.
   section.entries.set('endpoints', { ...section.entry('endpoints'), value: endpoints });
-  const stores = storesOf('backup.stores', context.stores, section);
+  const isBackedUp = get('backup.enabled') !== false;
+  const stores = storesOf('backup.stores', isBackedUp ? context.stores : [], section);
   for (const path of ['backup.filesStores', 'changes.stores']) storesOf(path, stores, section);
   for (const path of ['backup.timeZone', 'retention.timeZone']) warnAboutTimeZone(path, section);
   section.setDefault('retention.timeZone', get('backup.timeZone'));
@@ -40,7 +42,8 @@ export function buildCluster(
   section.checkPair('tls.certFile', 'tls.keyFile');
   checkAuthentication(name, section, endpoints);
   const retention = withStoreRetention(values.retention, [...stores, ...skipped], all);
-  checkRetention(retention, section);
+  if (isBackedUp) checkRetention(retention, section);
+  else checkWithoutBackups(section);
   const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
   if (values.changes.keepMs === undefined && ineffective !== undefined)
     section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
@@ -50,13 +53,16 @@ export function buildCluster(
     section.problem('backup.files', 'encryption.recipients as well', {
       suggestion: 'these files contain private keys, so they are never stored unencrypted; generate a key with `age-keygen`',
     });
+  /** Without backups, the daemon has nothing to take, verify or drill. */
+  const scheduled = <Part extends { readonly schedule: Schedule }>(part: Part): Part =>
+    isBackedUp ? part : { ...part, schedule: { ...part.schedule, cron: undefined } };
   return {
     ...values,
     name,
     /** `leader`, `follower`, `learner`, or an endpoint. */
     member: memberChoice(section, endpoints, secure),
     backup: {
-      ...values.backup,
+      ...scheduled(values.backup),
       /**
        * False if neither a schedule nor `maxAge` is set. Without a daemon, the limit is then derived from the intervals
        * between backups.
@@ -64,6 +70,8 @@ export function buildCluster(
       isAgeKnown,
     },
     retention,
+    verify: scheduled(values.verify),
+    drill: scheduled(values.drill),
     maintenance: buildMaintenance(section, values),
     restore: { ...values.restore, dataDir: values.restore.dataDir ?? values.dataDir },
     signing: buildSigning(section, values.signing),
@@ -107,6 +115,13 @@ function checkAge(section: Section): boolean {
     section.warn('backup.maxAge', `/readyz will fail before each backup, because ${age} is less than the ${gap} between two backups`);
   }
   return isGiven('backup.maxAge') || (isGiven('backup.schedule') && gaps !== undefined);
+}
+
+function checkWithoutBackups(section: Section): void {
+  if (section.get('changes.keep') !== undefined)
+    section.problem('changes.keep', 'backup.enabled: true', { suggestion: 'point-in-time recovery replays the change log onto a backup' });
+  for (const path of ['backup.heartbeatUrl', 'backup.heartbeatUrlFile'].filter((each) => section.get(each) !== undefined))
+    section.warn(path, 'the daemon sends no heartbeats, because backup.enabled is false');
 }
 
 function memberChoice(section: Section, endpoints: readonly string[], secure: boolean): string {

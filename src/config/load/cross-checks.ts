@@ -45,8 +45,15 @@ export function checkWithFile(
   const [unused] = [...content.daemon.given].filter(([path]) => path.startsWith(WATCHED));
   if (unused !== undefined && watched === undefined)
     problems.push({ path: unused[0], origin: unused[1].origin, expected: '`watch: true` as well' });
-  if (content.stores.size === 0 && Object.keys(stores).length === 0 && !hasProblem(/^stores?\b/i))
-    problems.push({ path: 'stores', origin, expected: 'at least one store, such as "local: {type: local, path: /var/backups/etcd}"' });
+  const backups = Object.values(clusters).map(({ backup }) => backup.enabled);
+  const needsStore = watched !== undefined || backups.length === 0 || backups.some((enabled) => enabled !== false);
+  if (needsStore && content.stores.size === 0 && Object.keys(stores).length === 0 && !hasProblem(/^stores?\b/i))
+    problems.push({
+      path: 'stores',
+      origin,
+      expected: 'at least one store, such as "local: {type: local, path: /var/backups/etcd}"',
+      ...(watched === undefined && { suggestion: 'for maintenance without backups, set `backup.enabled: false` in each cluster' }),
+    });
   // Watched clusters are not named in the configuration.
   if (cluster !== undefined && !Object.hasOwn(clusters, cluster.name) && watched === undefined) {
     const names = Object.keys(clusters);

@@ -730,3 +730,37 @@ describe('warnings', () => {
     expect(warnings).toHaveLength(3);
   });
 });
+
+describe('backup.enabled: false', () => {
+  const alone = (more = '', backup = ''): string =>
+    `clusters:\n  main: {endpoints: [10.0.0.1:2379], backup: {enabled: false${backup}}}\n${more}`;
+  const other = '  other: {endpoints: [10.0.0.2:2379], retention: {keepLast: 1}}\n';
+
+  test('needs no store and no retention, and schedules only maintenance and doctor runs', () => {
+    const { config, warnings } = loadText(alone());
+    const { backup, verify, drill, maintenance, doctor } = config.clusters['main']!;
+    expect(warnings).toEqual([]);
+    expect([backup, verify, drill, maintenance, doctor].map(({ schedule }) => schedule.cron !== undefined)).toEqual([
+      false,
+      false,
+      false,
+      true,
+      true,
+    ]);
+  });
+
+  test('leaves the stores to the clusters with backups, which still need one', () => {
+    const { clusters } = loadText(alone(`${other}stores: {local: {type: local, path: /var/backups}}`)).config;
+    expect([clusters['main']!.backup.stores, clusters['other']!.backup.stores]).toEqual([[], ['local']]);
+    expect(problemsOf(alone(other))).toMatchObject([{ path: 'stores', suggestion: expect.stringContaining('backup.enabled: false') }]);
+  });
+
+  test('excludes the change log, and warns about a heartbeat that would never be sent', () => {
+    expect(problemsOf(alone().replace('backup:', 'changes: {keep: 1d}, backup:'))).toMatchObject([{ path: 'clusters.main.changes.keep' }]);
+    expect(loadText(alone('', ', heartbeatUrl: "https://ping.example/x"')).warnings).toEqual([expect.stringContaining('no heartbeats')]);
+  });
+
+  test('has a flag', () => {
+    expect(load({ flags: { backups: false } }).config.clusters['default']!.backup.enabled).toBe(false);
+  });
+});

@@ -62,7 +62,7 @@ export interface LoadedConfig {
   };
 }
 
-/** Flags that override the file in `compact`, `defrag` and `disarm`: the right values for an emergency differ from those of the daemon. */
+/** Flags that override the file in the maintenance commands: the right values for an emergency differ from those of the daemon. */
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
 
 /** State that the loading steps share. */

@@ -134,6 +134,14 @@ export const CLUSTER_OPTIONS = [
     flag: 'data-dir',
   },
   {
+    path: 'backup.enabled',
+    format: 'boolean',
+    default: true,
+    doc: 'Let the daemon take and monitor backups. With `false`, the cluster needs no store, and gets only maintenance and doctor runs (docs/maintenance.md).',
+    negated: 'Disable backups: the daemon only maintains and examines the cluster, and needs no store',
+    flag: 'backups',
+  },
+  {
     path: 'backup.schedule',
     format: 'cron',
     default: '0 * * * *',
@@ -161,7 +169,7 @@ export const CLUSTER_OPTIONS = [
     path: 'backup.stores',
     format: 'names',
     filled: true,
-    computed: 'all stores',
+    computed: 'all stores; none if `backup.enabled` is `false`',
     doc: 'Stores that each backup is written to.',
     example: '[local, offsite]',
   },

@@ -6,7 +6,7 @@ export const MAINTENANCE_OPTIONS = [
     path: 'maintenance.enabled',
     format: 'boolean',
     default: true,
-    doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/maintenance.md). The `compact`, `defrag` and `disarm` commands work regardless.',
+    doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/maintenance.md). The `maintain`, `compact`, `defrag` and `disarm` commands work regardless.',
     negated: 'Disable automatic maintenance: the daemon neither compacts nor defragments',
     flag: 'maintenance',
   },
@@ -90,8 +90,8 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.minFree',
     format: 'size',
-    default: '200MiB',
-    doc: 'Minimum free space in the database for `maintenance.freeShare` to apply.',
+    default: '100MiB',
+    doc: 'Minimum free space in the database for `maintenance.freeShare` to apply. The default covers every case in which the etcd alert `etcdDatabaseHighFragmentationRatio` fires.',
     flag: 'min-free',
   },
   {

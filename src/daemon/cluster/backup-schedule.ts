@@ -105,6 +105,11 @@ export class BackupSchedule {
     this.#config = config;
     this.#slots = slotsOf(schedule);
     const cluster = config.name;
+    if (!config.backup.enabled) {
+      this.#failures = 0;
+      this.#lastError = undefined;
+      return;
+    }
     metrics.set('etcd_warden_backup_max_age_seconds', { cluster }, maxAgeMs / 1000);
     metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, this.#failures);
     if (this.#slots !== undefined) return;
@@ -216,7 +221,7 @@ export class BackupSchedule {
       logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will retry the backup');
       await clock.sleep(delayMs, AbortSignal.any([stopping, this.#reloaded.signal]));
       // In the meantime, another daemon may have been elected, or the API may have started a backup.
-      if (stopping.aborted || !isActive(leadership()) || this.#isServed(run.slotMs)) return;
+      if (stopping.aborted || !this.#config.backup.enabled || !isActive(leadership()) || this.#isServed(run.slotMs)) return;
       run.attempt += 1;
     }
   }

@@ -109,6 +109,7 @@ export class ClusterDiscovery {
         logger.error({ cluster, error: asError(error) }, 'unexpected error in a task for this cluster; all other tasks continue');
       }
     }
+    if (Object.keys(this.#config.stores).length === 0 && this.#discovered.size === 0) return;
     // Without `watch`, only the status page shows them.
     if (watched === undefined && http.listen === undefined) return;
     const atMs = clock.monotonicMs();

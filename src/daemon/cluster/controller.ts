@@ -10,6 +10,7 @@ import type { ClusterContext } from './context.ts';
 import { DrillSchedule, type DrillStatus } from './drill-schedule.ts';
 import type { ElectionCounter } from '../raft-election-counter.ts';
 import { DoctorSchedule } from './doctor-schedule.ts';
+import { BACKUP_METRICS } from './job-metrics.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { LeaderChanges, leaderHistoryFile, type LeaderCounts } from './raft-leader-changes.ts';
 import { type ElectionState, isActive, type LeadershipState, type StartLeadership } from './leader-election.ts';
@@ -35,6 +36,8 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly isDiscovered?: true;
   /** The configuration file, for suggested commands. Set only with `isDiscovered`. */
   readonly file?: string | undefined;
+  /** `backup.enabled` is false, so nothing is known or reported about backups. */
+  readonly backupsOff?: boolean;
   readonly leadership: LeadershipState | undefined;
   readonly maintenance: MaintenanceStatus;
   readonly drills: DrillStatus;
@@ -63,6 +66,8 @@ export class ClusterController {
   readonly #doctorRuns: DoctorSchedule;
   readonly #protection: ProtectionTracker;
   #config: ClusterConfig;
+  /** A reload has switched backups off. Their last jobs may still set metrics, which would raise alerts. */
+  #hadBackups = false;
   #leadership: LeadershipState | undefined;
   #resign: () => Promise<void> = () => Promise.resolve();
 
@@ -127,7 +132,9 @@ export class ClusterController {
    */
   async configure(config: ClusterConfig, { storesChanged = false, settingsChanged = true } = {}): Promise<void> {
     const accessChanged = accessKey(config) !== accessKey(this.#config);
+    const backupsSwitched = config.backup.enabled !== this.#config.backup.enabled;
     if (accessChanged) await this.#resign();
+    if (backupsSwitched) this.#hadBackups = !config.backup.enabled;
     this.#config = config;
     const parts = [
       this.#schedule,
@@ -144,7 +151,7 @@ export class ClusterController {
       this.#schedule.reset();
       this.#postBackupTasks.reset();
     }
-    if (accessChanged) this.#doctorRuns.reset();
+    if (accessChanged || backupsSwitched) this.#doctorRuns.reset();
     if (accessChanged) this.#campaign();
   }
 
@@ -156,6 +163,7 @@ export class ClusterController {
     const nowMs = this.#ports.clock.now();
     const stored = (): StoredBackups => this.#postBackupTasks.stored;
     const isDecided = this.#leadership !== undefined;
+    if (this.#hadBackups) this.#ports.metrics.forgetCluster(this.#config.name, BACKUP_METRICS);
     const parts: Readonly<Record<string, () => number>> = {
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
@@ -201,6 +209,7 @@ export class ClusterController {
   status(): ClusterStatus {
     return {
       cluster: this.#config.name,
+      backupsOff: !this.#config.backup.enabled,
       leadership: this.#leadership,
       ...this.#schedule.status(),
       ...this.#postBackupTasks.stored,
@@ -249,9 +258,10 @@ export class ClusterController {
     this.#leadership = state;
     metrics.set('etcd_warden_leader', { cluster }, isActive(state) ? 1 : 0);
     metrics.set('etcd_warden_coordinated', { cluster }, state.role === 'alone' ? 0 : 1);
-    if (state.role === 'leader') logger.info({}, 'elected: this daemon takes the backups');
-    else if (state.role === 'standby') logger.info({ leader: state.leader }, 'standby: another daemon takes the backups');
-    else logger.warn({ reason: state.reason }, 'no leader election: this daemon takes the backups without coordination');
+    const work = this.#config.backup.enabled ? 'takes the backups' : 'maintains the cluster';
+    if (state.role === 'leader') logger.info({}, `elected: this daemon ${work}`);
+    else if (state.role === 'standby') logger.info({ leader: state.leader }, `standby: another daemon ${work}`);
+    else logger.warn({ reason: state.reason }, `no leader election: this daemon ${work} without coordination`);
     // NOSPACE prevents elections, and a newly active daemon must know the alarms.
     void this.observe();
     wake();

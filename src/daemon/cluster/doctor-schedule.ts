@@ -72,7 +72,7 @@ export class DoctorSchedule {
   /** @returns when to call this again */
   tick(nowMs: number, stored: StoredBackups): number {
     return this.#work.tick(nowMs, (slotMs = -Infinity) => {
-      if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined)) return undefined;
+      if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined || !this.#config.backup.enabled)) return undefined;
       this.#startedMs = nowMs;
       this.#runSoon = false;
       return () => this.#runDoctor(stored.newest?.id);

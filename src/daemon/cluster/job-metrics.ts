@@ -10,16 +10,20 @@ import { codeLabel, type Metrics } from '../../telemetry/metrics.ts';
 import type { ProveResult } from '../../verify/proof/deferred.ts';
 import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
 
+/** The metrics that a cluster has only while its backups are enabled. */
+export const BACKUP_METRICS = /^etcd_warden_(backup|proof|members_disagree|generation|disk_full|store_|verif|drill|retention|changes_)/;
+
 /** Prometheus cannot see the first increase of a counter that did not exist before. */
 export function initCounters(metrics: Metrics, { name: cluster, backup }: ClusterConfig): void {
   const outcomes = (...names: readonly string[]): { cluster: string; outcome: string }[] => names.map((outcome) => ({ cluster, outcome }));
+  for (const labels of outcomes('done', 'nothing', 'refused', 'failed', 'error'))
+    metrics.add('etcd_warden_maintenance_rounds_total', labels, 0);
+  metrics.add('etcd_warden_etcd_leader_changes_total', { cluster }, 0);
+  if (!backup.enabled) return;
   for (const labels of outcomes('complete', 'partial', 'skipped', 'failed')) metrics.add('etcd_warden_backups_total', labels, 0);
   for (const labels of outcomes('started', 'caught_up', 'skipped', 'missed', 'standby'))
     metrics.add('etcd_warden_backup_slots_total', labels, 0);
   for (const labels of outcomes('proved', 'unproved', 'inconclusive', 'differs')) metrics.add('etcd_warden_proofs_total', labels, 0);
-  for (const labels of outcomes('done', 'nothing', 'refused', 'failed', 'error'))
-    metrics.add('etcd_warden_maintenance_rounds_total', labels, 0);
-  metrics.add('etcd_warden_etcd_leader_changes_total', { cluster }, 0);
   for (const store of backup.stores) {
     metrics.add('etcd_warden_store_backups_removed_total', { cluster, store }, 0);
     metrics.add('etcd_warden_backup_stores_deferred_total', { cluster, store }, 0);

@@ -254,7 +254,8 @@ export class MaintenanceSchedule {
   /** Without this backup, NOSPACE recovery does not pause a member while another member is down. */
   #backUpForRecovery(): void {
     const { clock, logger, wake } = this.#context;
-    if (clock.monotonicMs() - this.#backupMs < RECOVERY_BACKUP_INTERVAL_MS || this.#config.backup.stores.length === 0) return;
+    const { enabled, stores } = this.#config.backup;
+    if (clock.monotonicMs() - this.#backupMs < RECOVERY_BACKUP_INTERVAL_MS || !enabled || stores.length === 0) return;
     this.#backupMs = clock.monotonicMs();
     logger.info({}, 'NOSPACE recovery needs a backup, which the daemon is taking now');
     void this.#takeBackup().then(() => {

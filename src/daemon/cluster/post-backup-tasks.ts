@@ -84,7 +84,7 @@ export class PostBackupTasks {
   }
 
   get stored(): StoredBackups {
-    return this.#stored;
+    return this.#config.backup.enabled ? this.#stored : NOTHING_STORED;
   }
 
   /** The schedule waits for this inventory, because the stores may already have a backup for the current slot. */
@@ -133,7 +133,7 @@ export class PostBackupTasks {
 
   /** Starts the tasks if they are due. @returns when to call this again */
   tick(nowMs: number): number {
-    if (this.#running !== undefined || this.#context.stopping.aborted) return Infinity;
+    if (this.#running !== undefined || this.#context.stopping.aborted || !this.#config.backup.enabled) return Infinity;
     const intervalMs = this.#intervalMs();
     const sinceMs = nowMs - this.#startedMs;
     // Negative if the clock was set back.
@@ -144,7 +144,7 @@ export class PostBackupTasks {
   /** If the tasks are already running, they run once more afterwards. */
   start(): void {
     const { clock, logger, stopping, wake } = this.#context;
-    if (stopping.aborted) return;
+    if (stopping.aborted || !this.#config.backup.enabled) return;
     this.#startedMs = clock.now();
     if (this.#inventoryDue) void this.#limitWait();
     this.#rerunRequested = true;
@@ -184,7 +184,7 @@ export class PostBackupTasks {
   }
 
   async #runWhileRequested(): Promise<void> {
-    while (this.#rerunRequested && !this.#context.stopping.aborted) {
+    while (this.#rerunRequested && this.#config.backup.enabled && !this.#context.stopping.aborted) {
       this.#rerunRequested = false;
       await this.#runOnce();
       this.#context.wake();

@@ -66,6 +66,7 @@ function clusterJson(status: ClusterStatus): unknown {
     role: leadership?.role ?? 'undecided',
     leader: leadership?.role === 'standby' ? leadership.leader : null,
     uncoordinated: leadership?.role === 'alone' ? leadership.reason : null,
+    backupsEnabled: status.backupsOff !== true,
     nextSlot: time(status.nextSlotMs),
     running: running && { slot: time(running.slotMs), attempt: running.attempt, since: time(running.sinceMs) },
     newest: newest && backupJson(newest),

@@ -80,7 +80,7 @@ function immediateMemberFindings(view: Observation['view']): Finding[] {
 
 /** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
 export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
-  const backupFindings = evaluateBackups(status, nowMs);
+  const backupFindings = status.backupsOff === true ? [] : evaluateBackups(status, nowMs);
   return [
     ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
     ...alarmFindings(status.maintenance),
@@ -89,7 +89,7 @@ export function currentFindings(status: ClusterStatus, nowMs: number): Finding[]
 
 /** Returns problems that often resolve without intervention. Does not depend on the time. */
 export function transientFindings({ maintenance, ...status }: ClusterStatus): Finding[] {
-  return [...evaluateAttempts(status), ...maintenanceFindings(maintenance)];
+  return [...(status.backupsOff === true ? [] : evaluateAttempts(status)), ...maintenanceFindings(maintenance)];
 }
 
 function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Finding[] {
@@ -105,7 +105,7 @@ function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Fi
     findings.push({
       code: 'corrupt-alarm',
       measured:
-        'the CORRUPT alarm is active: members have different data; backups continue, but maintenance is suspended until an operator has repaired the cluster',
+        'the CORRUPT alarm is active: members have different data, so maintenance is suspended until an operator has repaired the cluster',
     });
   if (signals?.noSpace === true) {
     const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);

@@ -55,7 +55,9 @@ export function pageModel({
 }
 
 function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
-  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false } = status;
+  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false, backupsOff = false } = status;
+  // Without backups, only the members can show that all is well.
+  const isKnown = (backupsOff ? status.observation : inventory) !== undefined;
   const listing = isListing(status);
   // Before the stores are listed, it is not known whether there is a backup.
   const findings = advise(findingsOf(status, nowMs, 'immediate'), status).filter(({ code }) => !listing || code !== 'no-backup');
@@ -65,7 +67,8 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     configured: !isDiscovered,
     ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
     ...(listing ? { listing } : {}),
-    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, inventory === undefined ? 'unknown' : 'ok']),
+    ...(backupsOff ? { backupsOff } : {}),
+    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, isKnown ? 'ok' : 'unknown']),
     sinceMs: status.protectionSinceMs,
     findings,
     doctorRunMs: doctorRun?.atMs,

@@ -77,11 +77,14 @@ export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], disco
   return findings;
 }
 
-function summary({ newestComplete, maxAgeMs, leadership, inventory }: ClusterStatus, nowMs: number): ReadyReport['clusters'][string] {
+function summary(
+  { newestComplete, maxAgeMs, leadership, inventory, backupsOff }: ClusterStatus,
+  nowMs: number,
+): ReadyReport['clusters'][string] {
   return {
     newestBackup: newestComplete === undefined ? null : new Date(newestComplete.timeMs).toISOString(),
     ageSeconds: newestComplete === undefined ? null : seconds(nowMs - newestComplete.timeMs),
-    maxAgeSeconds: seconds(maxAgeMs),
+    maxAgeSeconds: backupsOff === true ? null : seconds(maxAgeMs),
     role: leadership?.role ?? 'undecided',
     ...(inventory?.window === undefined ? {} : { window: inventory.window }),
   };
@@ -92,18 +95,19 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
   const [found, configured] = [clusters.filter(({ isDiscovered }) => isDiscovered), clusters.filter(({ isDiscovered }) => !isDiscovered)];
   const parts = configured.map((status) => {
     const { cluster, newestComplete } = status;
-    const none = isListing(status) ? 'listing its backups' : 'no backup';
+    const none = status.backupsOff === true ? 'backups are off' : isListing(status) ? 'listing its backups' : 'no backup';
     const age = newestComplete === undefined ? none : `newest ${minutes(nowMs - newestComplete.timeMs)} old`;
     return `${cluster}: ${age}${activity(status)}`;
   });
   if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : found.length === 1 ? 'cluster' : 'clusters'}`);
-  const state = first === undefined ? 'protected' : `NOT READY (${first.code})`;
+  const ready = clusters.some(({ backupsOff }) => backupsOff === true) ? 'ready' : 'protected';
+  const state = first === undefined ? ready : `NOT READY (${first.code})`;
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
 }
 
 /** Whether the stores have not been listed since the start, or since a reload changed them. */
-export function isListing({ inventory, newestComplete }: ClusterStatus): boolean {
-  return inventory === undefined && newestComplete === undefined;
+export function isListing({ inventory, newestComplete, backupsOff }: ClusterStatus): boolean {
+  return backupsOff !== true && inventory === undefined && newestComplete === undefined;
 }
 
 /** Labels for the maintenance steps that affect members. */

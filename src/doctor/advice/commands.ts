@@ -6,7 +6,7 @@ import type { Step } from '../../step.ts';
 export type FlagsFor = (commandName: string) => readonly string[];
 
 /** These commands read no store. */
-export const ETCD_ONLY: ReadonlySet<string> = new Set(['compact', 'defrag', 'disarm', 'member']);
+export const ETCD_ONLY: ReadonlySet<string> = new Set(['maintain', 'compact', 'defrag', 'disarm', 'member']);
 
 /** A command with these flags uses a different configuration, or contacts neither the cluster nor the stores. */
 const SELF_CONTAINED = /\s--(?:config|check)\b/;

@@ -27,6 +27,7 @@ export const backups: Check = {
   async run(checkContext) {
     const { cluster, context, by } = checkContext;
     const stores = cluster.backup.stores.flatMap((name) => context.config.stores[name] ?? []);
+    if (!cluster.backup.enabled) return reportOf('backups', { measured: 'off (backup.enabled is false)', findings: [], gaps: [] });
     if (stores.length === 0) {
       const gap = 'the backups, because no store was specified; add --from or a configuration file';
       return reportOf('backups', { measured: 'not checked', findings: [], gaps: [gap] });

@@ -22,13 +22,14 @@ export function compactorOf(state: ClusterState, maintenance: ClusterConfig['mai
 
 const RECENT_ACTIVITY_MS = 86_400_000;
 
-/** Whether a daemon maintains the cluster: this daemon, or one that has recently left traces. */
+/** Whether the cluster is maintained: by this daemon, or by a process that has recently left traces. */
 export function isMaintained(
   state: Pick<ClusterState, 'past' | 'nowMs'>,
   { enabled, compaction }: Pick<ClusterConfig['maintenance'], 'enabled' | 'compaction'>,
   { by, sampledMs }: { readonly by: 'operator' | 'schedule'; readonly sampledMs: number | undefined },
 ): boolean {
   if (!enabled || compaction === 'off') return false;
-  const traces = [sampledMs, state.past.compaction?.atMs, ...Object.values(state.past.defrags).map(({ atMs }) => atMs)];
+  const { marks, compaction: compacted, defrags } = state.past;
+  const traces = [sampledMs, marks?.at(-1)?.timeMs, compacted?.atMs, ...Object.values(defrags).map(({ atMs }) => atMs)];
   return by === 'schedule' || traces.some((atMs) => atMs !== undefined && state.nowMs - atMs < RECENT_ACTIVITY_MS);
 }

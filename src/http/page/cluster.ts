@@ -34,7 +34,7 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
           ${running.map((job, index) => jobItem(job, `${id}.job${index}`, nowMs))}
         </ul>`
       }
-      ${backupSection(cluster, id, nowMs)}
+      ${cluster.backupsOff !== true && backupSection(cluster, id, nowMs)}
       <div class="columns">
         <div>${stores.length > 0 && storeTable(stores, nowMs)}${etcd?.quota && quotaSection(etcd.quota, nowMs)}</div>
         ${etcd !== undefined && memberSection(etcd)}${
@@ -52,11 +52,12 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
 }
 
 /** These facts are also shown while the details are collapsed. */
-function keyFacts({ backups, etcd, listing }: PageCluster, nowMs: number): Html {
+function keyFacts({ backups, etcd, listing, backupsOff }: PageCluster, nowMs: number): Html {
+  const none = backupsOff === true ? 'backups are off' : listing === true ? 'listing backups' : 'no backup';
   const { newestMs, oldestMs } = backups;
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
-    <li>${newestMs === undefined ? (listing === true ? 'listing backups' : 'no backup') : html`backup ${ago(newestMs, nowMs)}`}</li>
+    <li>${newestMs === undefined ? none : html`backup ${ago(newestMs, nowMs)}`}</li>
     ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of quota</li>`}
   </ul>`;
 }
@@ -154,9 +155,10 @@ function jobItem({ kind, sinceMs, message, progress }: PageJob, id: string, nowM
   </li>`;
 }
 
-function footnote({ role, doctorRunMs, configured }: PageCluster, nowMs: number): Html | undefined {
+function footnote({ role, doctorRunMs, configured, backupsOff }: PageCluster, nowMs: number): Html | undefined {
   const parts = [
-    role === 'standby' && html`Another daemon is active and takes the backups; this daemon is on standby.`,
+    role === 'standby' &&
+      html`Another daemon is active and ${backupsOff === true ? 'maintains the cluster' : 'takes the backups'}; this daemon is on standby.`,
     !configured && html`Known only from the stores: this daemon does not back up this cluster.`,
     doctorRunMs !== undefined && html`Last doctor run: ${ago(doctorRunMs, nowMs)}.`,
   ].filter((part) => part !== false);

@@ -28,6 +28,8 @@ export interface PageCluster {
   readonly verdict: Verdict;
   /** The stores have not been listed yet, so nothing is known about the backups. */
   readonly listing?: boolean | undefined;
+  /** `backup.enabled` is false, so `backups` is empty. */
+  readonly backupsOff?: boolean | undefined;
   /** When the backups entered their current state, healthy or unhealthy. */
   readonly sinceMs?: number | undefined;
   /** Sorted by severity, worst first. */

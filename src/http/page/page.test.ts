@@ -14,7 +14,16 @@ describe('the headline', () => {
   const old = { ...clusterOf('old', {}, 2 * DAY), verdict: 'bad' as const };
   const noQuorum = clusterOf('edge', { verdict: 'bad', findings: [{ code: 'no-quorum', measured: '1 of 3 members responds' }] });
   const fresh = clusterOf('new', { verdict: 'unknown' });
+  const off = { ...fresh, name: 'edge', verdict: 'ok' as const, backupsOff: true, backups: { ...fresh.backups, newestMs: undefined } };
   test.each([
+    ['a cluster without backups', [off], 'edge is available'],
+    ['clusters with and without backups', [healthy, off], 'prod is protected'],
+    [
+      'a cluster without backups before its first probe',
+      [{ ...off, verdict: 'unknown' as const, etcd: undefined }],
+      'The state of edge is not known yet',
+    ],
+    ['an unhealthy cluster without backups', [{ ...noQuorum, backupsOff: true }], 'edge: the cluster has no quorum'],
     ['one healthy cluster', [healthy], 'prod is protected'],
     ['two healthy clusters', [healthy, clusterOf('staging')], 'Both clusters are protected'],
     ['a backup that is too old', [healthy, old], 'old is not protected'],

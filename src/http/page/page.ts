@@ -106,7 +106,8 @@ function idOf({ name }: PageCluster, index: number): string {
 }
 
 /** With several clusters, shows the worst value ("up to", "at least"). */
-function summaryFacts({ clusters, nowMs }: PageModel): Html | undefined {
+function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
+  const clusters = all.filter(({ backupsOff }) => backupsOff !== true);
   // The backups of a cluster that has no schedule here may be of any age.
   const monitored = clusters.filter((cluster) => cluster.configured || cluster.watched);
   const evaluated = monitored.length > 0 ? monitored : clusters;

@@ -13,10 +13,11 @@ export interface PageSummary {
 }
 
 /** `unknown`: the daemon has not listed the stores yet. */
-export type Protection = 'protected' | 'exposed' | 'unknown';
+export type Protection = 'protected' | 'exposed' | 'unknown' | 'off';
 
 /** Problems with etcd itself do not count: they may be serious, but the backups exist. */
-export function protectionOf({ backups, findings, verdict, listing }: PageCluster, nowMs: number): Protection {
+export function protectionOf({ backups, findings, verdict, listing, backupsOff }: PageCluster, nowMs: number): Protection {
+  if (backupsOff === true) return 'off';
   const isBroken = findings.some(({ code }) => code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready);
   if (isBroken) return 'exposed';
   if (backups.newestMs === undefined) return listing === true || verdict === 'unknown' ? 'unknown' : 'exposed';
@@ -36,6 +37,7 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
     exposed = [],
     unknown = [],
     protected: safe = [],
+    off = [],
   } = Object.fromEntries(byProtection) as Partial<Record<Protection, PageCluster[]>>;
   if (exposed.length > 0) {
     return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
@@ -44,10 +46,14 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
     return { verdict: 'unknown', headline: 'Listing backups', detail: `The state of ${namesOf(unknown)} is not known yet.` };
 
   const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
-  if (unhealthy.length > 0) return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: 'All backups are healthy.' };
-  const headline = `${subject(safe, clusters)} protected`;
+  const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
+  if (unhealthy.length > 0)
+    return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: offText ?? 'All backups are healthy.' };
+  const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
+  if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
+  const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
   const warned = clusters.filter(({ verdict }) => verdict === 'warn');
-  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: undefined };
+  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: offText };
   return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
 }
 

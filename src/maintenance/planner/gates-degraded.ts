@@ -21,7 +21,12 @@ export function backedUp({ state, down }: View): Check {
   const isLater = backup?.noSpace === true && backup.atMs > (past.disarmedMs ?? -Infinity);
   if (backup !== undefined && (isLater || backup.revision === revision))
     return passed('not-saved', 'a verified backup contains all writes');
-  return refused('not-saved', `${namesOf(down)} is down, and no verified backup has been taken since NOSPACE was raised`, {
+  const message = `${namesOf(down)} is down, and no verified backup has been taken since NOSPACE was raised`;
+  if (state.backupsOff === true)
+    return refused('not-saved', `${message}, because backups are off (backup.enabled)`, {
+      hint: ({ all }) => `start ${namesOf(down)}${all === undefined ? '' : `; or take a snapshot yourself, then run ${all}`}`,
+    });
+  return refused('not-saved', message, {
     hint: ({ all }) =>
       `the daemon will take a backup now and then continue${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
   });

@@ -600,6 +600,14 @@ describe("the daemon's NOSPACE recovery without a member that is down", () => {
     const young = without({ backup: undefined, compactRevision: 4900n });
     const full = { ...young, compactRevision: 4900n, members: young.members.map((each) => ({ ...each, dbSizeInUse: each.dbSize })) };
     expect(plan(full, POLICY, ROUTINE)).toMatchObject({ action: undefined, refusals: [{ rule: 'not-saved' }] });
+    const why = {
+      message: expect.stringContaining('because backups are off'),
+      hint: expect.stringMatching(/take a snapshot yourself.*--degraded/),
+    };
+    expect(plan({ ...full, backupsOff: true }, POLICY, ROUTINE)).toMatchObject({
+      action: undefined,
+      refusals: [{ rule: 'not-saved', ...why }],
+    });
   });
 
   test('does not run if the member may be defragmenting, or if two members are down', () => {

@@ -52,8 +52,8 @@ describe('routine defragmentation', () => {
       );
     expect(of(1000, 550)).toBe('defrag 3a');
     expect(of(1000, 551)).toBeUndefined();
-    expect(of(400, 200)).toBe('defrag 3a');
-    expect(of(399, 200)).toBeUndefined();
+    expect(of(200, 100)).toBe('defrag 3a');
+    expect(of(199, 100)).toBeUndefined();
     expect(of(0, 0)).toBeUndefined();
   });
 

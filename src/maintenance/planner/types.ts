@@ -107,6 +107,8 @@ export interface MaintenanceHistory {
   readonly failure: { readonly atMs: number; readonly count: number; readonly rule: string; readonly reason: string } | undefined;
   /** The last member whose process exited during its defragmentation. */
   readonly ended?: { readonly atMs: number; readonly member: string } | undefined;
+  /** The revisions that rounds without a daemon have seen, oldest first. */
+  readonly marks?: readonly RevisionMark[] | undefined;
 }
 
 /** The cluster had this revision at this time. */
@@ -132,6 +134,8 @@ export interface ClusterState {
   readonly recorded?: bigint | undefined;
   /** The newest verified backup, or undefined if there is none or it is unknown. `noSpace`: the alarm was active when it was taken. */
   readonly backup?: { readonly atMs: number; readonly revision: bigint; readonly noSpace: boolean } | undefined;
+  /** `backup.enabled` is false, so no daemon will take a backup. */
+  readonly backupsOff?: boolean;
   /** `unknown`: no backups could be read, so no proof is known. */
   readonly disagreement: { readonly members: readonly string[]; readonly reason: string } | 'unknown' | undefined;
   /** `nextMs`: when the maintenance window opens again. */

@@ -3,18 +3,18 @@
  *
  *   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"? },
  *     "defrags": { "<member ID, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },
- *     "ended": { "atMs", "member" }? }
+ *     "ended": { "atMs", "member" }?, "marks": [[<ms>, "<revision>"]]? }
  *
  * Only the file contains the cluster ID, because without a configuration all clusters share one
  * name and one file.
  */
 import { asError } from '../../errors.ts';
 import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/json-readers.ts';
-import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
+import type { MaintenanceHistory, PastCompaction, PastDefrag, RevisionMark } from '../planner/types.ts';
 
 /** Records with a higher schema version are never overwritten. */
 const RECORD_SCHEMA = 1;
-/** Each member takes a few hundred bytes. */
+/** Each member takes a few hundred bytes, and the marks at most 4 KiB. */
 export const MAX_RECORD_BYTES = 16 * 1024;
 const MAX_DATE_MS = 8.64e15;
 
@@ -43,6 +43,11 @@ const readDefrag = record<PastDefrag>({
   rates: optional(list(rate, 100)),
 });
 
+const readMark: Reader<RevisionMark> = (row, path) => {
+  const [timeMs, revision] = list((cell) => cell, 2)(row, path);
+  return { timeMs: nonNegative(timeMs, path), revision: BigInt(decimal(revision, path)) };
+};
+
 const readRecord = record<MaintenanceHistory & { readonly clusterId: string | undefined }>({
   clusterId: optional(hexId),
   compaction: optional(
@@ -62,12 +67,14 @@ const readRecord = record<MaintenanceHistory & { readonly clusterId: string | un
     record<NonNullable<MaintenanceHistory['failure']>>({ atMs: nonNegative, count: integer, rule: anyString, reason: anyString }),
   ),
   ended: optional(record<NonNullable<MaintenanceHistory['ended']>>({ atMs: nonNegative, member: hexId })),
+  marks: optional(list(readMark, 1000)),
 });
 
 /** @param clusterId the cluster ID in hex */
-export function encodeRecord({ compaction, ...past }: MaintenanceHistory, clusterId?: string): string {
+export function encodeRecord({ compaction, marks, ...past }: MaintenanceHistory, clusterId?: string): string {
   const decimals = compaction && { ...compaction, revision: String(compaction.revision) };
-  return JSON.stringify({ schema: RECORD_SCHEMA, clusterId, compaction: decimals, ...past });
+  const rows = marks?.map(({ timeMs, revision }) => [timeMs, String(revision)]);
+  return JSON.stringify({ schema: RECORD_SCHEMA, clusterId, compaction: decimals, ...past, marks: rows });
 }
 
 export type DecodedRecord =
@@ -82,8 +89,8 @@ export function decodeRecord(text: string): DecodedRecord {
     const value: unknown = JSON.parse(text);
     const schema = schemaOf(value);
     if (schema !== RECORD_SCHEMA) return { reason: `its schema is ${schema}`, newer: schema > RECORD_SCHEMA };
-    const { clusterId, compaction, defrags, disarmedMs, failure, ended } = readRecord(value, '');
-    return { past: { compaction, defrags, disarmedMs, failure, ended }, clusterId };
+    const { clusterId, compaction, defrags, disarmedMs, failure, ended, marks } = readRecord(value, '');
+    return { past: { compaction, defrags, disarmedMs, failure, ended, marks }, clusterId };
   } catch (error) {
     return { reason: asError(error).message, newer: false };
   }

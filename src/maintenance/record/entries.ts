@@ -3,10 +3,12 @@
  * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
 import { ratesToStore } from '../planner/defrag-rate.ts';
-import type { MaintenanceHistory, PastCompaction, PastDefrag } from '../planner/types.ts';
+import type { MaintenanceHistory, PastCompaction, PastDefrag, RevisionMark } from '../planner/types.ts';
 import type { LastDone } from '../types.ts';
+import { mergedMarks } from './marks.ts';
 
 export type Change =
+  | { readonly kind: 'observed'; readonly mark: RevisionMark }
   | ({ readonly kind: 'compacted' } & PastCompaction)
   | { readonly kind: 'defragmented'; readonly member: string; readonly defrag: PastDefrag }
   | { readonly kind: 'disarmed'; readonly atMs: number }
@@ -22,6 +24,8 @@ const MAX_REASON_LENGTH = 500;
 
 export function withChange(past: MaintenanceHistory, change: Change): MaintenanceHistory {
   switch (change.kind) {
+    case 'observed':
+      return merged({ ...EMPTY_HISTORY, marks: [change.mark] }, past);
     case 'compacted': {
       const { kind: _, ...compaction } = change;
       return merged({ ...EMPTY_HISTORY, compaction }, past);
@@ -62,12 +66,13 @@ export function merged(a: MaintenanceHistory, b: MaintenanceHistory): Maintenanc
     disarmedMs: a.disarmedMs === undefined ? b.disarmedMs : Math.max(a.disarmedMs, b.disarmedMs ?? a.disarmedMs),
     failure: newer(a.failure, b.failure),
     ended: newer(a.ended, b.ended),
+    marks: mergedMarks(a.marks, b.marks),
   };
 }
 
 /** Drops entries after `lastMs`: a wrong clock would otherwise extend a cooldown or hide newer entries. */
 export function withoutEntriesAfter(
-  { compaction, defrags, disarmedMs, failure, ended }: MaintenanceHistory,
+  { compaction, defrags, disarmedMs, failure, ended, marks }: MaintenanceHistory,
   lastMs: number,
 ): MaintenanceHistory {
   const isPast = (atMs = Infinity): boolean => atMs <= lastMs;
@@ -77,6 +82,7 @@ export function withoutEntriesAfter(
     disarmedMs: isPast(disarmedMs) ? disarmedMs : undefined,
     failure: isPast(failure?.atMs) ? failure : undefined,
     ended: isPast(ended?.atMs) ? ended : undefined,
+    marks: marks?.filter(({ timeMs }) => isPast(timeMs)),
   };
 }
 

@@ -1,8 +1,8 @@
 /**
  * The maintenance record: when the cluster was last compacted and disarmed, when and how fast each member was
- * defragmented, and the last failure. It is stored in etcd, so that all daemons share it, and in the state directory,
- * because etcd rejects writes under NOSPACE. It only spaces steps out and predicts their duration, so a problem with
- * the record never stops a round.
+ * defragmented, the last failure, and the times of revisions. It is stored in etcd, so that all processes share it, and
+ * in the state directory, because etcd rejects writes under NOSPACE. It only spaces steps out, predicts their duration
+ * and dates revisions, so a problem with the record never stops a round.
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';

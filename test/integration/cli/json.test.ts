@@ -243,6 +243,8 @@ describe('what --json prints', () => {
     for (let count = 0; count < 5; count++) await cluster.etcdctl(['put', '/k/3', String(count)]);
     await call(MAINTENANCE, ['compact', '--keep', '2', '--dry-run', ...direct], 0);
     await call(MAINTENANCE, ['compact', '--keep', '2', '--yes', ...direct], 0);
+    await call(MAINTENANCE, ['maintain', '--dry-run', ...direct], 0);
+    await call(MAINTENANCE, ['maintain', ...direct], 0);
     await call(MAINTENANCE, ['defrag', '--dry-run', ...direct], 0);
     await call(MAINTENANCE, ['defrag', '--all', '--dry-run', ...direct], 0);
     await call('error', ['defrag', '--all', ...direct], 14);

@@ -164,7 +164,7 @@ describe('three members', () => {
     expect({ code, asked }).toEqual({ code: 0, asked: [`defrag ${wanted}, pausing ${wanted}?`] });
     expect(stderrLines.join('\n')).not.toContain('the whole cluster');
     expect(printed.join('\n')).toMatch(
-      /^ACTION +MEMBER +TOOK +PREDICTED +BEFORE +AFTER +FREED\ndefrag +m\d[^]*done; 1 member defragmented, .* freed$/,
+      /^ACTION +MEMBER +TOOK +PAUSE +PREDICTED +BEFORE +AFTER +FREED\ndefrag +m\d[^]*done; 1 member defragmented, .* freed$/,
     );
     const after = await fetchSizes();
     const shrunk = after.map((size, index) => size < before[index]! / 2);

@@ -271,7 +271,7 @@ describe('the API', () => {
     startBackup: (cluster) =>
       cluster === 'prod'
         ? { outcome: started.push(cluster) > 1 ? 'joined' : 'started', job: JOB }
-        : { outcome: cluster === 'late' ? 'starting' : 'unknown-cluster' },
+        : { outcome: cluster === 'late' ? 'starting' : cluster === 'edge' ? 'backups-off' : 'unknown-cluster' },
     job: (id) => (id === JOB ? { id, state: 'running' } : undefined),
     status: () => ({ version: '1' }),
   };
@@ -281,6 +281,12 @@ describe('the API', () => {
   afterEach(() => {
     started.length = 0;
     stopping = false;
+  });
+
+  test('a cluster whose backups are off gets none', async () => {
+    const { url } = await api();
+    const response = await fetch(`${url}/api/v1/clusters/edge/backup`, { method: 'POST', headers: bearer });
+    expect([response.status, await response.json()]).toMatchObject([409, { error: { code: 'backups-off' } }]);
   });
 
   test('a request with the token starts a backup and returns its job, and a second request joins that job', async () => {

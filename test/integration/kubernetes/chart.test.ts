@@ -23,6 +23,7 @@ const monitoring = { serviceMonitor: { enabled: true, labels: { release: 'promet
 const networkPolicy = { enabled: true, metricsFrom: [{ namespaceSelector: {} }], etcdFrom: [{ podSelector: {} }] };
 const controlPlane = { encryptionConfig: '/etc/kubernetes/enc/enc.yaml' };
 const drill = { image: 'registry.k8s.io/etcd:3.7.0-0' };
+const backupsOff = { backup: { enabled: false } };
 const everything = {
   env: [{ name: 'HTTPS_PROXY', value: 'http://proxy:3128' }, { name: 'PORT', value: 3128 }, { name: 'EMPTY' }],
   envFrom: [{ secretRef: { name: 'proxy' } }],
@@ -69,6 +70,7 @@ const INSTALLATIONS: Readonly<Record<string, Readonly<Record<string, unknown>>>>
   },
   'sidecar with everything': { ...everything, mode: 'SideCar', drill, networkPolicy, config: { stores } },
   'control plane with everything': { ...everything, mode: 'controlPlane', controlPlane, drill, config: { stores } },
+  'control plane for maintenance': { mode: 'control-plane', monitoring, clusterDefaults: backupsOff },
   RKE2: { mode: 'control-plane', controlPlane: { platform: 'RKE2' }, config: { stores } },
   k3s: {
     mode: 'control-plane',
@@ -228,7 +230,7 @@ describe('the chart', () => {
     writeFileSync(file, text);
     const { config, warnings } = loadConfig({ flags: { config: file }, env: {}, uses: [] });
     expect(warnings).toEqual([]);
-    expect(Object.keys(config.stores)).toEqual(['offsite']);
+    expect(Object.keys(config.stores)).toEqual(name.includes('maintenance') ? [] : ['offsite']);
   });
 
   test.each([
@@ -261,6 +263,21 @@ describe('the chart', () => {
     ],
     ['control-plane files in a Job', { controlPlane: { backupFiles: true }, config: { stores, clusters } }, 'needs mode=control-plane'],
     ['no store', { config: { clusters } }, 'config.stores is empty: set a store'],
+    [
+      'no store for one cluster with backups',
+      { clusterDefaults: backupsOff, config: { clusters: { ...clusters, other: { ...clusters.main, backup: { enabled: true } } } } },
+      'config.stores is empty',
+    ],
+    [
+      'a CronJob without work',
+      { clusterDefaults: { ...backupsOff, maintenance: { enabled: false } }, config: { clusters } },
+      'config.clusters.main has neither backups nor maintenance enabled',
+    ],
+    [
+      'maintenance alone with the image 0.1.0',
+      { image: { tag: '0.1.0' }, clusterDefaults: backupsOff, config: { clusters } },
+      'needs a newer image',
+    ],
     ['no cluster', { config: { stores } }, 'config.clusters is empty: set the etcd endpoints'],
     ['no endpoints', { config: { stores, clusters: { main: { member: 'follower' } } } }, 'config.clusters.main.endpoints is empty'],
     [
@@ -419,6 +436,56 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
       eval_time: at,
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
     })),
+  }));
+  writeFileSync(
+    join(directory, 'test.yaml'),
+    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }),
+  );
+  expect(await run(program('promtool'), ['test', 'rules', join(directory, 'test.yaml')])).toContain('SUCCESS');
+});
+
+test('a cluster without backups gets a maintenance CronJob, and only the alerts about that', async () => {
+  const edge = { ...clusters.main, ...backupsOff, maintenance: { schedule: '5 * * * *' } };
+  const { manifests } = await render({
+    clusterDefaults: { backup: { enabled: true } },
+    config: { clusters: { ...clusters, edge }, stores },
+    monitoring: { prometheusRule: { enabled: true } },
+  });
+  const jobs = manifests.filter(({ kind }) => kind === 'CronJob');
+  expect(jobs.map((job) => [job.metadata.name, job.spec!['schedule'], podTemplateOf(job)!.spec.containers[0]!.args![0]])).toEqual([
+    ['etcd-warden-edge', '5 * * * *', 'maintain'],
+    ['etcd-warden-main', '0 * * * *', 'backup'],
+  ]);
+  writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
+  const series = (values: Readonly<Record<string, string>>): object[] =>
+    Object.entries(values).map(([name, each]) => ({
+      series: `kube_cronjob_${name}{namespace="backups",cronjob="etcd-warden-edge"}`,
+      values: each,
+    }));
+  const healthy = {
+    created: '0x400',
+    spec_suspend: '0x400',
+    status_last_schedule_time: '0+60x400',
+    status_last_successful_time: '5+60x400',
+    next_schedule_time: '60+60x400',
+  };
+  const cases = [
+    [healthy, []],
+    [{ ...healthy, status_last_successful_time: '5x400' }, ['Fails']],
+    [{ ...healthy, next_schedule_time: '60x400' }, ['NotRunning']],
+    [{ ...healthy, spec_suspend: '1x400' }, ['NotRunning']],
+    [{}, ['NotRunning']],
+  ] as const;
+  const tests = cases.map(([values, firing]) => ({
+    interval: '1m',
+    input_series: series(values),
+    promql_expr_test: [
+      {
+        expr: 'count by (alertname) (ALERTS{cronjob="etcd-warden-edge",alertstate="firing"})',
+        eval_time: '5h50m',
+        exp_samples: firing.map((name) => ({ labels: `{alertname="EtcdWardenMaintenanceJob${name}"}`, value: 1 })),
+      },
+    ],
   }));
   writeFileSync(
     join(directory, 'test.yaml'),

@@ -14,7 +14,7 @@ export const POLICY: Policy = {
   binding: { emergencyKeep: false, allowSingleMember: false, settle: false },
   quotaShare: 0.8,
   freeShare: 0.45,
-  minFree: 200 * MIB,
+  minFree: 100 * MIB,
   minGain: 32 * MIB,
   cooldownMs: 6 * HOUR_MS,
   maxFreezeMs: 20_000,

@@ -35,6 +35,7 @@ export interface SimulatedCluster {
   lead(id: string): void;
   /** Called before each probe. */
   onProbe: (() => void) | undefined;
+  onRead: (() => void) | undefined;
   onStatus: ((id: string) => void) | undefined;
   /** Replaces the call. Calling `well` performs the default, successful behavior. */
   onDefrag: ((id: string, succeed: () => void, signal: AbortSignal | undefined) => Promise<void>) | undefined;
@@ -69,6 +70,7 @@ export function simulatedCluster(members = 3, changes: Parameters<typeof cluster
       simulated.state = { ...simulated.state, members: list };
     },
     onProbe: undefined,
+    onRead: undefined,
     onStatus: undefined,
     onDefrag: undefined,
     onMove: undefined,
@@ -130,7 +132,10 @@ function clientOf(simulated: SimulatedCluster, endpoint: string): StepClient {
       };
       return ids as MemberStatus;
     },
-    linearizableRead: async () => now().readMs ?? Promise.reject(new Error('no response')),
+    linearizableRead: async () => {
+      simulated.onRead?.();
+      return now().readMs ?? Promise.reject(new Error('no response'));
+    },
     compact: async () => (await simulated.onMemberCompact?.(id)) ?? 'already',
     defragment: async (options) => {
       simulated.calls.push(`defrag ${id}`);

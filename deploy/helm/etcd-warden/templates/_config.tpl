@@ -2,9 +2,6 @@
 {{- define "etcd-warden.config" -}}
 {{- $mode := include "etcd-warden.mode" . -}}
 {{- $config := deepCopy .Values.config -}}
-{{- if not $config.stores -}}
-{{- fail "config.stores is empty: set a store, for example --set config.stores.offsite.type=s3 --set config.stores.offsite.bucket=BUCKET" -}}
-{{- end -}}
 {{- if and .Values.controlPlane.backupFiles (ne $mode "control-plane") -}}
 {{- fail "controlPlane.backupFiles needs mode=control-plane, whose pods run on the nodes that have the files" -}}
 {{- end -}}
@@ -42,6 +39,13 @@
 {{- if and (not $clusters) $known.endpoints -}}
   {{- $clusters = dict "main" dict -}}
 {{- end -}}
+{{- $needsStore := or $config.watch (and (not $clusters) (not (include "etcd-warden.backupsOff" $general))) -}}
+{{- range $clusters -}}
+  {{- $needsStore = or $needsStore (not (include "etcd-warden.backupsOff" (mergeOverwrite (deepCopy $general) (deepCopy (. | default dict))))) -}}
+{{- end -}}
+{{- if and $needsStore (not $config.stores) -}}
+{{- fail "config.stores is empty: set a store, for example --set config.stores.offsite.type=s3 --set config.stores.offsite.bucket=BUCKET; for maintenance without backups, --set clusterDefaults.backup.enabled=false" -}}
+{{- end -}}
 {{- if not (or $clusters (and $config.watch (eq $mode "deployment"))) -}}
 {{- fail "config.clusters is empty: set the etcd endpoints, for example --set 'config.clusters.main.endpoints={https://10.0.0.1:2379}'" -}}
 {{- end -}}
@@ -51,6 +55,9 @@
   {{- fail (printf "config.clusters.%s.endpoints is empty: set the etcd client URLs, such as https://10.0.0.1:2379" $name) -}}
   {{- end -}}
   {{- $merged := mergeOverwrite (deepCopy $general) (deepCopy $known) $given -}}
+  {{- if and (include "etcd-warden.backupsOff" $merged) (include "etcd-warden.isFirstRelease" $) -}}
+  {{- fail "backup.enabled=false needs a newer image than 0.1.0: remove image.tag, or set a newer one" -}}
+  {{- end -}}
   {{- if $.Values.controlPlane.backupFiles -}}
     {{- if not ($merged.encryption).recipients -}}
     {{- fail "controlPlane.backupFiles stores private keys, so it needs encryption: generate a key with age-keygen, and add --set 'clusterDefaults.encryption.recipients={age1...}'" -}}
@@ -72,6 +79,11 @@
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}
 {{- mergeOverwrite $defaults $config | toYaml -}}
+{{- end -}}
+
+{{- /* Takes the options of a cluster. Renders nothing unless they switch its backups off. */ -}}
+{{- define "etcd-warden.backupsOff" -}}
+{{- if eq (toString (.backup).enabled) "false" }}true{{ end -}}
 {{- end -}}
 
 {{- define "etcd-warden.port" -}}

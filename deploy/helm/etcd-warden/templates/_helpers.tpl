@@ -86,11 +86,12 @@ tolerations:
 {{- $name -}}
 {{- end -}}
 
-{{- /* Lists the CronJob names, one per cluster. */ -}}
-{{- define "etcd-warden.jobNames" -}}
+{{- /* Lists the CronJobs, one per cluster: `name`, and as `work` either `backup` or `maintenance`. */ -}}
+{{- define "etcd-warden.jobs" -}}
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
-{{- range $cluster, $_ := $clusters }}
-- {{ include "etcd-warden.jobName" (list (include "etcd-warden.name" $) (gt (len $clusters) 1 | ternary $cluster "")) }}
+{{- range $cluster, $options := $clusters }}
+- name: {{ include "etcd-warden.jobName" (list (include "etcd-warden.name" $) (gt (len $clusters) 1 | ternary $cluster "")) }}
+  work: {{ include "etcd-warden.backupsOff" $options | empty | ternary "backup" "maintenance" }}
 {{- end }}
 {{- end -}}
 

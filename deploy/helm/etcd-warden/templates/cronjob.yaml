@@ -2,9 +2,14 @@
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters }}
 {{- range $cluster, $options := $clusters }}
 {{- $backup := $options.backup | default dict }}
-{{- $schedule := $backup.schedule | default "0 * * * *" }}
+{{- $isBackup := empty (include "etcd-warden.backupsOff" $options) }}
+{{- $work := $isBackup | ternary "backup" "maintenance" }}
+{{- if and (not $isBackup) (eq (toString ($options.maintenance).enabled) "false") }}
+{{- fail (printf "config.clusters.%s has neither backups nor maintenance enabled, so its CronJob would have nothing to do" $cluster) }}
+{{- end }}
+{{- $schedule := (get $options $work | default dict).schedule | default ($isBackup | ternary "0 * * * *" "*/10 * * * *") | toString }}
 {{- if ne (len (regexFindAll "\\S+" $schedule -1)) 5 }}
-{{- fail (printf "config.clusters.%s.backup.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $schedule) }}
+{{- fail (printf "config.clusters.%s.%s.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $work $schedule) }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -15,7 +20,7 @@ metadata:
 spec:
   schedule: {{ $schedule | quote }}
   timeZone: {{ $backup.timeZone | default "UTC" }}
-  # Backups must never run concurrently.
+  # Runs must never overlap.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: {{ $.Values.cronjob.startingDeadlineSeconds }}
   successfulJobsHistoryLimit: 3
@@ -31,7 +36,7 @@ spec:
             onPodConditions: [{ type: DisruptionTarget, status: 'True' }]
           # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
-            onExitCodes: { containerName: backup, operator: In, values: [2, 12, 13, 14] }
+            onExitCodes: { containerName: {{ $work }}, operator: In, values: [2, 12, 13, 14] }
       template:
         metadata:
           labels: {{ include "etcd-warden.podLabels" $ | nindent 12 }}
@@ -41,7 +46,7 @@ spec:
         spec:
           restartPolicy: Never
           {{- include "etcd-warden.account" $ | nindent 10 }}
-          # This allows time to abort an upload. If the pod is killed earlier, the next run removes the leftovers.
+          # This allows time to abort an upload or release the lock. If the pod is killed earlier, the next run cleans up.
           terminationGracePeriodSeconds: 60
           securityContext: {{ include "etcd-warden.podSecurity" $ | nindent 12 }}
           {{- include "etcd-warden.placement" $ | nindent 10 }}
@@ -52,20 +57,24 @@ spec:
           tolerations: {{ toYaml . | nindent 12 }}
           {{- end }}
           containers:
-            - name: backup
+            - name: {{ $work }}
               image: {{ include "etcd-warden.image" $ }}
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
               args:
+                {{- if $isBackup }}
                 - backup
                 - --prune
+                {{- else }}
+                - maintain
+                {{- end }}
                 - --cluster={{ $cluster }}
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log
-              # This covers failures before the backup starts.
+              # This covers failures before the command starts its work.
               terminationMessagePolicy: FallbackToLogsOnError
               {{- include "etcd-warden.env" $ | nindent 14 }}
               securityContext: {{ include "etcd-warden.containerSecurity" $ | nindent 16 }}
-              # A backup needs at most 200 MiB, regardless of the database size.
+              # A run needs at most 200 MiB, regardless of the database size.
               resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "memory" "512Mi")) | toYaml | nindent 16 }}
               volumeMounts: {{ include "etcd-warden.volumeMounts" $ | nindent 16 }}
           volumes: {{ include "etcd-warden.volumes" $ | nindent 12 }}

@@ -6,7 +6,7 @@ import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
-import { ETCD_FLAGS, RETENTION_FLAGS, YES } from '../../flags.ts';
+import { ETCD_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE } from '../../flags.ts';
 import { textOption } from '../../options.ts';
 import { hintLine } from '../../output/hint.ts';
 import { count, indented, type Text } from '../../output/text.ts';
@@ -39,7 +39,7 @@ export const definition: CommandDefinition = {
     YES,
     ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'],
     ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
-    ['--termination-message <path>', 'write the reason for a failure to this file; Kubernetes shows the contents of /dev/termination-log'],
+    TERMINATION_MESSAGE,
   ],
   shows: [
     ...ETCD_FLAGS,

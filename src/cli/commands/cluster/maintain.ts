@@ -1,0 +1,21 @@
+import { DRY_RUN, MAINTENANCE_FLAGS, TERMINATION_MESSAGE } from '../../flags.ts';
+import type { CommandDefinition } from '../../command.ts';
+import { MAINTENANCE_EXIT_CODES } from './compact.ts';
+
+export const definition: CommandDefinition = {
+  description:
+    'Runs one round of the maintenance that is due, as the daemon would: it compacts, defragments and recovers from NOSPACE. It is meant for a timer or a Kubernetes CronJob. It asks for no confirmation, overrides no rule, and needs no store.\nThe times of revisions and the cooldowns are kept in etcd, so it needs no local state. Work that only waits for a cooldown or for the maintenance window is not a failure.',
+  exitCodes: MAINTENANCE_EXIT_CODES,
+  examples: [
+    ['etcd-warden maintain --endpoints 127.0.0.1:2379', 'every ten minutes, from a timer'],
+    ['etcd-warden maintain --dry-run', 'show what is due'],
+  ],
+  options: [DRY_RUN, TERMINATION_MESSAGE],
+  shows: [...MAINTENANCE_FLAGS, 'keep-history', 'allow-single-member', 'maintenance-window'],
+  uses: ['etcd'],
+  maintenanceFlags: true,
+  changes: true,
+  async run(invocation) {
+    return (await import('../../maintenance/scheduled-maintenance.ts')).runScheduledMaintenance(invocation);
+  },
+};

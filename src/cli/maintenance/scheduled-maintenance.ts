@@ -1,0 +1,46 @@
+/** Implements `maintain`: the daemon's round, for a timer or a CronJob. */
+import { asError } from '../../errors.ts';
+import { maintain, type MaintainRequest, previewMaintenance } from '../../maintenance/maintain.ts';
+import type { Plan, Refusal } from '../../maintenance/planner/types.ts';
+import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { textOption } from '../options.ts';
+import { printNote } from '../output/terminal.ts';
+import { chosenCluster } from '../selection.ts';
+import { writeTerminationMessage } from '../termination-message.ts';
+import { dryRun, roundCommandResult } from './manual-maintenance.ts';
+
+export async function runScheduledMaintenance(invocation: Invocation): Promise<CommandResult> {
+  const { context, loaded, options, output } = invocation;
+  const messageFile = textOption(invocation, 'terminationMessage');
+  const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
+    if (messageFile === undefined) return;
+    await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
+  };
+  try {
+    const cluster = chosenCluster(loaded);
+    const request: MaintainRequest = { cluster, work: { kind: 'routine' }, elected: false, manual: true, withoutDaemon: true };
+    const { observation, plan } = await previewMaintenance(request, context);
+    if (options['dryRun'] === true)
+      return dryRun(request, observation, completeIfDeferred(plan), { yes: true, notices: undefined, recoveryHint: undefined });
+    const round = await maintain(request, context);
+    const isDeferred = round.outcome === 'refused' && completeIfDeferred(round.plan).complete;
+    const outcome = isDeferred ? (round.actions.length > 0 ? 'done' : 'nothing') : round.outcome;
+    if (round.failure !== undefined) await reportFailure([round.failure.message]);
+    else if (outcome === 'refused') await reportFailure(obstaclesOf(round.plan).map(({ rule, message }) => `${rule}: ${message}`));
+    return roundCommandResult({ ...round, outcome }, observation, undefined);
+  } catch (error) {
+    await reportFailure(asError(error));
+    throw error;
+  }
+}
+
+/** Returns the refusals for which the daemon raises an alert. While etcd rejects writes, that is all of them. */
+function obstaclesOf({ refusals, noSpace }: Plan): readonly Refusal[] {
+  return refusals.filter(({ rule }) => noSpace || !EXPECTED_REFUSALS.has(rule));
+}
+
+/** Work that waits for its time, such as the maintenance window, is not due. */
+function completeIfDeferred(plan: Plan): Plan {
+  return plan.action === undefined && obstaclesOf(plan).length === 0 ? { ...plan, complete: true } : plan;
+}
