@@ -541,6 +541,42 @@ groups:
           summary: '{{ $labels.cluster }}: host clocks are out of sync'
           description: Host clocks are out of sync. Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.
           runbook: docs/findings.md#clock-skew
+      - alert: EtcdDoctorClusterSuperseded
+        expr: max by (cluster) (etcd_warden_finding{code="cluster-superseded"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: this cluster is superseded by another'
+          description: This cluster is superseded by another. A recovery has made a different cluster the one that counts. Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.
+          runbook: docs/findings.md#cluster-superseded
+      - alert: EtcdDoctorSupersededRunning
+        expr: max by (cluster) (etcd_warden_finding{code="superseded-running"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a superseded cluster runs beside this one'
+          description: A superseded cluster runs beside this one. Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.
+          runbook: docs/findings.md#superseded-running
+      - alert: EtcdDoctorRecoveryContested
+        expr: max by (cluster) (etcd_warden_finding{code="recovery-contested"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a recovery is contested: two clusters have a claim'
+          description: 'A recovery is contested: two clusters have a claim. The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.'
+          runbook: docs/findings.md#recovery-contested
+      - alert: EtcdDoctorFewerVoters
+        expr: max by (cluster) (etcd_warden_finding{code="fewer-voters"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: the cluster has fewer voters than before its restore'
+          description: The cluster has fewer voters than before its restore. It tolerates fewer failures than it was built for.
+          runbook: docs/findings.md#fewer-voters
       - alert: EtcdDoctorDefragmentationDue
         expr: max by (cluster) (etcd_warden_finding{code="defragmentation-due"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

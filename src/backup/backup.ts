@@ -10,7 +10,7 @@ import { writeAcceptance } from '../catalog/facts.ts';
 import { detectGeneration, earlierLineages } from '../catalog/history/generations.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { loadSigner, trustOf } from '../catalog/signing/settings.ts';
-import { isImported, type Catalog } from '../catalog/types.ts';
+import { type Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -64,6 +64,8 @@ import { reviewKeptKeys } from './inventory/kept-keys.ts';
 import { newerReleaseWarning } from './inventory/limits.ts';
 import { canReuseBackup } from './take/concurrent-backup.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { backupsOfCluster } from '../catalog/history/successions.ts';
+import { endpointsOfRelatives, learnSuccessions, supersededWarning } from './take/succession.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -93,6 +95,8 @@ export interface TakenBackup {
   readonly result: BackupResult;
   /** The earlier listing plus this backup. Undefined if retention needs a fresh listing. */
   readonly catalog?: Catalog | undefined;
+  /** The configured endpoints of each other cluster of a recovery that needs backups too. */
+  readonly beside?: readonly (readonly string[])[];
 }
 
 /** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
@@ -102,13 +106,19 @@ const HISTORY_LISTING_TIMEOUT_MS = 30_000;
  * @throws WardenError when no store has the backup. If only some have it, the outcome is `partial`.
  */
 export async function runBackup(request: BackupRequest, context: JobContext): Promise<BackupResult> {
-  const { stores: names } = clusterOf(context.config, request.cluster).backup;
-  return withStores(
-    context.config,
-    names,
-    context.logger,
-    async (stores) => (await takeBackup({ freeUpSpace: true, ...request }, stores, context)).result,
-  );
+  const { config, logger } = context;
+  const cluster = clusterOf(config, request.cluster);
+  return withStores(config, cluster.backup.stores, logger, async (stores) => {
+    const { result, beside = [] } = await takeBackup({ freeUpSpace: true, ...request }, stores, context);
+    // The majority of the endpoints decides which cluster a daemon follows, and the old members may be that majority.
+    for (const endpoints of beside) {
+      const narrowed = { ...config, clusters: { ...config.clusters, [cluster.name]: { ...cluster, endpoints } } };
+      await takeBackup(request, stores, { ...context, config: narrowed }).catch((error: unknown) =>
+        logger.error({ endpoints, error: asError(error) }, 'the backup of the other cluster at the configured endpoints failed'),
+      );
+    }
+    return result;
+  });
 }
 
 /**
@@ -220,13 +230,16 @@ class BackupRun {
       if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the cluster lock: ${this.#lock.missing}`);
       // If two first backups run concurrently, the lock ensures that the second sees the first. Otherwise each would
       // start its own history.
-      const catalog = await readTrustedCatalog(stores, cluster.name, context, {
+      const listed = await readTrustedCatalog(stores, cluster.name, context, {
         cache: catalogCache(context.config),
         // If the fast stores know this history, the slow ones add nothing.
         timeoutMs: (soFar) =>
           detectGeneration(soFar, observedClusterOf(view)).kind === 'same' ? SLOW_STORE_GRACE_MS : HISTORY_LISTING_TIMEOUT_MS,
       });
-      this.#destinations.dropUnreachable(catalog);
+      this.#destinations.dropUnreachable(listed);
+      const catalog = await learnSuccessions(listed, view, { cluster, stores: this.#destinations.responsive }, context);
+      const superseded = supersededWarning(catalog, view);
+      if (superseded !== undefined) this.#warn('superseded', superseded);
       const { waitedFor } = this.#lock;
       // Since the members were probed, another process may have transferred leadership. It may also have taken a
       // backup, which would look as if the history had moved back.
@@ -235,15 +248,18 @@ class BackupRun {
         this.#lock.requireCluster(view.clusterId);
       }
       const assignment = assignLineage(catalog, view, request, randomBytes);
-      if (await this.#isSlotServed(catalog)) return { result: skippedResult(cluster.name, this.#warnings) };
+      const beside = endpointsOfRelatives(catalog, view, access);
+      if (await this.#isSlotServed(backupsOfCluster(catalog, hex(view.clusterId))))
+        return { result: skippedResult(cluster.name, this.#warnings), beside };
       if (waitedFor !== undefined && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
         return { result: resultOfConcurrentBackup(assignment.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
       await afterListing?.(catalog);
       const locked = { ...context, signal: AbortSignal.any([signal, this.#lock.signal]) };
-      return await this.#take(locked, view, catalog, assignment).catch(async (error: unknown) => {
+      const taken = await this.#take(locked, view, catalog, assignment).catch(async (error: unknown) => {
         if (!(await this.#freeSpaceForSpool(error, catalog, locked))) throw error;
         return this.#take(locked, view, catalog, assignment);
       });
+      return { ...taken, beside };
     } finally {
       await this.#lock.release();
     }
@@ -332,7 +348,7 @@ class BackupRun {
         files: storedFiles,
         kubernetes,
       };
-      const manifest = this.#buildManifest(id, taken, logger);
+      const manifest = this.#buildManifest(id, taken, view, logger);
       const [{ results, acceptances }] = await Promise.all([
         this.#publish(context, catalog, manifest, key, taken, files),
         files?.storeSeparately(),
@@ -486,7 +502,7 @@ class BackupRun {
     );
   }
 
-  #buildManifest(id: string, taken: CheckedSnapshot, logger: JobContext['logger']): Manifest {
+  #buildManifest(id: string, taken: CheckedSnapshot, view: ClusterView, logger: JobContext['logger']): Manifest {
     const { request, cluster } = this.#runContext;
     const { attempt, candidate, clusterIdAtEnd } = taken.streamed;
     const { clusterId } = candidate.status;
@@ -514,6 +530,7 @@ class BackupRun {
       totalMs: performance.now() - this.#started,
       stores: cluster.backup.stores,
       warnings: this.#warnings,
+      voters: view.listed === undefined ? undefined : view.voters,
     });
     if (manifest.suspect !== undefined) logger.error({ id, reason: manifest.suspect }, 'the backup is suspect');
     return manifest;
@@ -643,14 +660,13 @@ class BackupRun {
   }
 
   /** etcd may record a backup that the stores do not show yet. */
-  async #isSlotServed({ backups }: Catalog): Promise<boolean> {
+  async #isSlotServed(own: Catalog['backups']): Promise<boolean> {
     const { request, coordination, context } = this.#runContext;
     const { slot } = request;
     if (slot === undefined) return false;
     const [slotMs, nowMs] = [Date.parse(slot), context.now().getTime()];
     const isForSlot = ({ timeMs, state }: Catalog['backups'][number]): boolean =>
       state !== 'damaged' && timeMs >= slotMs && timeMs <= nowMs;
-    const own = backups.filter((backup) => !isImported(backup));
     if (own.some(isForSlot)) return true;
     // Stores without any backup are new, so the record in etcd refers to different stores.
     if (coordination === undefined || own.length === 0) return false;

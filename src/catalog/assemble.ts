@@ -1,6 +1,6 @@
 /** Combines the scans of several stores into one catalog. */
 import { dataKey, filesKey } from '../format/object-keys.ts';
-import { timeOfId } from '../format/ids.ts';
+import { IMPORTED_LINEAGE, timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 import { generationsOf } from './history/generations.ts';
@@ -10,6 +10,9 @@ import { sortByDataAge } from './history/order.ts';
 import { sameLineages, seamsOf } from './history/seams.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
+import { FACT_SCHEMA } from '../format/facts.ts';
+import { isKnownTo, type Succession } from '../format/succession.ts';
+import { isAfterRecovery, successionsOf, supersederOf } from './history/successions.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<Check['level']>[];
 
@@ -43,8 +46,10 @@ function combineBackups(
   found: readonly Omit<Backup, 'asOfMs'>[],
   acceptances: readonly Acceptance[],
 ): Pick<Catalog, 'backups' | 'generations' | 'seams' | 'acceptances'> {
-  const backups = sortByDataAge(withImportTimes(withSameLineages(found)));
   const sorted = distinct(acceptances).sort((a, b) => a.time.localeCompare(b.time));
+  const records = successionsOf({ acceptances: sorted });
+  const dated = sortByDataAge(withImportTimes(withSameLineages(found)), (backup) => records.some((each) => isAfterRecovery(backup, each)));
+  const backups = records.length === 0 ? dated : dated.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
   const generations = generationsOf(backups, sorted);
   return { backups, generations, seams: seamsOf(backups, generations, sorted), acceptances: sorted };
 }
@@ -64,6 +69,18 @@ export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances:
   const facts = { unasked: [], held: undefined, ...assessment, proof, drills: [] };
   const backup = { id, cluster, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...facts } as const;
   return { ...catalog, ...combineBackups([...catalog.backups, backup], [...catalog.acceptances, ...acceptances]) };
+}
+
+/** Adds succession records that were read from etcd, because the stores may not have them yet. */
+export function withSuccessions(catalog: Catalog, records: readonly Succession[]): Catalog {
+  const known = successionsOf(catalog);
+  const facts = records
+    .filter((each) => !isKnownTo(known, each))
+    .map((succession): Acceptance => {
+      const { time, successor: clusterId } = succession;
+      return { schema: FACT_SCHEMA, kind: 'succession', time, tool: '', lineage: IMPORTED_LINEAGE, clusterId, succession };
+    });
+  return facts.length === 0 ? catalog : { ...catalog, ...combineBackups(catalog.backups, [...catalog.acceptances, ...facts]) };
 }
 
 function withSameLineages<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {

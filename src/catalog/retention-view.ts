@@ -1,4 +1,5 @@
 import type { Backup, Catalog } from './types.ts';
+import { contestedIdsOf } from './history/successions.ts';
 
 /**
  * Builds the retention input for one store, without the policy and the time. Only backups with a readable manifest are
@@ -12,7 +13,26 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   });
   const held = catalog.backups.flatMap((backup) => (backup.held === undefined ? [] : [{ id: backup.id, reason: `held: ${backup.held}` }]));
   const seams = catalog.seams.filter(({ accepted }) => !accepted).map(({ id, asOfMs, lineage }) => ({ id, timeMs: asOfMs, lineage }));
-  return { backups, pins: [...held, ...needed], generations: catalog.generations, seams };
+  return { backups, pins: [...held, ...needed, ...recoveryPins(catalog, store)], generations: catalog.generations, seams };
+}
+
+function recoveryPins(catalog: Catalog, store: string): { readonly id: string; readonly reason: string }[] {
+  const contested = contestedIdsOf(catalog);
+  const undecided = catalog.backups.filter(({ manifest }) => contested.has(manifest.clusterId));
+  // Backups that a superseded cluster took later must not push out its last one from before the recovery.
+  const lastCounting = catalog.generations.flatMap(({ lineage, released }) => {
+    const own = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
+    if (released || own.every(({ supersededBy }) => supersededBy === undefined)) return [];
+    return (
+      own.findLast(
+        ({ supersededBy, copies }) => supersededBy === undefined && copies.some((copy) => copy.store === store && copy.verified),
+      ) ?? []
+    );
+  });
+  return [
+    ...undecided.map(({ id }) => ({ id, reason: 'a recovery is contested (see accept-cluster)' })),
+    ...lastCounting.map(({ id }) => ({ id, reason: 'the last verified backup before a recovery' })),
+  ];
 }
 
 /** Converts one copy to the form that src/retention uses. */

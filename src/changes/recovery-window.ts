@@ -38,7 +38,7 @@ type ListedSegment = Pick<Segment, 'lineage' | 'first' | 'last' | 'storedMs'>;
 /** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
   const all = generations.flatMap(({ lineage }) => {
-    const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup));
+    const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup) && backup.supersededBy === undefined);
     return restorableRangesOf(
       lineage,
       own,

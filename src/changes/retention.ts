@@ -7,6 +7,7 @@ import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
 import { periodStart } from '../retention/period.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
+import { contestedIdsOf } from '../catalog/history/successions.ts';
 
 type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'storedMs'>;
 
@@ -69,7 +70,7 @@ export function obsoleteSegments<S extends ListedSegment>(
   { segments, keepMs }: KeptChanges<S>,
   nowMs: number,
 ): S[] {
-  if (keepMs === undefined) return [];
+  if (keepMs === undefined || contestedIdsOf(catalog).size > 0) return [];
   return [...Map.groupBy(segments, ({ lineage }) => lineage)].flatMap(([lineage, own]) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
     const ranges = coverage(own);

@@ -83,6 +83,7 @@ describe('the daemon', () => {
           return async () => Promise.resolve(void campaigns.push(`-${cluster.name}`));
         },
         electionCounter: undefined,
+        assess: undefined,
         observe: async () => {
           const down = { endpoint: 'http://a', error: { code: 'unreachable', message: 'down' } } as const;
           return Promise.resolve(

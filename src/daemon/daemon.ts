@@ -38,6 +38,7 @@ import { Scheduler } from './scheduler.ts';
 import { reloadingNow, reportStatus, statusLine, type SystemdStatus, systemdNotifier, type SystemdNotifier } from './systemd.ts';
 import { jobJson, statusJson } from './status/api-json.ts';
 import { observeWithClient, type Observe } from './cluster/observer.ts';
+import { type Assess, assessWithClient } from './cluster/succession-monitor.ts';
 
 export interface DaemonOptions {
   readonly config: Config;
@@ -62,6 +63,8 @@ export interface DaemonPorts {
   readonly readQuota: ReadQuota;
   /** If undefined, each probe counts at most one election. */
   readonly electionCounter: ElectionCounter | undefined;
+  /** If undefined, the daemon does not check for a second cluster. */
+  readonly assess: Assess | undefined;
   readonly notifier: SystemdNotifier;
   readonly send: typeof send;
   readonly random: () => number;
@@ -126,6 +129,7 @@ class Daemon {
       observe: observeWithClient,
       readQuota: readQuotaFromMetrics,
       electionCounter: createElectionCounter,
+      assess: assessWithClient,
       notifier: systemdNotifier(process.env, logger),
       send,
       random: Math.random,

@@ -95,6 +95,10 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumL
   return findings
     .filter(({ code }) => !quorumLost || code === 'no-space' || !NEEDS_QUORUM.has(code))
     .map((finding) => {
+      // The flags of this host do not fit a step on another host.
+      const complete = (step: Step): Step => (step.where === undefined ? withCommands(step, facts.complete) : step);
+      if (finding.isFinal === true && (!quorumLost || FINDINGS[finding.code].verdict === 'bad'))
+        return { ...finding, steps: finding.steps?.map(complete) ?? [] };
       if (quorumLost && !OUTAGE_CODES.has(finding.code)) return { ...finding, steps: [] };
       const steps = ADVISERS[finding.code]?.(finding, facts) ?? finding.steps ?? [];
       const advised = withPodAdvice({ ...finding, steps }, facts);
@@ -107,8 +111,11 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumL
  * @param findings the result of {@link advise}
  */
 export function nextSteps(findings: readonly Finding[]): Step[] {
+  // While two clusters run, nothing else is repaired: not even a lost quorum.
+  const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
   const codes = hasLostQuorum(findings) ? [...OUTAGE_CODES] : URGENT.flat();
-  const urgent = codes.flatMap((code) => findings.filter((finding) => finding.code === code)).flatMap(stepsOf);
+  const first = twoClusters.length > 0 ? twoClusters : codes.flatMap((code) => findings.filter((finding) => finding.code === code));
+  const urgent = first.flatMap(stepsOf);
   const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
   return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];
 }

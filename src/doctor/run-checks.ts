@@ -24,6 +24,9 @@ import { storedSource } from './stored-backups.ts';
 import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { assessStored } from '../succession/with-catalog.ts';
+import type { SuccessionState } from '../succession/types.ts';
+import { deferToSuccession } from './members/succession.ts';
 
 const ALL_CHECKS: readonly Check[] = [leadership, members, quota, certificates, upgrade, backups];
 
@@ -78,17 +81,34 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
         parseTarget(upgradeTo),
         statusesOf(view).map(({ version }) => version),
       );
-    const samples = await sampleMetrics(cluster, view, options, context);
+    const [samples, succession] = await Promise.all([
+      sampleMetrics(cluster, view, options, context),
+      assessRecoveries({ ...shared, view }),
+    ]);
     state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
-    const checkContext = checkContextOf(view, samples);
+    const checkContext = { ...checkContextOf(view, samples), succession };
     return await finish(await Promise.all(checks.map((check) => check.run(checkContext))), checkContext);
   } finally {
     await stored.close();
   }
 }
 
+/** A scheduled run lists the stores only if the advice depends on them. */
+async function assessRecoveries({
+  by,
+  cluster,
+  view,
+  stored,
+  context,
+}: Pick<CheckContext, 'by' | 'cluster' | 'view' | 'stored' | 'context'>): Promise<SuccessionState> {
+  const catalog = by === 'operator' || view.strays.length > 0 ? (await stored.read().catch(() => undefined))?.catalog : undefined;
+  return assessStored(cluster, view, catalog, context);
+}
+
 /** Attaches steps to the findings, and orders the steps. */
-async function withAdvice(reports: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
+async function withAdvice(checked: readonly CheckReport[], checkContext: CheckContext): Promise<Pick<DoctorRun, 'checks' | 'steps'>> {
+  const { view, succession } = checkContext;
+  const reports = checked.map((report) => ({ ...report, findings: deferToSuccession(report.findings, view, succession) }));
   const findings = reports.flatMap((report) => report.findings);
   const facts = await collectAdviceFacts(checkContext, findings, await collectDataFacts(checkContext, findings));
   const checks = reports.map((report): CheckReport => {

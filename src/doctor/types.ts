@@ -8,6 +8,7 @@ import type { FindingCode } from '../telemetry/findings/findings.ts';
 import type { RemedyParts } from '../telemetry/findings/remedy.ts';
 import type { MetricsSample, SamplesByMember } from './metrics-sample.ts';
 import type { StoredSource } from './stored-backups.ts';
+import type { SuccessionState } from '../succession/types.ts';
 
 export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
 export type CheckName = (typeof CHECKS)[number];
@@ -33,6 +34,8 @@ export interface Finding {
   /** Set by `remedyWithNote`. Not part of the JSON output. */
   readonly remedyParts?: RemedyParts;
   readonly steps?: readonly Step[];
+  /** No adviser replaces these steps, even if there are none. Not part of the JSON output. */
+  readonly isFinal?: true;
 }
 
 export interface CheckReport {
@@ -89,6 +92,8 @@ export interface CheckContext {
   /** The ID of the newest backup, if the daemon knows it. It saves listing the stores when the cached state is for the same backup. */
   readonly newestBackup: string | undefined;
   readonly stored: StoredSource;
+  /** Undefined if no member responds. */
+  readonly succession?: SuccessionState | undefined;
   /** The members' database sizes, and what maintenance would do. All calls share one probe. */
   readonly maintenance: () => Promise<MaintenanceReport>;
   readonly state: DoctorState;

@@ -5,19 +5,20 @@
 import type { Manifest } from './types.ts';
 
 /** Counts how many of these fields the manifest has. */
-export function countLaterFields({ files, follows, imported, disagreement, kubernetes }: Manifest): number {
-  return [files, follows, imported?.undated, disagreement?.wrong, kubernetes].filter((field) => field !== undefined).length;
+export function countLaterFields({ files, follows, imported, disagreement, kubernetes, voters }: Manifest): number {
+  return [files, follows, imported?.undated, disagreement?.wrong, kubernetes, voters].filter((field) => field !== undefined).length;
 }
 
 /** Returns the manifest without the later fields that the other manifest lacks. */
 export function comparableWith(manifest: Manifest, other: Manifest): object {
-  const { files, follows, imported, disagreement, kubernetes } = manifest;
+  const { files, follows, imported, disagreement, kubernetes, voters } = manifest;
   return {
     ...manifest,
     files: other.files && files,
     follows: other.follows && follows,
     disagreement: disagreement && { ...disagreement, wrong: other.disagreement?.wrong && disagreement.wrong },
     kubernetes: other.kubernetes && kubernetes,
+    voters: other.voters === undefined ? undefined : voters,
     imported: imported && { ...imported, undated: other.imported?.undated && imported.undated },
   };
 }

@@ -8,6 +8,7 @@ import { MAX_TEXT_LENGTH } from './json-readers.ts';
 import type { Manifest } from './types.ts';
 
 const full = sampleManifest({
+  voters: 3,
   label: 'before upgrade',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],

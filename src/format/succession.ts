@@ -20,7 +20,7 @@ import {
   type Fields,
   type Reader,
 } from './json-readers.ts';
-import { parseJson, serialize } from './manifest.ts';
+import { parseJson, serialize, sanitizeText } from './manifest.ts';
 import type { Succession } from './types.ts';
 
 export type { Succession } from './types.ts';
@@ -58,7 +58,7 @@ export const SUCCESSION_FIELDS: Fields<Succession> = {
   lost: list(text, MAX_MEMBERS),
   voters: integer,
   contested: optional(onlyTrue),
-  choice: optional(record<NonNullable<Succession['choice']>>({ clusterId: hexId, serial: integer, time })),
+  choice: optional(record<NonNullable<Succession['choice']>>({ clusterId: hexId, serial: integer, time, reason: optional(text) })),
   withdrawn: optional(onlyTrue),
 };
 
@@ -112,8 +112,9 @@ export function winnerOf({ predecessor, successor, contested, choice, withdrawn 
 }
 
 /** Returns the record with a choice that overrides all earlier ones. */
-export function withChoice(succession: Succession, clusterId: string, now: Date): Succession {
-  return { ...succession, choice: { clusterId, serial: (succession.choice?.serial ?? 0) + 1, time: now.toISOString() } };
+export function withChoice(succession: Succession, clusterId: string, now: Date, reason?: string): Succession {
+  const why = reason === undefined ? {} : { reason: sanitizeText(reason) };
+  return { ...succession, choice: { clusterId, serial: (succession.choice?.serial ?? 0) + 1, time: now.toISOString(), ...why } };
 }
 
 /**

@@ -79,6 +79,8 @@ export interface Manifest {
     readonly encryption: 'none' | 'age';
   };
   readonly keyCount?: number;
+  /** The number of voters in the member list. */
+  readonly voters?: number;
   readonly proof?: Proof;
   /** Why there is no proof. */
   readonly unproved?: { readonly code: string; readonly reason: string };
@@ -299,7 +301,7 @@ export interface Succession {
   /** The predecessor kept its quorum during the recovery. */
   readonly contested?: true;
   /** The cluster that an operator accepted. The highest serial counts. */
-  readonly choice?: { readonly clusterId: string; readonly serial: number; readonly time: string };
+  readonly choice?: { readonly clusterId: string; readonly serial: number; readonly time: string; readonly reason?: string };
   /** The recovery was undone. This is final. */
   readonly withdrawn?: true;
 }

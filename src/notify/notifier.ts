@@ -113,7 +113,7 @@ export class Notifier {
     for (const [key, { condition, sinceMs, beganMs, endedMs }] of this.#problems) {
       const sentMs = sent.get(key);
       const resolved = endedMs !== undefined;
-      const waitMs = condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs;
+      const waitMs = condition.urgent === true ? 0 : condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs;
       const isDue = resolved
         ? sentMs !== undefined && atMs - endedMs >= afterMs
         : sentMs === undefined

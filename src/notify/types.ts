@@ -12,6 +12,8 @@ export interface Condition {
   readonly steps?: readonly Step[] | undefined;
   /** The problem often clears automatically, so it must last longer before a notification is sent. */
   readonly transient?: true;
+  /** The notification is sent at once. */
+  readonly urgent?: true;
 }
 
 export interface Notice extends Condition {

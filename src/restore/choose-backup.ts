@@ -7,6 +7,7 @@ import { WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
 import { usageError } from './errors.ts';
+import { contestedIdsOf } from '../catalog/history/successions.ts';
 
 /** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */
 export interface BackupSelector {
@@ -33,7 +34,7 @@ const HOUR_MS = 3_600_000;
 const MAX_LISTED = 3;
 
 /**
- * An imported, suspect or unverified backup is chosen only if the user specifies its ID.
+ * An imported, superseded, suspect or unverified backup is chosen only if the user specifies its ID.
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
@@ -68,6 +69,7 @@ function requireOneSelector({ reference, latest, at, revision }: BackupSelector)
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
 function defectOf(backup: Backup): string | undefined {
   if (isImported(backup)) return 'it was imported';
+  if (backup.supersededBy !== undefined) return `its cluster ${backup.manifest.clusterId} is superseded by cluster ${backup.supersededBy}`;
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;
   if (backup.manifestsDiffer === true) return 'its manifest differs between the stores';
@@ -250,13 +252,17 @@ export function explainChoice(
   }
   const own = catalog.backups.filter((each) => !isImported(each));
   const skipped = candidates.slice(candidates.indexOf(backup) + 1).filter((each) => !isImported(each));
-  const newest = own.at(-1);
-  const otherGeneration = newest !== undefined && !isImported(backup) && newest.manifest.lineage !== manifest.lineage;
+  const newest = own.findLast(({ supersededBy }) => supersededBy === undefined);
+  const otherGeneration =
+    newest !== undefined && !isImported(backup) && backup.supersededBy === undefined && newest.manifest.lineage !== manifest.lineage;
   return {
     backup,
     revision: revision === BigInt(manifest.revision) ? undefined : revision,
     notes: [
       ...otherClusterNotes(catalog, backup),
+      ...(contestedIdsOf(catalog).has(manifest.clusterId)
+        ? [`${id} is from cluster ${manifest.clusterId}, ONE SIDE OF A CONTESTED RECOVERY: \`etcd-warden doctor\` shows both sides`]
+        : []),
       ...(backup.difference === undefined ? [] : [backup.difference.remark]),
       ...skipped.slice(-MAX_LISTED).map((each) => `${each.id} is newer, but ${defectOf(each)}`),
       ...(otherGeneration ? [`${id} is from an earlier generation of this cluster than the newest backup, ${newest.id}`] : []),

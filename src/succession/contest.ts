@@ -7,7 +7,7 @@ import { WardenError } from '../errors.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, winnerOf } from '../format/succession.ts';
 import type { Store } from '../store/types.ts';
-import { listSuccessions, type StoresContext } from './in-stores.ts';
+import type { StoresContext } from './in-stores.ts';
 import { fetchMemberClock, type Sighting, sightMembers } from './sightings.ts';
 
 /** Both the start time of a process and the `Date` header can be off by a second. */
@@ -15,7 +15,8 @@ const MARGIN_MS = 2_000;
 
 /**
  * @param sightings the members of both clusters that respond
- * @returns undefined if the old cluster has a quorum, but too few of its voters report their uptime
+ * @returns undefined if the old cluster has a quorum, but too few of its voters report their uptime, or the age of the
+ *   recovery is unknown
  */
 export async function probeKeptQuorum(
   access: ClusterAccess,
@@ -31,8 +32,9 @@ export async function probeKeptQuorum(
   const [reference, ...clocks] = await Promise.all(
     [successor, ...voters].map(async (each) => each && fetchMemberClock(access, each.endpoint, signal)),
   );
-  // The time in the record comes from the successor's side.
-  const ageMs = (reference?.nowMs ?? now().getTime()) - Date.parse(succession.time);
+  // The time in the record comes from the successor's side. If that clock was set back since, its uptime is still right.
+  const ageMs = Math.max((reference?.nowMs ?? now().getTime()) - Date.parse(succession.time), reference?.uptimeMs ?? -Infinity);
+  if (ageMs < -MARGIN_MS) return undefined;
   const running = clocks.filter((clock) => clock !== undefined && clock.uptimeMs > ageMs + MARGIN_MS).length;
   if (running >= majority) return true;
   return running + clocks.filter((clock) => clock === undefined).length >= majority ? undefined : false;
@@ -49,6 +51,8 @@ export async function findJoinRefusal(
   succession: Succession,
   context: StoresContext,
 ): Promise<WardenError | undefined> {
+  // The daemon loads this module, and opens no store itself.
+  const { listSuccessions } = await import('./in-stores.ts');
   const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
   const [stored, sightings] = await Promise.all([
     listSuccessions(stores, succession.cluster, context),

@@ -1,5 +1,5 @@
 /** Reads and writes the succession records in `<prefix>/succession`. */
-import { type MemberClient, withMember } from '../etcd/client/member-client.ts';
+import { withMember } from '../etcd/client/member-client.ts';
 import { hex } from '../etcd/ids.ts';
 import { FailoverClient } from '../etcd/kv/failover-client.ts';
 import { successionKey } from '../etcd/kv/own-keys.ts';
@@ -33,12 +33,9 @@ export interface ServedSuccessions {
  * Reads the records from one member. This works without quorum, unless a password is needed.
  * @throws WardenError if the member does not respond, or the user may not read the key
  */
-export function readSuccession(access: ClusterAccess, endpoint: string, options: KeyOptions): Promise<ServedSuccessions> {
-  return withMember(access, endpoint, (client) => readSuccessionThrough(client, options));
-}
-
-export async function readSuccessionThrough(client: MemberClient, { keyPrefix, signal }: KeyOptions): Promise<ServedSuccessions> {
-  const page = await client.page({ key: Buffer.from(successionKey(keyPrefix)), serializable: true }, signal);
+export async function readSuccession(access: ClusterAccess, endpoint: string, options: KeyOptions): Promise<ServedSuccessions> {
+  const request = { key: Buffer.from(successionKey(options.keyPrefix)), serializable: true };
+  const page = await withMember(access, endpoint, (client) => client.page(request, options.signal));
   const clusterId = hex(page.clusterId);
   const found = page.records.flatMap((bytes) => decodeSuccessions(parseKeyValue(bytes).value));
   const records = successionsAround(mergeSuccessions(found), clusterId);

@@ -87,7 +87,9 @@ async function publishTo(store: Store, cluster: string, records: readonly Succes
 
 async function readFacts(store: Store, cluster: string, context: StoresContext): Promise<Pick<Catalog, 'acceptances' | 'trust'>> {
   const objects = await Array.fromAsync(store.list(checksPrefix(cluster, 'generations'), { signal: context.signal }));
-  const catalog = await readTrustedCatalog([store], cluster, context, { listed: new Map([[store, objects]]) });
+  // This partial listing must not replace the cache of the whole catalog.
+  const cache = { open: () => undefined };
+  const catalog = await readTrustedCatalog([store], cluster, context, { listed: new Map([[store, objects]]), cache });
   const [failed] = catalog.unreachable;
   if (failed !== undefined) throw failed.error;
   return catalog;

@@ -8,7 +8,7 @@ import { hex } from '../etcd/ids.ts';
 import { dialRefusalReason } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
 import type { Succession } from '../format/succession.ts';
-import { type KeyOptions, readSuccession } from './in-etcd.ts';
+import { type KeyOptions, readSuccession, type ServedSuccessions } from './in-etcd.ts';
 
 /** A member that responds. IDs are in hex. */
 export interface Sighting {
@@ -46,7 +46,10 @@ export function dialable(access: ClusterAccess, url: string): string | undefined
 async function sight(access: ClusterAccess, endpoint: string, { keyPrefix, signal }: KeyOptions): Promise<Sighting | undefined> {
   const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
   // A token of this cluster is not valid in another, so the first calls go without one.
-  const found = await withMember({ ...access, user: undefined, password: undefined }, endpoint, async (client) => {
+  const anonymous = { ...access, user: undefined, password: undefined };
+  const read = (through: ClusterAccess): Promise<ServedSuccessions | undefined> =>
+    readSuccession(through, endpoint, { keyPrefix, signal: limited() }).catch(() => undefined);
+  const found = await withMember(anonymous, endpoint, async (client) => {
     try {
       const status = await client.status(limited());
       return { ...status, status };
@@ -57,7 +60,7 @@ async function sight(access: ClusterAccess, endpoint: string, { keyPrefix, signa
   }).catch(() => undefined);
   if (found === undefined) return undefined;
   const [served, status] = await Promise.all([
-    readSuccession(access, endpoint, { keyPrefix, signal: limited() }).catch(() => undefined),
+    read(anonymous).then((result) => result ?? (access.user === undefined ? undefined : read(access))),
     found.status ?? withMember(access, endpoint, (client) => client.status(limited())).catch(() => undefined),
   ]);
   return { endpoint, clusterId: hex(found.clusterId), memberId: hex(found.memberId), status, records: served?.records };

@@ -3,7 +3,7 @@
  * counts: a recent backup may be the last one of a dead cluster, and clocks can be wrong.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
+import { readTrustedCatalog } from '../catalog/load.ts';
 import { settingsOf } from '../catalog/signing/settings.ts';
 import { isImported } from '../catalog/types.ts';
 import { withChangesStores } from '../changes/cluster-changes.ts';
@@ -85,11 +85,10 @@ async function readWrites(
   { cluster, clusterId }: WritesQuestion,
   context: StoresContext,
 ): Promise<{ readonly writes: readonly StoredWrite[]; readonly responding: readonly Store[] }> {
-  const cache = catalogCache(context.config);
   const results = await Promise.all(
     stores.map((store) =>
       withinTimeout(store, context, async (limited) => {
-        const { backups, unreachable } = await readTrustedCatalog([store], cluster, limited, { cache });
+        const { backups, unreachable } = await readTrustedCatalog([store], cluster, limited);
         if (unreachable[0] !== undefined) throw unreachable[0].error;
         return { store, backups, segments: await listSegments(store, cluster, limited) };
       }),

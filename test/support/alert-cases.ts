@@ -1,5 +1,6 @@
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
 import { isEveryVariantTested } from '../../tools/programs.ts';
+import { FINDINGS } from '../../src/telemetry/findings/findings.ts';
 
 /** Prometheus evaluates rules every minute by default. A longer interval is faster, but misses a short gap that would reset `for`. */
 export const EVALUATION_INTERVAL = isEveryVariantTested() ? '1m' : '5m';
@@ -48,12 +49,20 @@ function certificate(code: string, leftSeconds: number): AlertCase {
   return { fires: series(leftSeconds, 1), quiet: series(leftSeconds, 0) };
 }
 
-/** Alerts that only mirror a finding. */
+/** Alerts that only mirror a finding. An urgent one fires at the first evaluation. */
 const FINDING_CASES = Object.fromEntries(
   ALERT_GROUPS.flatMap(({ alerts }) =>
     alerts.flatMap((alert) =>
       'finding' in alert && alert.check === undefined
-        ? [[alert.name, { at: '2h', ...gauge('etcd_warden_finding', `${C},code="${alert.finding}",verdict="warn"`, 1, 0) }]]
+        ? [
+            [
+              alert.name,
+              {
+                at: FINDINGS[alert.finding].urgent === true ? '0m' : '2h',
+                ...gauge('etcd_warden_finding', `${C},code="${alert.finding}",verdict="warn"`, 1, 0),
+              },
+            ],
+          ]
         : [],
     ),
   ),

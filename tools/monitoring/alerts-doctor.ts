@@ -7,6 +7,7 @@ import { MEMBER_FINDINGS } from '../../src/telemetry/findings/members.ts';
 import { QUOTA_FINDINGS } from '../../src/telemetry/findings/quota.ts';
 import { maxOverActiveDaemons } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';
+import { RECOVERY_FINDINGS } from '../../src/telemetry/findings/recovery.ts';
 
 const EXPIRES = 'etcd_warden_certificate_expires_timestamp_seconds';
 const DAY_S = 86_400;
@@ -66,6 +67,7 @@ const METRIC_ALERTS: readonly Alert[] = [
 const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   ...keysOf(LEADERSHIP_FINDINGS),
   ...keysOf(MEMBER_FINDINGS),
+  ...keysOf(RECOVERY_FINDINGS),
   ...keysOf(QUOTA_FINDINGS),
   ...keysOf(CERTIFICATE_FINDINGS),
   ...keysOf(BACKUP_FINDINGS).filter((code) => code !== 'store-refuses'),
@@ -85,12 +87,12 @@ export function doctorAlerts(others: readonly Alert[]): AlertGroup {
 }
 
 function alertOn(code: FindingCode): Alert {
-  const { verdict, title } = FINDINGS[code];
+  const { verdict, title, urgent } = FINDINGS[code];
   return {
     name: `EtcdDoctor${code.replaceAll(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase())}`,
     finding: code,
     expr: `${maxOverActiveDaemons(`etcd_warden_finding{code="${code}"}`)} == 1`,
-    after: verdict === 'bad' ? '5m' : '1h',
+    ...(urgent === true ? {} : { after: verdict === 'bad' ? '5m' : '1h' }),
     severity: verdict === 'bad' ? 'critical' : 'warning',
     summary: `{{ $labels.cluster }}: ${title}`,
   };

@@ -2,11 +2,11 @@
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
-import { currentGeneration } from '../../catalog/history/generations.ts';
+import { generationFor, votersBeforeRestore } from '../../catalog/history/generations.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
-import { isImported, isProved, type Backup, type Catalog } from '../../catalog/types.ts';
+import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges } from '../../changes/cluster-changes.ts';
 import { recoveryWindow, type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
 import { runGaps } from '../../config/formats/cron.ts';
@@ -24,6 +24,8 @@ import { summarizeVerification, type VerificationPolicy, type VerificationSummar
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { type BackupLimit, limitsOf } from './limits.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
+import { backupsOfCluster, successionsOf } from '../../catalog/history/successions.ts';
+import type { Succession } from '../../format/succession.ts';
 
 /** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
 export interface BackupInventory {
@@ -54,6 +56,12 @@ export interface BackupInventory {
   readonly window?: RecoveryWindowJson;
   /** The newest generation, if an operator must still accept it. */
   readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
+  /** The succession records in the stores. Absent if there are none. */
+  readonly successions?: readonly Succession[];
+  /** The newest backup of the generation that the running cluster should continue. Absent without backups. */
+  readonly head?: Pick<Manifest, 'id' | 'clusterId' | 'revision' | 'raftTerm' | 'time'>;
+  /** The number of voters before the restore that created the cluster with this ID. Absent if that is unknown. */
+  readonly restored?: { readonly clusterId: string; readonly votersBefore: number };
   /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
   readonly unsigned?: readonly string[];
   readonly proof: {
@@ -94,12 +102,16 @@ export interface InventoryBackup {
   readonly filesGap?: FilesGap;
 }
 
-/** @param graceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores */
+/**
+ * @param graceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores
+ * @param clusterId the running cluster, if it took part in a recovery
+ */
 export async function takeInventory(
   stores: readonly Store[],
   cluster: ClusterConfig,
   context: Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>,
   graceMs?: number,
+  clusterId?: string,
 ): Promise<BackupInventory> {
   const { config, now } = context;
   const catalog = await readTrustedCatalog(stores, cluster.name, context, {
@@ -112,7 +124,7 @@ export async function takeInventory(
   const verification = verificationPolicy(cluster, now());
   const maxAgeMs = maxAgeFor(backup, catalog.backups);
   const { limits } = await reviewLimits(catalog, cluster, context);
-  return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes, limits });
+  return inventoryOf(catalog, names, { policy, maxAgeMs, verification, now: now(), changes, limits, clusterId });
 }
 
 /** Adds the limits that only the cluster's settings and the files of this host show. */
@@ -142,16 +154,17 @@ interface InventoryOptions {
   readonly limits?: readonly BackupLimit[];
   /** Undefined without a change log. */
   readonly changes?: ClusterChanges | undefined;
+  /** The running cluster, if it is known. */
+  readonly clusterId?: string | undefined;
 }
 
 export function inventoryOf(
   catalog: Catalog,
   stores: readonly string[],
-  { policy, maxAgeMs, verification, now, changes, limits = limitsOf(catalog.backups, undefined) }: InventoryOptions,
+  { policy, maxAgeMs, verification, now, changes, clusterId, limits = limitsOf(catalog.backups, undefined) }: InventoryOptions,
 ): BackupInventory {
-  const { backups, generations, unreachable } = catalog;
-  // An imported backup does not replace a scheduled one.
-  const own = backups.filter((backup) => !isImported(backup));
+  const { backups, unreachable } = catalog;
+  const own = backupsOfCluster(catalog, clusterId);
   const count = (state: Backup['state']): number => backups.filter((backup) => backup.state === state).length;
   const newest = own.findLast(({ state }) => state !== 'damaged');
   const newestComplete = own.findLast(
@@ -163,7 +176,7 @@ export function inventoryOf(
         (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isVerified(backup, name),
       ),
   );
-  const generation = currentGeneration(generations);
+  const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.lineage).disagreement;
   const unsigned = unsignedBackups(catalog);
   const window = changes && recoveryWindow(catalog, changes.segments);
@@ -207,8 +220,23 @@ export function inventoryOf(
     },
     ...(window === undefined ? {} : { window: windowJson(window) }),
     ...(unsigned.length === 0 ? {} : { unsigned }),
+    ...historyOf(catalog, generation?.lineage),
     unaccepted:
       generation === undefined || generation.accepted ? undefined : { lineage: generation.lineage, clusterId: generation.clusterId },
+  };
+}
+
+function historyOf(catalog: Catalog, lineage: string | undefined): Pick<BackupInventory, 'successions' | 'head' | 'restored'> {
+  const successions = successionsOf(catalog);
+  const known = successions.length === 0 ? {} : { successions };
+  const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
+  if (newest === undefined) return known;
+  const { id, clusterId, revision, raftTerm, time } = newest.manifest;
+  const votersBefore = votersBeforeRestore(catalog, clusterId);
+  return {
+    ...known,
+    head: { id, clusterId, revision, raftTerm, time },
+    ...(votersBefore === undefined ? {} : { restored: { clusterId, votersBefore } }),
   };
 }
 

@@ -22,7 +22,7 @@ export const MAX_UNPROVED_MS = 2 * 86_400_000;
 
 /** @param hasProofWindow undefined if the settings of the cluster are unknown */
 export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | undefined): BackupLimit[] {
-  const newest = backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged');
+  const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && backup.state !== 'damaged');
   if (newest === undefined) return [];
   const { id, manifest, timeMs } = newest;
   const limits: BackupLimit[] = [];

@@ -4,7 +4,7 @@
  * {@link refineAssignment} later refines the assignment with the records of the snapshot.
  */
 import type { Comparison } from '../../catalog/history/fingerprints.ts';
-import { announcedRestore, currentGeneration, detectGeneration, type ObservedCluster } from '../../catalog/history/generations.ts';
+import { announcedRestore, detectGeneration, generationFor, type ObservedCluster } from '../../catalog/history/generations.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -42,7 +42,7 @@ export function assignLineage(catalog: Catalog, view: ClusterView, request: Hist
   const observed = observedClusterOf(view);
   const verdict = detectGeneration(catalog, observed);
   if (verdict.kind === 'first') return { ...ASSIGNMENT_DEFAULTS, lineage: newLineage(random), relation: 'first' };
-  const current = currentGeneration(catalog.generations);
+  const current = generationFor(catalog, observed.clusterId);
   if (verdict.kind === 'same') {
     const { lineage, parent } = verdict;
     const isUncertain = catalog.seams.some((seam) => seam.lineage === lineage && !seam.accepted);
@@ -93,7 +93,7 @@ export function refineAssignment(
  */
 export function foreignHistoryReason(catalog: Catalog, view: ClusterView, observedAtMs: number): string | undefined {
   const observed = observedClusterOf(view);
-  const current = currentGeneration(catalog.generations);
+  const current = generationFor(catalog, observed.clusterId);
   const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < observedAtMs);
   if (!backups.some(({ manifest }) => manifest.lineage === current?.lineage)) return undefined;
   // Without quorum, the responding members may just be lagging.
@@ -109,6 +109,9 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
     const source = restored.restore?.source.backup;
     // `accept-cluster` writes the same fact, with its reason.
     const how = restored.restore === undefined && restored.reason !== undefined ? 'accepted' : 'restored';
+    const recovery = restored.succession;
+    if (recovery !== undefined)
+      return { ...opened, opens: `${reason}; cluster ${recovery.predecessor} was recovered on ${recovery.time}`, announced: true };
     const opens = `${reason}; it was ${how} on ${restored.time}${source === undefined ? '' : ` from ${source}`}`;
     return { ...opened, opens, announced: true };
   }

@@ -48,6 +48,8 @@ export interface CheckedSnapshot {
 }
 
 export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'warnings'> {
+  /** Undefined if no member returned the member list. */
+  readonly voters?: number | undefined;
   readonly startedAt: Date;
   readonly label: string | undefined;
   readonly totalMs: number;
@@ -60,7 +62,7 @@ export function composeManifest(
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
   const { encoded, head, scanResult, storageVersion } = attempt;
-  const { id, cluster, startedAt, label, stores, warnings, totalMs } = facts;
+  const { id, cluster, startedAt, label, stores, warnings, totalMs, voters } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
@@ -82,6 +84,7 @@ export function composeManifest(
     marks,
     ...contentFields(head, encoded),
     ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
+    ...(voters === undefined ? {} : { voters }),
     ...proofOf(verdict),
     history,
     timings: { streamMs: Math.round(attempt.streamMs), totalMs: Math.round(totalMs) },

@@ -1,5 +1,5 @@
 /** Checks whether the running cluster continues the stored backups, without taking a new backup. */
-import { announcedRestore, currentGeneration } from '../../catalog/history/generations.ts';
+import { announcedRestore, generationFor } from '../../catalog/history/generations.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { findLiveDifference } from '../../changes/recorder/live-records.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
@@ -29,7 +29,7 @@ export async function detectNewHistory(
   const clusterId = hex(view.clusterId);
   const reason = foreignHistoryReason(catalog, view, now.getTime());
   if (reason !== undefined) return { clusterId, reason };
-  const current = currentGeneration(catalog.generations);
+  const current = generationFor(catalog, clusterId);
   const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === current?.lineage && suspect === undefined);
   const [member] = chooseMembers(view, 'follower');
   if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;

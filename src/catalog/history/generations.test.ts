@@ -69,7 +69,7 @@ describe('generations', () => {
     const only = generationsOf([imported], []);
     expect(currentGeneration(only)).toBeUndefined();
     const observed = { clusterId: 'c', revision: 1n, raftTerm: 1n, raftIndex: 1n };
-    expect(detectGeneration({ backups: [imported], generations: only }, observed)).toEqual({ kind: 'first' });
+    expect(detectGeneration({ acceptances: [], backups: [imported], generations: only }, observed)).toEqual({ kind: 'first' });
   });
 
   test('only later generations need an acceptance', () => {
@@ -121,11 +121,13 @@ describe('generations', () => {
 
 describe('whether a cluster continues its history', () => {
   const backups = [backup(1, { revision: '50', raftTerm: '3' }), backup(2, { revision: '60', raftTerm: '4' })];
-  const catalog = { backups, generations: generationsOf(backups, []) };
+  const catalog = { acceptances: [], backups, generations: generationsOf(backups, []) };
   const clusterId = first.manifest.clusterId;
 
   test('the first backup starts a history', () => {
-    expect(detectGeneration({ backups: [], generations: [] }, { clusterId, revision: 1n, raftTerm: 1n, raftIndex: 1n })).toEqual({
+    expect(
+      detectGeneration({ acceptances: [], backups: [], generations: [] }, { clusterId, revision: 1n, raftTerm: 1n, raftIndex: 1n }),
+    ).toEqual({
       kind: 'first',
     });
   });
@@ -163,17 +165,23 @@ describe('whether a cluster continues its history', () => {
     const huge = [backup(1, { revision: '9007199254740993' })];
     const observed = { clusterId, raftTerm: 9n, raftIndex: 9n };
     expect(
-      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...observed, revision: 9_007_199_254_740_992n }).kind,
+      detectGeneration(
+        { acceptances: [], backups: huge, generations: generationsOf(huge, []) },
+        { ...observed, revision: 9_007_199_254_740_992n },
+      ).kind,
     ).toBe('new');
     expect(
-      detectGeneration({ backups: huge, generations: generationsOf(huge, []) }, { ...observed, revision: 9_007_199_254_740_993n }).kind,
+      detectGeneration(
+        { acceptances: [], backups: huge, generations: generationsOf(huge, []) },
+        { ...observed, revision: 9_007_199_254_740_993n },
+      ).kind,
     ).toBe('same');
   });
 
   test('a cluster that went back in revision continues its new generation', () => {
     const restored = [...backups, backup(3, { revision: '5', raftTerm: '1', lineage: LINEAGE_TWO })];
     const observed = { clusterId, revision: 6n, raftTerm: 1n, raftIndex: 1n };
-    expect(detectGeneration({ backups: restored, generations: generationsOf(restored, []) }, observed)).toMatchObject({
+    expect(detectGeneration({ acceptances: [], backups: restored, generations: generationsOf(restored, []) }, observed)).toMatchObject({
       kind: 'same',
       lineage: LINEAGE_TWO,
     });
@@ -182,8 +190,10 @@ describe('whether a cluster continues its history', () => {
   test('the revision of a suspect backup is ignored', () => {
     const wild = [...backups, backup(3, { revision: '9000000000', suspect: 'damaged' })];
     expect(
-      detectGeneration({ backups: wild, generations: generationsOf(wild, []) }, { clusterId, revision: 61n, raftTerm: 4n, raftIndex: 9n })
-        .kind,
+      detectGeneration(
+        { acceptances: [], backups: wild, generations: generationsOf(wild, []) },
+        { clusterId, revision: 61n, raftTerm: 4n, raftIndex: 9n },
+      ).kind,
     ).toBe('same');
   });
 });

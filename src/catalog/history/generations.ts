@@ -7,14 +7,16 @@ import { MAX_EARLIER_LINEAGES } from '../../format/manifest.ts';
 import type { Acceptance } from '../../format/types.ts';
 import { isCertainlyBefore } from './order.ts';
 import { isImported, type Backup, type Catalog, type Generation } from '../types.ts';
+import { supersededBy } from '../../format/succession.ts';
+import { clusterIdsIn, relativesOf, successionsOf } from './successions.ts';
 
 /** Allows for clock skew, and for the last member being restored after the first backup. */
 const CLOCK_TOLERANCE_MS = 600_000;
 
 /**
  * Imported backups form the first generation, which is always accepted. So is the cluster's own first generation. A
- * later generation needs an `accept`, or the record of the restore that created it. Accepting a generation also accepts
- * all earlier ones.
+ * later generation needs an `accept`, or the record of the restore or recovery that created it. Accepting a generation
+ * also accepts all earlier ones.
  * @param backups oldest first
  */
 export function generationsOf(
@@ -22,14 +24,24 @@ export function generationsOf(
   acceptances: readonly Acceptance[],
 ): Generation[] {
   const firsts = firstBackupsOf(backups);
-  const own = firsts.filter((backup) => !isImported(backup));
-  const accepted = new Set(acceptances.flatMap((each) => acceptedLineage(each, own) ?? []));
-  const lastAccepted = own.findLastIndex(({ manifest }) => accepted.has(manifest.lineage));
+  const started = firsts.filter((backup) => !isImported(backup));
+  const records = successionsOf({ acceptances });
+  const isSuperseded = ({ manifest }: Pick<Backup, 'manifest'>): boolean => supersededBy(records, manifest.clusterId) !== undefined;
+  const accepted = new Set([
+    ...acceptances.flatMap((each) => acceptedLineage(each, started) ?? []),
+    // No clock decides here, because the ID of a successor is never reused.
+    ...records.flatMap(({ successor }) => started.find(({ manifest }) => manifest.clusterId === successor)?.manifest.lineage ?? []),
+  ]);
+  const lastAccepted = started.findLastIndex(({ manifest }) => accepted.has(manifest.lineage));
+  // The generation of a superseded cluster is not the current one, even if it started last.
+  const current = started.findLast((first) => !isSuperseded(first));
+  const hasWinner = started.some(({ manifest }) => supersededBy(records, started.at(-1)!.manifest.clusterId) === manifest.clusterId);
+  const own = current !== undefined && hasWinner ? [...started.filter((first) => first !== current), current] : started;
   return [...firsts.filter(isImported), ...own].map((first) => ({
     lineage: first.manifest.lineage,
     clusterId: first.manifest.clusterId,
     firstId: first.id,
-    accepted: own.indexOf(first) <= Math.max(0, lastAccepted),
+    accepted: started.indexOf(first) <= Math.max(0, lastAccepted) || isSuperseded(first),
     released: acceptances.some(({ kind, lineage }) => kind === 'release' && lineage === first.manifest.lineage),
     ...(isOrderKnown(first, own, backups) ? {} : { orderUnknown: true }),
   }));
@@ -49,6 +61,34 @@ function isOrderKnown(
 export function currentGeneration(generations: readonly Generation[]): Generation | undefined {
   const last = generations.at(-1);
   return last?.lineage === IMPORTED_LINEAGE ? undefined : last;
+}
+
+/**
+ * Returns the generation that a running cluster should continue. After a recovery, the old cluster and its successor
+ * each continue their own, or they would start a new one with every backup.
+ */
+export function generationFor(
+  catalog: Pick<Catalog, 'generations' | 'acceptances'>,
+  clusterId: string | undefined,
+): Generation | undefined {
+  const current = currentGeneration(catalog.generations);
+  if (current === undefined || clusterId === undefined) return current;
+  const isBeside = relativesOf(catalog, clusterId).has(current.clusterId) || supersededBy(successionsOf(catalog), clusterId) !== undefined;
+  const own = catalog.generations.findLast((each) => each.clusterId === clusterId && each.lineage !== IMPORTED_LINEAGE);
+  return (isBeside ? own : undefined) ?? current;
+}
+
+/** Returns the number of voters before the restore that created the running cluster, if a backup recorded it. */
+export function votersBeforeRestore(
+  catalog: Pick<Catalog, 'backups' | 'generations' | 'acceptances'>,
+  clusterId: string,
+): number | undefined {
+  const current = generationFor(catalog, clusterId);
+  const isBackedUp = current?.clusterId === clusterId;
+  if (isBackedUp ? !current.accepted : announcedRestore(catalog, clusterId) === undefined) return undefined;
+  const earlier = catalog.generations.slice(0, isBackedUp ? catalog.generations.indexOf(current) : undefined).map(({ lineage }) => lineage);
+  return catalog.backups.findLast((backup) => earlier.includes(backup.manifest.lineage) && backup.supersededBy === undefined)?.manifest
+    .voters;
 }
 
 /** Returns the lineages that precede this one, newest first, as manifests record them. */
@@ -80,8 +120,11 @@ export interface ObservedCluster {
  * Compares only the cluster ID, revision, raft term and raft index. src/catalog/history/fingerprints.ts later compares the
  * records in the snapshot.
  */
-export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations'>, observed: ObservedCluster): DetectedGeneration {
-  const current = currentGeneration(catalog.generations);
+export function detectGeneration(
+  catalog: Pick<Catalog, 'backups' | 'generations' | 'acceptances'>,
+  observed: ObservedCluster,
+): DetectedGeneration {
+  const current = generationFor(catalog, observed.clusterId);
   if (current === undefined) return { kind: 'first' };
   const { lineage } = current;
   const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
@@ -107,13 +150,15 @@ function newGenerationReason(observed: ObservedCluster, current: Generation, bac
 }
 
 /**
- * Returns the newest restore that created a cluster with this ID. Returns undefined if a history with this ID has
+ * Returns the newest restore that created a cluster with this ID, or the recovery that names it. Returns undefined if a history with this ID has
  * started since, because a further rollback then has a different cause.
  */
 export function announcedRestore(
   { backups, acceptances }: Pick<Catalog, 'backups' | 'acceptances'>,
   clusterId: string,
 ): Acceptance | undefined {
+  const recovery = acceptances.findLast(({ succession }) => succession !== undefined && clusterIdsIn([succession]).has(clusterId));
+  if (recovery !== undefined && !backups.some(({ manifest }) => manifest.clusterId === clusterId)) return recovery;
   const announced = acceptances.findLast((each) => each.kind === 'restore' && each.clusterId === clusterId);
   if (announced === undefined) return undefined;
   const started = firstBackupsOf(backups).some(

@@ -11,10 +11,15 @@ type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
 /**
  * Adds `asOfMs` and `doubt`, and sorts by `asOfMs`. Undated backups come first, sorted by revision.
  * @param backups sorted by ID
+ * @param isParallel whether the backup was taken beside a later history, so that its time contradicts none of that history
  */
-export function sortByDataAge<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
+export function sortByDataAge<T extends Listed>(
+  backups: readonly T[],
+  isParallel: (backup: T) => boolean = () => false,
+): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
+  const groups = Map.groupBy(backups, (backup) => (isParallel(backup) ? backup.manifest.lineage : ''));
   const known = new Map<T, TimeBounded<T>>();
-  for (const sequence of sequencesOf(backups))
+  for (const sequence of [...groups.values()].flatMap(sequencesOf))
     for (const bounded of withTimeBounds(sequence, ({ timeMs }) => timeMs)) known.set(bounded.item, bounded);
   return backups
     .map((backup) => {

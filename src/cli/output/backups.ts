@@ -89,6 +89,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
     encryption: manifest.stored.encryption,
     ...pick(backup, 'state', 'held', 'suspect', 'unasked', 'proof'),
     ...(backup.pruned && { pruned: backup.pruned }),
+    ...(backup.supersededBy === undefined ? {} : { supersededBy: backup.supersededBy }),
     ...(backup.difference === undefined ? {} : { remark: backup.difference.remark }),
     unproved: (proof === undefined && manifest.unproved) || null,
     copies: copies.map((copy) => ({
@@ -153,6 +154,14 @@ export function catalogNotes({ cluster, backups, generations, seams, oddities, u
               `generation ${index + 1} (${lineage}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed; ${accept}`,
             ],
       ),
+    ...Array.from(
+      Map.groupBy(
+        backups.filter(({ supersededBy }) => supersededBy !== undefined),
+        ({ manifest }) => manifest.clusterId,
+      ),
+      ([clusterId, own]) =>
+        `cluster ${clusterId} is superseded by cluster ${own[0]!.supersededBy}, so its backups from ${own[0]!.id} on are used only by their ID`,
+    ),
     ...seams
       .filter(({ accepted }) => !accepted)
       .map(

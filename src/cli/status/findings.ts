@@ -1,7 +1,7 @@
 /** Derives the findings of `status` with the same rules as `doctor`, but without additional requests. */
 import { newestReadable } from '../../backup/inventory/inventory.ts';
 import type { BackupLimit } from '../../backup/inventory/limits.ts';
-import { currentGeneration } from '../../catalog/history/generations.ts';
+import { generationFor } from '../../catalog/history/generations.ts';
 import { isImported, type Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { BackupFacts, StoresInventory } from '../../doctor/backups/facts.ts';
@@ -20,6 +20,7 @@ import { drillsOn } from '../../verify/drill-summary.ts';
 import { provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification } from '../../verify/verification-plan.ts';
 import type { Protection } from './protection.ts';
+import { backupsOfCluster } from '../../catalog/history/successions.ts';
 
 /** @param view must include the results of linearizable reads */
 export function clusterFindings(view: ClusterView): Finding[] {
@@ -53,6 +54,8 @@ interface BackupCheckContext {
   readonly foreign: string | undefined;
   readonly nowMs: number;
   readonly maxAgeMs: number;
+  /** The running cluster, if it is known. */
+  readonly clusterId?: string | undefined;
 }
 
 /** For `status`, a backup counts if at least one store has a verified copy. */
@@ -60,13 +63,13 @@ export function backupFindings(
   catalog: Catalog,
   protection: Protection,
   cluster: ClusterConfig,
-  { drillsEnabled, limits, foreign, nowMs, maxAgeMs }: BackupCheckContext,
+  { drillsEnabled, limits, foreign, nowMs, maxAgeMs, clusterId }: BackupCheckContext,
 ): Finding[] {
-  const { backups, generations } = catalog;
+  const { backups } = catalog;
   const { latest, disagreement, proved } = protection;
   const { stores } = cluster.backup;
-  const generation = currentGeneration(generations);
-  const newest = backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged');
+  const generation = generationFor(catalog, clusterId);
+  const newest = backupsOfCluster(catalog, clusterId).findLast(({ state }) => state !== 'damaged');
   const facts: BackupFacts = {
     cluster: catalog.cluster,
     maxAgeMs,

@@ -1,6 +1,6 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
-import { currentGeneration } from '../../catalog/history/generations.ts';
-import { type Catalog, isImported, isProved } from '../../catalog/types.ts';
+import { generationFor } from '../../catalog/history/generations.ts';
+import { type Catalog, isProved } from '../../catalog/types.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -9,20 +9,23 @@ import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
 import { count, labelled, type Text } from '../output/text.ts';
 import type { Fault } from './findings-text.ts';
+import { backupsOfCluster } from '../../catalog/history/successions.ts';
+import { hex } from '../../etcd/ids.ts';
 
 export type Protection = ReturnType<typeof protectionOf>;
 type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
 
 /**
- * Returns the JSON fields that docs/json.md describes. Imported backups do not count as `latest`.
+ * Returns the JSON fields that docs/json.md describes. Only the running cluster's own backups count as `latest`.
  * @param view the current members of the cluster, or undefined if they are unknown
  */
 export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
   const good = backups.filter(({ suspect, copies }) => suspect === undefined && copies.some(({ verified }) => verified));
-  const latest = good.findLast((backup) => !isImported(backup));
+  const clusterId = view && hex(view.clusterId);
+  const latest = backupsOfCluster({ ...catalog, backups: good }, clusterId).at(-1);
   const proved = backups.findLast(isProved);
-  const disagreement = unrepaired(proofHistory(catalog, currentGeneration(catalog.generations)?.lineage).disagreement, view);
+  const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.lineage).disagreement, view);
   return {
     latest: latest && {
       id: latest.id,

@@ -36,6 +36,10 @@ import { backupFindings, clusterFindings, quotaFindings } from './findings.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
 import { protectionFaults, protectionOf, protectionText } from './protection.ts';
 import type { Member } from '../../etcd/types.ts';
+import { withSuccessions } from '../../catalog/assemble.ts';
+import { deferToSuccession, evaluateSuccession } from '../../doctor/members/succession.ts';
+import { assessStored } from '../../succession/with-catalog.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
 
 /** If the members or the stores cannot be read, the result still contains the other parts. */
 export async function status(invocation: Invocation): Promise<CommandResult> {
@@ -68,7 +72,10 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const nowMs = now.getTime();
   const leaderChanges = await readLeaderChanges(loaded.config.stateDir, cluster.name, nowMs);
   const report = view instanceof Error ? view : reportCluster(view, maintenance, leaderChanges);
-  const backups = catalog === undefined || catalog instanceof Error ? undefined : catalog;
+  const stored = catalog === undefined || catalog instanceof Error ? undefined : catalog;
+  const succession = view instanceof Error ? undefined : await assessStored(cluster, view, stored, context);
+  const backups = stored && withSuccessions(stored, succession?.records ?? []);
+  const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
   const changeLog = listed instanceof Error ? undefined : listed?.changes;
   const maxAgeMs = maxAgeFor(cluster.backup, backups?.backups ?? []);
   const window = backups && changeLog && recoveryWindow(backups, changeLog.segments);
@@ -83,6 +90,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const hidden = listed instanceof Error ? [] : (listed?.hidden ?? []);
   const faults = [
     ...(hidden.length === 0 ? [] : [{ codes: ['backups-hidden'], otherwise: 'backups were deleted' } as const]),
+    ...recoveries.flatMap(({ code, measured }) => (FINDINGS[code].verdict === 'bad' ? [{ codes: [code], otherwise: measured }] : [])),
     ...clusterFaults(report, view instanceof Error ? [] : view.members),
     ...(protection === undefined ? [] : protectionFaults(protection, maxAgeMs, nowMs, firstSinceMs)),
     ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups do not belong to this cluster' }]),
@@ -95,17 +103,24 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
     view instanceof Error
       ? await (await import('../../doctor/unreachable-cluster.ts')).diagnoseProbeError(cluster, view, context)
       : clusterFindings(view);
-  const findings = [
+  const found = [
+    ...recoveries,
     ...evaluateStuckProcesses(await readStuckProcesses(loaded.config.stateDir, nowMs), nowMs),
     ...memberFindings,
     ...hidden,
     ...(maintenance instanceof Error ? [] : quotaFindings(maintenance, cluster.maintenance, forecast)),
     ...(backups === undefined || protection === undefined
       ? []
-      : backupFindings(backups, protection, cluster, { drillsEnabled, limits, foreign, nowMs, maxAgeMs }).filter(
-          ({ code }) => firstSinceMs === undefined || code !== 'no-backup',
-        )),
+      : backupFindings(backups, protection, cluster, {
+          drillsEnabled,
+          limits,
+          foreign,
+          nowMs,
+          maxAgeMs,
+          clusterId: succession?.clusterId,
+        }).filter(({ code }) => firstSinceMs === undefined || code !== 'no-backup')),
   ];
+  const findings = view instanceof Error ? found : deferToSuccession(found, view, succession);
   const { advised, steps } =
     findings.length === 0
       ? { advised: [], steps: [] }

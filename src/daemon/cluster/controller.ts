@@ -21,12 +21,14 @@ import { RecorderSupervisor, type RecordingStatus } from './recorder-supervisor.
 import { drillStateFile, slotStateFile } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
+import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
 
 export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
   readonly electionCounter?: ElectionCounter | undefined;
+  readonly assess?: Assess | undefined;
 }
 
 /** The input for readiness, the API, notifications and `systemctl status`. */
@@ -48,6 +50,8 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   /** Undefined before the first doctor run, and after a failed run. */
   readonly doctorRun: DoctorRun | undefined;
   readonly leaderChanges: LeaderCounts;
+  /** Undefined while no member responds. */
+  readonly succession?: SuccessionStatus | undefined;
   /** When the backups last changed between healthy and unhealthy. */
   readonly protectionSinceMs: number | undefined;
 }
@@ -65,6 +69,7 @@ export class ClusterController {
   readonly #observer: Observer;
   readonly #doctorRuns: DoctorSchedule;
   readonly #protection: ProtectionTracker;
+  readonly #succession: SuccessionMonitor;
   #config: ClusterConfig;
   /** A reload has switched backups off. Their last jobs may still set metrics, which would raise alerts. */
   #hadBackups = false;
@@ -76,7 +81,7 @@ export class ClusterController {
     const context: ClusterContext = { ...ports, leadership: () => this.#leadership, stopping: this.#stopping.signal };
     this.#ports = ports;
     this.#config = config;
-    this.#postBackupTasks = new PostBackupTasks(config, context);
+    this.#postBackupTasks = new PostBackupTasks(config, context, () => this.#succession.relatedClusterId);
     this.#schedule = new BackupSchedule(config, {
       ...context,
       postBackupTasks: this.#postBackupTasks,
@@ -104,6 +109,12 @@ export class ClusterController {
     });
     this.#doctorRuns = new DoctorSchedule(config, context);
     this.#protection = new ProtectionTracker({ ...context, state: protectionStateFile(stateDir, name) });
+    this.#succession = new SuccessionMonitor(config, {
+      ...context,
+      assess: ports.assess,
+      postBackupTasks: this.#postBackupTasks,
+      schedule: this.#schedule,
+    });
     this.#observer = new Observer(config, {
       ...context,
       observe: ports.observe,
@@ -113,7 +124,10 @@ export class ClusterController {
         this.#maintenance.onSignals(signals);
         this.#doctorRuns.onSignals(signals);
       },
-      onView: (view) => this.#leaders.observe(view),
+      onView: (view) => {
+        this.#leaders.observe(view);
+        this.#succession.onView(view);
+      },
     });
   }
 
@@ -144,12 +158,14 @@ export class ClusterController {
       this.#maintenance,
       this.#observer,
       this.#doctorRuns,
+      this.#succession,
     ];
     for (const part of parts) part.configure(config);
     this.#recording.configure(config, settingsChanged);
     if (storesChanged) {
       this.#schedule.reset();
       this.#postBackupTasks.reset();
+      this.#succession.reset();
     }
     if (accessChanged || backupsSwitched) this.#doctorRuns.reset();
     if (accessChanged) this.#campaign();
@@ -169,6 +185,10 @@ export class ClusterController {
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
       protection: () => {
         this.#protection.tick(this.status(), nowMs);
+        return Infinity;
+      },
+      succession: () => {
+        this.#succession.tick();
         return Infinity;
       },
       verification: () => this.#verification.tick(nowMs, stored().inventory),
@@ -221,6 +241,7 @@ export class ClusterController {
       forecast: this.#observer.forecast,
       doctorRun: this.#doctorRuns.last,
       leaderChanges: this.#leaders.counts(),
+      succession: this.#observer.observation && this.#succession.status,
       protectionSinceMs: this.#protection.sinceMs,
     };
   }
@@ -241,6 +262,7 @@ export class ClusterController {
       this.#recording,
       this.#maintenance,
       this.#doctorRuns,
+      this.#succession,
     ];
     await Promise.all([...parts, this.#leaders, this.#protection].map((part) => part.close()));
   }

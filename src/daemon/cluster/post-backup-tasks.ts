@@ -49,6 +49,7 @@ const NOTHING_STORED: StoredBackups = {
 
 export class PostBackupTasks {
   readonly #context: ClusterContext;
+  readonly #relatedClusterId: () => string | undefined;
   #config: ClusterConfig;
   #stored = NOTHING_STORED;
   #running: Promise<void> | undefined;
@@ -74,7 +75,9 @@ export class PostBackupTasks {
   /** Notes about stores that have already been logged. */
   readonly #logged = new Set<string>();
 
-  constructor(config: ClusterConfig, context: ClusterContext) {
+  /** @param relatedClusterId returns the ID of the running cluster, if it took part in a recovery */
+  constructor(config: ClusterConfig, context: ClusterContext, relatedClusterId: () => string | undefined = () => undefined) {
+    this.#relatedClusterId = relatedClusterId;
     this.#config = config;
     this.#context = context;
   }
@@ -235,8 +238,15 @@ export class PostBackupTasks {
    */
   async #takeInventory(graceMs?: number): Promise<boolean> {
     const cluster = this.#config.name;
-    const request = graceMs === undefined ? { cluster } : { cluster, patienceMs: graceMs };
+    const clusterId = this.#relatedClusterId();
+    const request = {
+      cluster,
+      ...(graceMs === undefined ? {} : { patienceMs: graceMs }),
+      ...(clusterId === undefined ? {} : { clusterId }),
+    };
     const listed = await this.#run({ verb: 'survey', request });
+    // The inventory has counted the backups of a different cluster.
+    if (listed !== undefined && clusterId !== this.#relatedClusterId()) return this.#takeInventory(graceMs);
     // The schedule continues even if the inventory failed: one backup too many is better than none.
     if (this.#inventoryDue) this.#context.wake();
     this.#inventoryDue = false;

@@ -240,6 +240,7 @@ const JOB_NAMES: Partial<Record<JobKind, string>> = {
   deliver: 'change log upload',
   join: 'change log join',
   probe: 'disk probe',
+  succession: 'succession record',
 };
 
 export function describeJob({ verb, request: { cluster } }: JobRequest): string {

@@ -41,6 +41,7 @@ const POOLED_JOB_PRIORITIES: Readonly<Partial<Record<JobKind, 'normal' | 'low'>>
   prove: 'normal',
   maintain: 'normal',
   others: 'normal',
+  succession: 'normal',
   index: 'low',
   verify: 'low',
   join: 'low',

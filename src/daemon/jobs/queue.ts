@@ -57,7 +57,7 @@ const SLOW_JOB_THRESHOLD_MS: Readonly<Partial<Record<Lane, number>>> = { light: 
 const MAX_SLOW_JOBS = 3;
 
 /** A daemon that is stopping does not wait for these jobs: they are read-only or never finish. */
-const STOPPED_IMMEDIATELY: ReadonlySet<JobKind> = new Set<JobKind>(['doctor', 'others', 'record']);
+const STOPPED_IMMEDIATELY: ReadonlySet<JobKind> = new Set<JobKind>(['doctor', 'others', 'record', 'succession']);
 
 interface Entry extends JobView {
   state: JobView['state'];

@@ -12,6 +12,7 @@ import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { VerifyLevel } from '../../verify/reread.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
+import type { Succession } from '../../format/succession.ts';
 
 /** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
 export type Lane = 'backup' | 'maintenance' | 'heavy' | 'copy' | 'light' | 'doctor' | 'record' | 'unqueued';
@@ -108,10 +109,10 @@ export const JOBS = {
     order: 0,
     exclusive: false,
     /** `patienceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
-    run: (request: ClusterRequest & { readonly patienceMs?: number }, context) =>
+    run: (request: ClusterRequest & { readonly patienceMs?: number; readonly clusterId?: string }, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
         const { takeInventory } = await import('../../backup/inventory/inventory.ts');
-        return takeInventory(stores, cluster, context, request.patienceMs);
+        return takeInventory(stores, cluster, context, request.patienceMs, request.clusterId);
       }),
   },
   prune: {
@@ -180,6 +181,19 @@ export const JOBS = {
       const checks = CHECKS.filter((check) => check !== 'backups');
       return runDoctor(clusterOf(context.config, cluster), { ...options, by: 'schedule', checks }, context);
     },
+  },
+  /** Writes the succession records to the stores that lack them, and returns those of the stores. */
+  succession: {
+    lane: 'doctor',
+    order: 0,
+    exclusive: false,
+    run: (request: ClusterRequest & { readonly records: readonly Succession[] }, context) =>
+      withClusterStores(request, context, async (stores, { name }) => {
+        const { listSuccessions, publishSuccessions } = await import('../../succession/in-stores.ts');
+        const outcomes = request.records.length === 0 ? [] : await publishSuccessions(stores, name, request.records, context);
+        const failed = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [{ store, reason: error.message }]));
+        return { records: (await listSuccessions(stores, name, context)).records, failed };
+      }),
   },
   others: {
     lane: 'doctor',

@@ -16,6 +16,8 @@ import type { ClusterStatus } from '../cluster/controller.ts';
 import type { MaintenanceStatus } from '../cluster/maintenance-schedule.ts';
 import { evaluateRecording } from '../cluster/recorder-supervisor.ts';
 import type { Observation } from '../cluster/observer.ts';
+import { deferToSuccession } from '../../doctor/members/succession.ts';
+import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
 
 /** Only a doctor run can find these backup problems. */
 const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
@@ -28,6 +30,7 @@ const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
 const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
   ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
   ...Object.keys(DAEMON_FINDINGS),
+  ...Object.keys(RECOVERY_FINDINGS),
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
 
@@ -70,8 +73,15 @@ export function findingsOf(
     );
     return same === undefined ? finding : { ...same, measured: finding.measured, ...(finding.isCutOff && CUT_OFF) };
   });
-  const all = [...current, ...doctorFindings.filter(({ code }) => !DAEMON_EVALUATED_CODES.has(code) && !isObserved(code))];
+  const all = [
+    ...(status.succession?.findings ?? []),
+    ...deferred([...current, ...doctorFindings.filter(({ code }) => !DAEMON_EVALUATED_CODES.has(code) && !isObserved(code))], status),
+  ];
   return all.toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'));
+}
+
+function deferred(findings: readonly Finding[], { observation, succession }: ClusterStatus): Finding[] {
+  return observation === undefined ? [...findings] : deferToSuccession(findings, observation.view, succession?.state);
 }
 
 function immediateMemberFindings(view: Observation['view']): Finding[] {
@@ -81,10 +91,11 @@ function immediateMemberFindings(view: Observation['view']): Finding[] {
 /** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
 export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
   const backupFindings = status.backupsOff === true ? [] : evaluateBackups(status, nowMs);
-  return [
+  const findings = [
     ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
     ...alarmFindings(status.maintenance),
   ];
+  return deferred(findings, status);
 }
 
 /** Returns problems that often resolve without intervention. Does not depend on the time. */

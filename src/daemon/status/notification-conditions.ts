@@ -43,6 +43,7 @@ export function conditionsOf(
     const others = (findings[cluster] ?? []).filter(({ code }) => FINDINGS[code].unready !== true && !known.has(code));
     return [...transient, ...others].map(({ code, measured, steps }): Condition => {
       const condition = { cluster, code, severity: severityOf(code), text: measured, steps };
+      if (FINDINGS[code].urgent === true) return { ...condition, urgent: true };
       return code === 'backup-failed' ? condition : { ...condition, transient: true };
     });
   });

@@ -13,7 +13,7 @@ const SELF_CONTAINED = /\s--(?:config|check)\b/;
 /** A command with these flags needs no store. `--log` passes its connection flags on to the commands that it prints. */
 const NO_STORE = /\s--(?:cluster-only|log)\b/;
 /** These arguments make a command connect to the cluster, which it otherwise does not. */
-const ALSO_ETCD = /\s(?:--put|--put-prefix|live)(?=\s|$)/;
+const ALSO_ETCD = /\s(?:--put|--put-prefix|--cluster-id|--voters|live)(?=\s|$)/;
 /** Flag aliases, mapped to one canonical name. */
 const FLAG_ALIASES: Readonly<Record<string, string>> = { '--to': '--from' };
 

@@ -5,7 +5,7 @@
  */
 import { foreignHistoryReason } from '../../backup/take/generation.ts';
 import { inventoryOf, reviewLimits, type BackupInventory } from '../../backup/inventory/inventory.ts';
-import { type Catalog, isImported } from '../../catalog/types.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import type { StoreConfig } from '../../config/types.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
@@ -21,6 +21,8 @@ import { testWrite, type WriteTestResult } from '../backups/writable.ts';
 import { reportOf } from '../report.ts';
 import type { StoredBackups } from '../stored-backups.ts';
 import type { Check, CheckReport, Finding, CheckContext } from '../types.ts';
+import { withSuccessions } from '../../catalog/assemble.ts';
+import { backupsOfCluster } from '../../catalog/history/successions.ts';
 
 export const backups: Check = {
   name: 'backups',
@@ -55,14 +57,20 @@ export const backups: Check = {
 async function checkBackups(
   checkContext: CheckContext,
   configured: readonly StoreConfig[],
-  { stores, catalog }: StoredBackups,
+  { stores, catalog: stored }: StoredBackups,
 ): Promise<CheckReport> {
-  const { cluster, context } = checkContext;
+  const { cluster, context, succession } = checkContext;
+  const catalog = withSuccessions(stored, succession?.records ?? []);
+  const clusterId = succession?.clusterId;
   const now = context.now();
   const nowMs = now.getTime();
   const { limits, notes } = await reviewLimits(catalog, cluster, context);
-  const inventory = inventoryOf(catalog, cluster.backup.stores, { policy: cluster.retention, now, limits });
-  const facts = { ...factsOf(checkContext, inventory), ...newestKnown(inventory, catalog), foreign: foreignTo(checkContext, catalog) };
+  const inventory = inventoryOf(catalog, cluster.backup.stores, { policy: cluster.retention, now, limits, clusterId });
+  const facts = {
+    ...factsOf(checkContext, inventory),
+    ...newestKnown(inventory, backupsOfCluster(catalog, clusterId)),
+    foreign: foreignTo(checkContext, catalog),
+  };
   const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
   if (listed.size === 0) return nothingListed(inventory);
   const settings = await inspectStoreSettings(
@@ -88,11 +96,11 @@ async function checkBackups(
 }
 
 /** The contents of a store that cannot be listed are unknown, so one verified copy in another store is enough. */
-function newestKnown({ stores }: BackupInventory, { backups: all }: Catalog): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
+function newestKnown({ stores }: BackupInventory, own: Catalog['backups']): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
   if (stores.every(({ error }) => error === undefined)) return undefined;
   return {
     counted: 'verified',
-    newestComplete: all.findLast((backup) => !isImported(backup) && backup.copies.some(({ verified }) => verified)),
+    newestComplete: own.findLast(({ copies }) => copies.some(({ verified }) => verified)),
   };
 }
 

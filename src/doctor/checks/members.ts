@@ -10,11 +10,12 @@ import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-p
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';
+import { evaluateSuccession } from '../members/succession.ts';
 
 export const members: Check = {
   name: 'members',
   async run(checkContext) {
-    const { view, by, state, context, samples } = checkContext;
+    const { view, by, state, context, samples, succession, cluster } = checkContext;
     const all = conditionsOf(view, {
       samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])),
     });
@@ -27,7 +28,8 @@ export const members: Check = {
         settings === undefined ? finding : { ...finding, steps: await planRollout(checkContext, [settings]) },
       ),
     );
-    return reportOf('members', { measured: measuredOf(view), findings, gaps: gapsOf(view) });
+    const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
+    return reportOf('members', { measured: measuredOf(view), findings: [...recoveries, ...findings], gaps: gapsOf(view) });
   },
 };
 

@@ -127,7 +127,15 @@ function otherClusters({ members, names, endMs }: ParsedLog): Finding[] {
   // A member that is known to be in the wrong cluster is not also reported as a harmless caller.
   const findings = [...found.values()];
   const certain = findings.filter(({ code }) => code === 'other-cluster');
-  return certain.length > 0 ? certain : findings;
+  return certain.length > 0 ? certain.map(withRecoveryCaveat) : findings;
+}
+
+/** A recovered member writes the same log as one that was started by mistake. Only the succession record tells them apart. */
+function withRecoveryCaveat({ steps, ...finding }: Finding): Finding {
+  const caveat = 'if `etcd-warden recover` created one of the two clusters, replace nothing: `etcd-warden doctor` shows which one counts';
+  const [first, ...others] = steps ?? [];
+  if (first === undefined) return { ...finding, evidence: [caveat] };
+  return { ...finding, steps: [{ ...first, notes: [caveat, ...(first.notes ?? [])] }, ...others] };
 }
 
 /** Decides which side is wrong: the one that has no contact with any member of its own cluster. */

@@ -33,6 +33,7 @@ import { plannedSteps, type PlannedStep } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceTiming, StepContext } from './step-context.ts';
 import type { ReplaceState, Symptom } from './types.ts';
+import { refuseBesideSuccessor } from '../../succession/guard.ts';
 
 export interface ReplaceRequest {
   readonly cluster: string;
@@ -123,6 +124,7 @@ export async function openReplace(
     runState.record = await recordStore.read(signal);
     const first = runState.record === undefined ? initialState : await probe(signal);
     refuseControlCharacters(first);
+    await refuseBesideSuccessor(access, first.view, keyPrefix, context);
     const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths }, context);
     const detected = await detectPlatform(
       {

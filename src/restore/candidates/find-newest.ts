@@ -14,6 +14,8 @@ import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { rankSources } from './rank.ts';
 import { inspectDisk, findDiskLocations, mergeSources, storedSources, survivorsIn } from './collect.ts';
 import type { DataSource, DiskLocation, RankedSources } from './types.ts';
+import { clusterIdsIn, successionsOf } from '../../catalog/history/successions.ts';
+import { type Succession, supersededBy } from '../../format/succession.ts';
 
 export interface SourceSearch {
   /** Used to probe which members are still running. Not needed if `view` is given. */
@@ -50,10 +52,23 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
   const disks = found.filter((disk) => disk !== undefined).map((disk) => withDefaultIdChecked(disk, catalog));
   const sources = [...mergeSources(members, disks), ...elsewhere, ...(catalog === undefined ? [] : storedSources(catalog, segments))];
   const restores = catalog?.everyRestore ?? catalog?.acceptances ?? [];
-  const ranked = rankSources(sources, new Set(restores.flatMap(({ restore }) => restore?.clusterId ?? [])));
+  const records = catalog === undefined ? [] : successionsOf(catalog);
+  const restored = new Set([...restores.flatMap(({ restore }) => restore?.clusterId ?? []), ...clusterIdsIn(records)]);
+  const ranked = rankSources(
+    sources.map((source) => withSuccessionChecked(source, records)),
+    restored,
+  );
   const isMissed = search.access !== undefined && view === undefined && running !== undefined;
   const reason = unknown ?? (isMissed ? `${running} is running on this host, but not at ${search.access.endpoints.join(', ')}` : undefined);
   return reason === undefined ? ranked : { ...ranked, unknown: reason };
+}
+
+/** A member of the old cluster may have the latest writes, but they are not those of the cluster that counts. */
+function withSuccessionChecked(source: DataSource, records: readonly Succession[]): DataSource {
+  const { kind, clusterId, doubts } = source;
+  const winner = clusterId === undefined || kind === 'backup' || kind === 'changes' ? undefined : supersededBy(records, clusterId);
+  if (winner === undefined) return source;
+  return { ...source, doubts: [...doubts, `its cluster ${clusterId} is superseded by cluster ${winner}`], unfit: true };
 }
 
 /** Every etcd with default settings has the same cluster ID, so only the member name shows a different one. */

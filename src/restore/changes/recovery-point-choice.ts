@@ -187,7 +187,8 @@ function chooseByRevision(
   historyOf: (lineage: string) => History,
   options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
 ): ChosenRecoveryPoint {
-  const lineages = [...new Set(known.catalog.backups.map(({ manifest }) => manifest.lineage))].toReversed();
+  const counting = known.catalog.backups.filter(({ supersededBy }) => supersededBy === undefined);
+  const lineages = [...new Set(counting.map(({ manifest }) => manifest.lineage))].toReversed();
   for (const lineage of lineages) {
     const { bases, segments } = historyOf(lineage);
     const restorePath = findRestorePath(revision, bases, segments);
@@ -212,7 +213,9 @@ async function chooseByTime(
 ): Promise<ChosenRecoveryPoint | undefined> {
   const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
-  const own = known.catalog.backups.filter((backup) => !isImported(backup) && backup.doubt === undefined);
+  const own = known.catalog.backups.filter(
+    (backup) => !isImported(backup) && backup.doubt === undefined && backup.supersededBy === undefined,
+  );
   const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
   if (lineage === undefined) return undefined;
   const history = historyOf(lineage);

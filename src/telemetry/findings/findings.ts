@@ -6,12 +6,14 @@ import { LEADERSHIP_FINDINGS } from './leadership.ts';
 import { LOG_FINDINGS } from './log.ts';
 import { MEMBER_FINDINGS } from './members.ts';
 import { QUOTA_FINDINGS } from './quota.ts';
+import { RECOVERY_FINDINGS } from './recovery.ts';
 import type { FindingText } from './types.ts';
 import { UPGRADE_FINDINGS } from './upgrade.ts';
 
 const TABLE = {
   ...LEADERSHIP_FINDINGS,
   ...MEMBER_FINDINGS,
+  ...RECOVERY_FINDINGS,
   ...QUOTA_FINDINGS,
   ...CERTIFICATE_FINDINGS,
   ...UPGRADE_FINDINGS,
@@ -31,6 +33,7 @@ export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   Backups: BACKUP_FINDINGS,
   Leadership: LEADERSHIP_FINDINGS,
   Members: MEMBER_FINDINGS,
+  'After a recovery': RECOVERY_FINDINGS,
   'Size and quota': QUOTA_FINDINGS,
   Certificates: CERTIFICATE_FINDINGS,
   Upgrades: UPGRADE_FINDINGS,

@@ -6,6 +6,8 @@ export interface FindingText {
   readonly verdict: 'warn' | 'bad';
   /** /readyz returns 503 while the finding is active. */
   readonly unready?: true;
+  /** Two clusters accept writes, so the alert and the notification do not wait for the problem to last. */
+  readonly urgent?: true;
   /** A headline of a few words, without values: `the newest backup is too old`. */
   readonly title: string;
   /** Why it matters, as full sentences. */

@@ -1,0 +1,55 @@
+/** Applies to a backup what is known about recoveries of its cluster. */
+import { withSuccessions } from '../../catalog/assemble.ts';
+import { generationFor } from '../../catalog/history/generations.ts';
+import { relativesOf, successionsOf } from '../../catalog/history/successions.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { supersededBy } from '../../format/succession.ts';
+import type { Store } from '../../store/types.ts';
+
+/**
+ * A recovery needs no store, so the stores may not have heard of it. If the cluster is new to them, or a different one
+ * responds beside it, this function copies the records from etcd to the stores.
+ * @returns the catalog with those records
+ */
+export async function learnSuccessions(
+  catalog: Catalog,
+  view: ClusterView,
+  { cluster, stores }: { readonly cluster: ClusterConfig; readonly stores: readonly Store[] },
+  context: JobContext,
+): Promise<Catalog> {
+  const clusterId = hex(view.clusterId);
+  const known = generationFor(catalog, clusterId)?.clusterId ?? clusterId;
+  if (known === clusterId && view.strays.every((stray) => stray.clusterId === view.clusterId)) return catalog;
+  const [{ assessStored }, { publishSuccessions }] = await Promise.all([
+    import('../../succession/with-catalog.ts'),
+    import('../../succession/in-stores.ts'),
+  ]);
+  const { records } = await assessStored(cluster, view, catalog, context);
+  const learned = withSuccessions(catalog, records);
+  if (learned !== catalog) await publishSuccessions(stores, cluster.name, records, context);
+  return learned;
+}
+
+export function supersededWarning(catalog: Catalog, view: ClusterView): string | undefined {
+  const clusterId = hex(view.clusterId);
+  const winner = supersededBy(successionsOf(catalog), clusterId);
+  return winner && `cluster ${clusterId} is superseded by cluster ${winner}, so this backup does not become \`latest\``;
+}
+
+/** Returns the configured endpoints of each other cluster that took part in a recovery with this one, and is not superseded. */
+export function endpointsOfRelatives(catalog: Catalog, view: ClusterView, access: ClusterAccess): string[][] {
+  const relatives = relativesOf(catalog, hex(view.clusterId));
+  const strays = view.strays.filter(
+    ({ clusterId, endpoint }) =>
+      clusterId !== view.clusterId &&
+      relatives.has(hex(clusterId)) &&
+      supersededBy(successionsOf(catalog), hex(clusterId)) === undefined &&
+      credentialsOf(access).endpoints.some(({ url }) => url === endpoint),
+  );
+  return Array.from(Map.groupBy(strays, ({ clusterId }) => clusterId).values(), (own) => own.map(({ endpoint }) => endpoint));
+}

@@ -1,0 +1,80 @@
+import { expect, test } from 'vitest';
+import { sampleSuccession } from '../../../test/support/backups/successions.ts';
+import { clusterConfig, fakeContext, inventoryResult, settle } from '../../../test/support/daemon-fakes.ts';
+import { memberView, viewOfStatuses } from '../../../test/support/etcd/membership.ts';
+import { WardenError } from '../../errors.ts';
+import type { MemberStatus } from '../../etcd/types.ts';
+import type { Succession } from '../../format/succession.ts';
+import { SuccessionMonitor } from './succession-monitor.ts';
+
+const NOW_MS = Date.parse('2026-11-22T12:00:00.000Z');
+const HEAD = { id: '20261122T110000000Z-aaaaaa', time: '2026-11-22T11:00:00.000Z', clusterId: 'a', revision: '100', raftTerm: '5' };
+
+function monitorOf(inEtcd: readonly Succession[] = []) {
+  const failed = [{ store: 'local', reason: 'down' }];
+  const fake = fakeContext(NOW_MS, ({ verb }) => (verb === 'succession' ? { records: [], failed: [...failed] } : undefined));
+  const outcomes: WardenError[] = [];
+  let backups = 0;
+  const inventory = { ...inventoryResult(NOW_MS), head: HEAD };
+  const monitor = new SuccessionMonitor(clusterConfig(), {
+    ...fake.context,
+    assess: (_cluster, { clusterId }) =>
+      Promise.resolve({ clusterId: clusterId.toString(16), records: inEtcd, uncertain: [], sides: [], uninformed: [], unrelated: [] }),
+    postBackupTasks: {
+      stored: { inventory, newest: undefined, newestComplete: undefined, unaccepted: undefined, disagreement: undefined },
+      inventoryDue: false,
+      requireInventory: () => {},
+    },
+    schedule: {
+      status: () => ({ maxAgeMs: 0, nextSlotMs: undefined, running: undefined, consecutiveFailures: 0, lastError: undefined }),
+      backupNow: () => {
+        backups += 1;
+        return { joined: false, job: { id: '', done: Promise.resolve(outcomes.shift() ?? ({} as never)) } };
+      },
+    },
+  });
+  /** Probes once a minute. */
+  async function probe(part: Partial<MemberStatus>, times = 1): Promise<void> {
+    for (let count = 0; count < times; count += 1) {
+      monitor.onView(viewOfStatuses([{ ...memberView(1n).status!, clusterId: 0xan, revision: 100n, raftTerm: 5n, ...part }]));
+      await settle();
+      monitor.tick();
+      await fake.clock.advance(60_000);
+    }
+  }
+  return { ...fake, probe, failed, outcomes, backups: () => backups };
+}
+
+test('a cluster that continues its backups causes no job', async () => {
+  const { probe, backups, jobs } = monitorOf();
+  await probe({}, 3);
+  expect([backups(), jobs.verbs()]).toEqual([0, []]);
+});
+
+test.each([
+  ['a new cluster ID', { clusterId: 0xbn }],
+  ['a lower revision', { revision: 90n }],
+  ['a bumped revision and a lower raft term', { revision: 10n ** 9n, raftTerm: 2n }],
+])('a restore with %s is backed up at once, and only once', async (_, part) => {
+  const { probe, backups } = monitorOf();
+  await probe(part);
+  expect(backups()).toBe(1);
+  await probe(part, 10);
+  expect(backups()).toBe(1);
+});
+
+test('a failed backup after a restore is retried', async () => {
+  const { probe, backups, outcomes } = monitorOf();
+  outcomes.push(new WardenError('store-unavailable', 'down'));
+  await probe({ clusterId: 0xbn }, 10);
+  expect(backups()).toBe(2);
+});
+
+test('a record that is only in etcd is offered to the stores until all of them have it', async () => {
+  const { probe, jobs, failed } = monitorOf([sampleSuccession()]);
+  await probe({ clusterId: 0xbn }, 2);
+  failed.pop();
+  await probe({ clusterId: 0xbn }, 5);
+  const job = { verb: 'succession', request: { cluster: 'prod', records: [sampleSuccession()] } };
+  expect(jobs.started.map((each) => each.job)).toEqual([job, job, job]);
+});

@@ -1,0 +1,195 @@
+/** Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure. */
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { type Succession, winnerOf } from '../../format/succession.ts';
+import { memberLocation, type Step } from '../../step.ts';
+import type { Side, SuccessionState } from '../../succession/types.ts';
+import { successionVerdictOf } from '../../succession/verdict.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { command } from '../../util/quote.ts';
+import type { Finding } from '../types.ts';
+
+export function evaluateSuccession(state: SuccessionState, hasStore: boolean): Finding[] {
+  const verdict = successionVerdictOf(state);
+  if (verdict.kind === 'contested') return [contested(state, verdict.rivals, hasStore)];
+  const losers = state.sides.filter(({ clusterId }) => clusterId !== verdict.winner);
+  if (losers.length > 0) return losers.map((side) => superseded(state, side, verdict.winner, hasStore));
+  return state.voters === undefined ? [] : [fewerVoters(state, state.voters)];
+}
+
+/**
+ * The usual advice treats the other cluster as a member that was started by mistake, and would replace it. It would also
+ * repair a cluster that must not run.
+ */
+export function deferToSuccession(findings: readonly Finding[], view: ClusterView, state: SuccessionState | undefined): Finding[] {
+  if (state === undefined) return [...findings];
+  const verdict = successionVerdictOf(state);
+  const isInDoubt = verdict.kind === 'contested' || verdict.winner !== state.clusterId;
+  return findings.flatMap((finding): Finding[] => {
+    const { code, subject } = finding;
+    const stray = view.strays.find(({ advertisedBy, endpoint }) => code === 'foreign-member' && (advertisedBy ?? endpoint) === subject);
+    const isOtherCluster = stray !== undefined && stray.clusterId !== view.clusterId;
+    if (isOtherCluster && state.sides.some(({ clusterId }) => clusterId === hex(stray.clusterId))) return [];
+    if (FINDINGS[code].urgent === true) return [finding];
+    if (isInDoubt && (code in MEMBER_FINDINGS || code === 'members-disagree'))
+      return [
+        {
+          ...finding,
+          ...remedyWithNote('Leave the members as they are until only one cluster runs.', 'See docs/restore.md.'),
+          steps: [],
+          isFinal: true,
+        },
+      ];
+    return [isOtherCluster && !state.unrelated.includes(stray.endpoint) ? unidentified(finding, stray.endpoint) : finding];
+  });
+}
+
+/** Its key cannot be read, usually because only configured endpoints receive the password. */
+function unidentified(finding: Finding, endpoint: string): Finding {
+  const remedy = remedyWithNote(
+    `Find out whether the cluster at ${endpoint} was recovered from this one.`,
+    'If it was, run `etcd-warden recover --join HOST` on the members of this cluster. Replace that member only if it was not.',
+  );
+  const step: Step = {
+    title: `find out whether the cluster at ${endpoint} was recovered from this one`,
+    where: `the host of ${endpoint}`,
+    commands: [command('etcd-warden', 'doctor')],
+    notes: [
+      'its succession record cannot be read from here',
+      'if the report there names no superseded cluster, replace that member: docs/replace.md',
+    ],
+    decision: true,
+  };
+  return { ...finding, ...remedy, steps: [step], isFinal: true };
+}
+
+function superseded(state: SuccessionState, side: Side, winner: string, hasStore: boolean): Finding {
+  const { clusterId } = side;
+  const own = state.records.find((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
+  const lost = own ?? state.records.findLast((each) => each.predecessor === clusterId && winnerOf(each) === each.successor)!;
+  const recovery = `the recovery on ${lost.host} at ${lost.time}`;
+  const why = own === undefined ? `since ${recovery}` : `because ${recovery} was ${own.withdrawn === true ? 'undone' : 'overruled'}`;
+  const winning = state.sides.find((each) => each.clusterId === winner);
+  const isOwn = clusterId === state.clusterId;
+  const ways = own === undefined ? joinSteps(state, side, winner) : undoSteps(side, own);
+  const gone: Step = {
+    title: `only if cluster ${winner} is permanently gone, or its recovery was undone: keep this cluster instead`,
+    commands: [acceptCommand(clusterId)],
+    decision: true,
+  };
+  return {
+    code: isOwn ? 'cluster-superseded' : 'superseded-running',
+    subject: namesOf(side),
+    measured: `cluster ${clusterId} runs on ${namesOf(side)}, but is superseded by cluster ${winner} ${why}`,
+    evidence: [clusterId, winner].map((id) => writesText(state, id)),
+    steps: [saveStep(side, hasStore), ...ways, ...(isOwn && winning === undefined ? [gone] : [])],
+    isFinal: true,
+  };
+}
+
+function contested(state: SuccessionState, rivals: readonly string[], hasStore: boolean): Finding {
+  const disputed = state.records.findLast((each) => winnerOf(each) === undefined || state.uncertain.includes(each.id));
+  const kept = disputed?.contested === true ? 'kept' : 'may have kept';
+  const cause =
+    disputed === undefined
+      ? `clusters ${rivals.join(' and ')} both come from recoveries of the same cluster`
+      : `cluster ${disputed.predecessor} ${kept} its quorum during the recovery on ${disputed.host} at ${disputed.time}`;
+  const running = state.sides.filter(({ clusterId }) => rivals.includes(clusterId));
+  return {
+    code: 'recovery-contested',
+    measured: [cause, ...rivals.map((id) => writesText(state, id))].join('; '),
+    steps: [
+      ...running.map((side) => saveStep(side, hasStore)),
+      ...rivals.map((id): Step => {
+        const side = running.find(({ clusterId }) => clusterId === id);
+        return {
+          title: `only if you decide to keep cluster ${id}${side === undefined ? '' : ` (${namesOf(side)})`}: accept it`,
+          commands: [acceptCommand(id)],
+          answer: '"is accepted"',
+          decision: true,
+        };
+      }),
+    ],
+    isFinal: true,
+  };
+}
+
+function fewerVoters({ clusterId, records }: SuccessionState, { now, before }: NonNullable<SuccessionState['voters']>): Finding {
+  const own = records.findLast(({ successor }) => successor === clusterId);
+  const join = own === undefined ? [] : [`on each old member that comes back:\n${command('etcd-warden', 'recover', '--join', own.host)}`];
+  return {
+    code: 'fewer-voters',
+    measured: `the cluster has ${now} ${now === 1 ? 'voter' : 'voters'}, but had ${before} before it was ${own === undefined ? 'restored' : 'recovered'}`,
+    steps: [
+      {
+        title: `add members until the cluster has ${before} voters`,
+        where: 'the other hosts',
+        commands: [],
+        notes: [...join, 'for a new host, see docs/replace.md'],
+        decision: true,
+      },
+      {
+        title: 'only if the smaller cluster is intended: accept its size',
+        commands: [command('etcd-warden', 'accept-cluster', '--voters', String(now))],
+        answer: '"is accepted"',
+        decision: true,
+      },
+    ],
+    isFinal: true,
+  };
+}
+
+function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {
+  const endpoints = members.map(({ endpoint }) => endpoint).join(',');
+  const to = hasStore ? [] : ['--to', `./cluster-${clusterId}`];
+  return {
+    title: `save what was written to cluster ${clusterId}`,
+    commands: [command('etcd-warden', 'backup', '--endpoints', endpoints, ...to)],
+    notes: ['`diff` compares this backup with the other cluster, and `get --put` copies keys from it'],
+  };
+}
+
+function joinSteps({ sides, records }: SuccessionState, side: Side, winner: string): Step[] {
+  const [member] = sides.find(({ clusterId }) => clusterId === winner)?.members ?? [];
+  const host = member === undefined ? (records.findLast(({ successor }) => successor === winner)?.host ?? 'HOST') : hostOf(member.endpoint);
+  return side.members.map(({ name, endpoint }) => ({
+    title: `join ${name} to cluster ${winner}`,
+    where: memberLocation(name, hostOf(endpoint)),
+    commands: [command('etcd-warden', 'recover', '--join', host)],
+  }));
+}
+
+function undoSteps(side: Side, { host }: Succession): Step[] {
+  const where = side.members.length > 1 ? `each host of ${namesOf(side)}, and on ${host} last` : host;
+  return [
+    { title: `undo the recovery that created cluster ${side.clusterId}`, where, commands: [command('etcd-warden', 'recover', '--undo')] },
+  ];
+}
+
+/** The count includes the few keys that etcd-warden writes itself. */
+function writesText({ sides, records }: SuccessionState, clusterId: string): string {
+  const side = sides.find((each) => each.clusterId === clusterId);
+  if (side === undefined) return `cluster ${clusterId} does not respond to this host`;
+  const start =
+    records.findLast(({ predecessor }) => predecessor === clusterId)?.source.revision ??
+    records.findLast(({ successor }) => successor === clusterId)?.revision;
+  const name = `cluster ${clusterId} (${namesOf(side)}${side.quorum === false ? '; no quorum' : ''})`;
+  if (side.revision === undefined || start === undefined) return `${name} does not report its revision`;
+  const writes = side.revision - BigInt(start);
+  if (writes <= 0n) return `${name} has no write that the other lacks`;
+  return `${name} has ${writes} ${writes === 1n ? 'write' : 'writes'} of its own, after revision ${start}`;
+}
+
+function acceptCommand(clusterId: string): string {
+  return command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
+}
+
+function namesOf({ members }: Side): string {
+  return members.map(({ name }) => name).join(', ');
+}
+
+function hostOf(endpoint: string): string {
+  return URL.parse(endpoint)?.hostname ?? endpoint;
+}

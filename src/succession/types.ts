@@ -1,0 +1,27 @@
+import type { Succession } from '../format/succession.ts';
+
+/** One cluster of a recovery, as far as its members respond. IDs are in hex. */
+export interface Side {
+  readonly clusterId: string;
+  readonly members: readonly { readonly name: string; readonly endpoint: string }[];
+  /** Undefined if no member reports its status. */
+  readonly quorum: boolean | undefined;
+  readonly revision: bigint | undefined;
+}
+
+/** What a running cluster, its former peers and the stores know about its recoveries. */
+export interface SuccessionState {
+  readonly clusterId: string;
+  /** The merged records that concern the cluster, oldest first. Empty if it never took part in a recovery. */
+  readonly records: readonly Succession[];
+  /** The IDs of records whose old cluster has a quorum and may have kept it. They count as contested, but that is not recorded. */
+  readonly uncertain: readonly string[];
+  /** This cluster, and those of its predecessors and successors that respond. */
+  readonly sides: readonly Side[];
+  /** The sides whose key in etcd lacks something that the records say. */
+  readonly uninformed: readonly string[];
+  /** Addresses of other clusters whose key shows that they have nothing to do with this one. */
+  readonly unrelated: readonly string[];
+  /** Set while the cluster has fewer voters than before its restore, and no operator has accepted that. */
+  readonly voters?: { readonly now: number; readonly before: number } | undefined;
+}

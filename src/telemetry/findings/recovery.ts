@@ -1,0 +1,44 @@
+import { actWithNote } from './remedy.ts';
+import type { FindingText } from './types.ts';
+
+const TWO_CLUSTERS = 'Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.';
+const JOIN = actWithNote(
+  'Save what was written to the superseded cluster, then run `etcd-warden recover --join HOST` on each of its members.',
+  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/restore.md.',
+);
+
+export const RECOVERY_FINDINGS = {
+  'cluster-superseded': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'this cluster is superseded by another',
+    why: `A recovery has made a different cluster the one that counts. ${TWO_CLUSTERS}`,
+    ...JOIN,
+  },
+  'superseded-running': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'a superseded cluster runs beside this one',
+    why: TWO_CLUSTERS,
+    ...JOIN,
+  },
+  'recovery-contested': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'a recovery is contested: two clusters have a claim',
+    why: 'The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.',
+    ...actWithNote(
+      'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
+      'Until then, both are backed up and nothing is pruned: docs/restore.md.',
+    ),
+  },
+  'fewer-voters': {
+    verdict: 'warn',
+    title: 'the cluster has fewer voters than before its restore',
+    why: 'It tolerates fewer failures than it was built for.',
+    ...actWithNote(
+      'Add the missing members: docs/restore.md.',
+      'If the smaller cluster is intended, run `etcd-warden accept-cluster --voters N`.',
+    ),
+  },
+} as const satisfies Readonly<Record<string, FindingText>>;

@@ -1,0 +1,203 @@
+// @programs etcd-3.6
+/** A cluster of one member is restored at the address of m1, and recorded as the successor. m2 and m3 are the old cluster. */
+import { execFileSync } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { program } from '../../../tools/programs.ts';
+import { loadConfig } from '../../../src/config/load/load.ts';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import { hex } from '../../../src/etcd/ids.ts';
+import { findJoinRefusal } from '../../../src/succession/contest.ts';
+import { readSuccession, writeSuccession } from '../../../src/succession/in-etcd.ts';
+import { newSuccession } from '../../../src/succession/record.ts';
+import { silentLogger } from '../../../src/telemetry/logger.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
+import { until } from '../../support/processes.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { startDaemon } from '../../support/run-warden.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+
+interface Report {
+  readonly findings: readonly { readonly code: string; readonly measured: string }[];
+  readonly steps: readonly { readonly title: string; readonly commands: readonly string[] }[];
+}
+
+const signal = new AbortController().signal;
+const { config } = loadConfig({ flags: { endpoints: 'http://127.0.0.1:1' }, env: {}, uses: [] });
+const key = { keyPrefix: config.clusters['default']!.keyPrefix, signal };
+const context = { config, logger: silentLogger, signal, now: () => new Date() };
+
+/** @param lost the old members that are stopped during the recovery */
+async function recoverOnFirst(cluster: Cluster, lost: readonly Member[], clockAheadMs = 0) {
+  const [m1] = cluster.members as [Member];
+  const directory = temporaryDirectory('succession');
+  const [store, file] = [join(directory, 'store'), join(directory, 'snapshot.db')];
+  const on = ({ endpoint }: Member, ...args: string[]) => runInProcess([...args, '--endpoints', endpoint, '--json']);
+  expect(await on(m1, 'backup', '--to', store)).toMatchObject({ code: 0 });
+  const old = await probeCluster(cluster.access());
+  const revision = String(await cluster.revision());
+  await cluster.etcdctl(['snapshot', 'save', file], { endpoints: [m1.endpoint] });
+  await Promise.all([m1, ...lost].map((member) => member.kill()));
+  rmSync(m1.dataDir, { recursive: true });
+  const identity = ['--name=m1', `--initial-cluster=m1=${m1.peer}`, `--initial-advertise-peer-urls=${m1.peer}`];
+  execFileSync(program('etcdutl', '3.6'), ['snapshot', 'restore', file, `--data-dir=${m1.dataDir}`, ...identity], { stdio: 'pipe' });
+  // etcd reports its start time in whole seconds.
+  if (lost.length === 0) await sleep(4_000);
+  await m1.restart();
+  const access = cluster.access({ endpoints: [m1.endpoint] });
+  const ids = { predecessor: hex(old.clusterId), successor: hex((await m1.status()).clusterId) };
+  const recovery = { cluster: 'default', ...ids, source: { kind: 'survivor', revision }, revision, members: old.members };
+  const record = newSuccession({ ...recovery, lost: ['m2', 'm3'] }, new Date(Date.now() + clockAheadMs));
+  await writeSuccession(access, record, key);
+  return {
+    ...ids,
+    record,
+    store,
+    directory,
+    on,
+    status: async (member: Member, ...args: string[]) => {
+      const result = await on(member, 'status', ...(args.length === 0 ? ['--cluster-only'] : args));
+      const { findings, steps } = result.json<Report>();
+      return { code: result.code, findings, codes: findings.map(({ code }) => code), commands: steps.flatMap(({ commands }) => commands) };
+    },
+    latest: async () => (await runInProcess(['show', 'latest', '--from', store, '--json'])).json()['clusterId'],
+    joinRefusal: async () => (await findJoinRefusal({ access, ...key, stores: [] }, record, context))?.message,
+  };
+}
+
+async function bringBack(members: readonly Member[]): Promise<void> {
+  await Promise.all(members.map((member) => member.restart({ wait: false })));
+  await Promise.all(members.map((member) => member.waitHealthy()));
+}
+
+test.concurrent('old members that return are told to join, on both sides, and their backups do not count', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2, m3] = cluster.members as [Member, Member, Member];
+  const { predecessor, successor, record, store, on, status, latest, joinRefusal } = await recoverOnFirst(cluster, [m2, m3]);
+  expect((await readSuccession(cluster.access(), m1.endpoint, key)).own).toEqual(record);
+  expect((await status(m1, '--from', store)).codes.toSorted()).toEqual(['fewer-voters', 'no-backup']);
+  expect(await on(m1, 'accept-cluster', '--voters', '2')).toMatchObject({ code: 14 });
+  expect(await on(m1, 'accept-cluster', '--voters', '1')).toMatchObject({ code: 0 });
+  expect(await status(m1)).toMatchObject({ code: 0, codes: [] });
+
+  await bringBack([m2, m3]);
+  const save = expect.stringMatching(`^etcd-warden backup --endpoints ${m2.endpoint},${m3.endpoint} `);
+  const commands = [save, 'etcd-warden recover --join 127.0.0.1', 'etcd-warden recover --join 127.0.0.1'];
+  expect(await status(m1)).toMatchObject({ code: 1, codes: ['superseded-running'], commands });
+  expect(await status(m2)).toMatchObject({ code: 1, codes: ['cluster-superseded'], commands });
+  expect(await joinRefusal()).toBeUndefined();
+  const doctor = await runInProcess(['doctor', '--endpoints', m2.endpoint, '--from', store]);
+  expect(doctor.stdout).toContain(`is superseded by cluster ${successor}`);
+  expect(doctor.stdout).not.toMatch(/replace|stop etcd/i);
+  for (const args of [['member', 'replace', 'm1', '--yes'], ['accept-cluster']])
+    expect(await on(m2, ...args)).toMatchObject({ code: 14, stdout: expect.stringContaining(`is superseded by cluster ${successor}`) });
+
+  // Neither the stores nor the old members have the record yet.
+  for (const member of [m2, m1, m2]) expect(await on(member, 'backup', '--to', store)).toMatchObject({ code: 0 });
+  expect(await latest()).toBe(successor);
+  expect((await runInProcess(['list', '--from', store, '--json'])).json()).toMatchObject({
+    backups: [{ clusterId: predecessor }, { supersededBy: successor }, { clusterId: successor }, { supersededBy: successor }],
+    generations: [{ accepted: true }, { accepted: true }],
+  });
+
+  // One old member is left. It has no quorum, and only the store knows why.
+  await Promise.all([m1.kill(), m3.kill()]);
+  const alone = await status(m2, '--from', store);
+  expect(alone.codes).toContain('cluster-superseded');
+  expect(alone.commands.map((line) => line.split(' ').slice(1, 3).join(' '))).toEqual([
+    'backup --endpoints',
+    'recover --join',
+    'accept-cluster --cluster-id',
+  ]);
+});
+
+test.concurrent('an old cluster that kept its quorum is contested until accept-cluster on one side decides', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2] = cluster.members as [Member, Member];
+  const { predecessor, successor, store, on, status, latest, joinRefusal } = await recoverOnFirst(cluster, []);
+  for (const value of ['1', '2']) await cluster.etcdctl(['put', 'old', value], { endpoints: [m2.endpoint] });
+  for (const member of [m1, m2]) {
+    const { findings, commands } = await status(member);
+    expect(findings).toMatchObject([{ code: 'recovery-contested' }]);
+    expect(findings[0]?.measured).toContain(`cluster ${predecessor} (m2, m3) has 2 writes`);
+    expect(findings[0]?.measured).toContain(`cluster ${successor} (m1) has 1 write`);
+    expect(commands.join('\n')).not.toMatch(/recover|replace/);
+  }
+  expect(await joinRefusal()).toContain('kept its quorum');
+  for (const member of [m1, m2, m1, m2]) expect(await on(member, 'backup', '--to', store)).toMatchObject({ code: 0 });
+  const pruned = await runInProcess(['prune', '--from', store, '--keep-last', '1', '--json']);
+  expect(pruned.json<{ lines: { outcome: string }[] }>().lines.map(({ outcome }) => outcome)).toEqual(Array(5).fill('kept'));
+
+  expect((await on(m2, 'accept-cluster')).json()).toMatchObject({ clusterId: predecessor, superseded: [successor] });
+  expect(await status(m1)).toMatchObject({ codes: ['cluster-superseded'], commands: [expect.anything(), 'etcd-warden recover --undo'] });
+  expect(await joinRefusal()).toContain('was overruled');
+
+  expect(await on(m2, 'accept-cluster', '--cluster-id', successor.toUpperCase(), '--from', store)).toMatchObject({ code: 0 });
+  expect([(await status(m1)).codes, (await status(m2)).codes]).toEqual([['superseded-running'], ['cluster-superseded']]);
+  expect([await joinRefusal(), await latest()]).toEqual([undefined, successor]);
+});
+
+test.concurrent('a daemon whose endpoints lead to both clusters notifies at once, and backs up the successor', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [, m2, m3] = cluster.members as [Member, Member, Member];
+  const { successor, store, directory, latest } = await recoverOnFirst(cluster, [m2, m3]);
+  await bringBack([m2, m3]);
+  const receiver = await startReceiver();
+  writeFileSync(join(directory, 'webhook'), receiver.url, { mode: 0o600 });
+  const off = { schedule: 'off' };
+  await using daemon = await startDaemon({
+    stateDir: join(directory, 'state'),
+    notify: { webhookUrlFile: join(directory, 'webhook') },
+    clusters: {
+      default: {
+        endpoints: cluster.endpoints,
+        backup: { schedule: '*/5 * * * * *' },
+        verify: off,
+        drill: off,
+        maintenance: { enabled: false },
+      },
+    },
+    stores: { disk: { type: 'local', path: store } },
+  });
+  try {
+    const output = (): string => daemon.output();
+    await until(() => receiver.heard.some(({ body }) => body.includes('cluster-superseded')), output);
+    expect(receiver.heard.map(({ body }) => body).join()).toContain('recover --join');
+    expect(await daemon.metric('etcd_warden_finding', { code: 'cluster-superseded' })).toBe(1);
+    expect(await daemon.metric('etcd_warden_finding', { code: 'foreign-member' })).toBeUndefined();
+    await until(async () => (await latest()) === successor, output, { timeoutMs: 60_000 });
+    expect((await readSuccession(cluster.access(), m2.endpoint, key)).records).toMatchObject([{ successor }]);
+  } finally {
+    await receiver.close();
+  }
+});
+
+test.concurrent("a successor's daemon brings the record to the store and takes a backup at once, also with a wrong clock", async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3 });
+  const [m1, m2, m3] = cluster.members as [Member, Member, Member];
+  const { successor, store, directory, latest } = await recoverOnFirst(cluster, [m2, m3], 3_600_000);
+  await bringBack([m2, m3]);
+  const off = { schedule: 'off' };
+  await using daemon = await startDaemon({
+    stateDir: join(directory, 'state'),
+    clusters: {
+      default: { endpoints: [m1.endpoint], backup: { schedule: '0 0 1 1 *' }, verify: off, drill: off, maintenance: { enabled: false } },
+    },
+    stores: { disk: { type: 'local', path: store } },
+  });
+  await until(
+    async () => (await latest()) === successor,
+    () => daemon.output(),
+    { timeoutMs: 60_000 },
+  );
+  expect(await daemon.metric('etcd_warden_finding', { code: 'superseded-running' })).toBe(1);
+  const { backups, generations } = (await runInProcess(['list', '--from', store, '--json'])).json();
+  expect([backups, generations]).toMatchObject([
+    [{}, {}],
+    [{ accepted: true }, { accepted: true }],
+  ]);
+});
