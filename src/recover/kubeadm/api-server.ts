@@ -1,0 +1,156 @@
+/** Waits for the kube-apiserver of this host, and determines whether the cluster's endpoint reaches it. */
+import { basename } from 'node:path';
+import { asError, WardenError } from '../../errors.ts';
+import { partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
+import { commandOf, parsePod, readManifestFiles } from '../../platform/instances/pods.ts';
+import { givenSettings, parseYaml, valueOf } from '../../platform/settings.ts';
+import { MANIFESTS } from '../../platform/static-pods.ts';
+import { wait } from '../../util/waiting.ts';
+import {
+  ADMIN_KUBECONFIG,
+  configMapPath,
+  type Connection,
+  endpointUrlOf,
+  hostOf,
+  readKubeconfig,
+  requestObject,
+  send,
+  urlOf,
+} from './client.ts';
+
+export const DEFAULT_PORT = 6443;
+const POLL_INTERVAL_MS = 250;
+/** Round robin over up to seven API servers shows each of them. */
+const ENDPOINT_PROBES = 8;
+const ENDPOINT_TIMEOUT_MS = 4_000;
+
+export interface ApiServerManifest {
+  /** `--advertise-address`, or empty. */
+  readonly address: string;
+  readonly port: number;
+  /** A URL that can only reach this host. The advertised address may be a virtual one. */
+  readonly localUrl: string;
+}
+
+export interface EndpointCheck {
+  /**
+   * `reaches`: every probe reached this API server. `other`: none did, and some reached another one. `sometimes`: some
+   * reached it, and others reached another one or failed. `none`: clients use this host's own address.
+   */
+  readonly outcome: 'reaches' | 'other' | 'sometimes' | 'unreachable' | 'none';
+  /** The URL that clients use. */
+  readonly endpoint: string;
+  readonly source: 'controlPlaneEndpoint' | 'kubeconfig';
+  /** The addresses that the other API servers advertise, as far as they report them. */
+  readonly others: readonly string[];
+  /** Why probes failed. */
+  readonly failure: string | undefined;
+}
+
+interface HostOptions {
+  readonly root?: string;
+  readonly signal: AbortSignal;
+}
+
+/** Also finds a manifest that was moved out to stop the API server. */
+export async function readApiServerManifest(root = '/'): Promise<ApiServerManifest | undefined> {
+  const text = (await readManifestFiles(root)).find(({ manifest }) => basename(manifest) === 'kube-apiserver.yaml')?.text;
+  const commands = (await parsePod(text ?? '')).containers.map((container) => commandOf(container).argv);
+  const argv = commands.find(([binary = '']) => basename(binary) === 'kube-apiserver') ?? commands[0];
+  if (argv === undefined) return undefined;
+  const flag = (name: string): string => valueOf({ settings: givenSettings(argv, []) }, name) ?? '';
+  const port = Number(flag('secure-port')) || DEFAULT_PORT;
+  const bound = flag('bind-address');
+  return { address: flag('advertise-address'), port, localUrl: urlOf(['', '0.0.0.0', '::'].includes(bound) ? '127.0.0.1' : bound, port) };
+}
+
+/** Returns the administrator's connection to this host's API server, which bypasses the load balancer. */
+export async function readLocalConnection(root = '/'): Promise<Connection & { readonly manifest: ApiServerManifest }> {
+  const [manifest, kubeconfig] = await Promise.all([readApiServerManifest(root), readKubeconfig(ADMIN_KUBECONFIG, root)]);
+  if (manifest === undefined) throw new WardenError('failed', `${MANIFESTS}/kube-apiserver.yaml is missing or invalid`);
+  if (kubeconfig === undefined)
+    throw new WardenError('failed', `${ADMIN_KUBECONFIG} is missing or invalid`, { hint: 'run `kubeadm init phase kubeconfig admin`' });
+  return { ...kubeconfig, via: manifest.localUrl, manifest };
+}
+
+/** @throws WardenError `timeout`, with the checks that the API server reports as failed */
+export async function waitForApiServer({ root, timeoutMs, signal }: HostOptions & { readonly timeoutMs: number }): Promise<void> {
+  const connection = await readLocalConnection(root);
+  const deadline = performance.now() + timeoutMs;
+  for (;;) {
+    const problem = await probeReadiness(connection, signal);
+    if (problem === undefined) return;
+    if (performance.now() >= deadline)
+      throw new WardenError('timeout', `the API server of this host is not ready after ${Math.round(timeoutMs / 1000)}s: ${problem}`, {
+        hint: 'read its log in /var/log/pods/kube-system_kube-apiserver-*, or `journalctl -u kubelet` if it has none; then run the same command again',
+      });
+    await wait(POLL_INTERVAL_MS, signal);
+  }
+}
+
+/** @returns undefined if the API server is ready */
+async function probeReadiness(connection: Connection, signal: AbortSignal): Promise<string | undefined> {
+  const readyz = { path: '/readyz' };
+  try {
+    // An expired client certificate would fail even where anonymous requests pass.
+    const anonymous = await send({ ...connection, cert: undefined, key: undefined }, readyz, signal);
+    const { status, body } = [401, 403].includes(anonymous.status) ? await send(connection, readyz, signal) : anonymous;
+    if (status === 200) return undefined;
+    const failed = [...body.matchAll(/^\[-\](\S+) failed/gm)].map(([, name]) => name);
+    return failed.length > 0 ? `these checks fail: ${failed.join(', ')}` : `/readyz responds with ${status}`;
+  } catch (error) {
+    signal.throwIfAborted();
+    return asError(error).message;
+  }
+}
+
+/** Call it once this host's API server is ready. */
+export async function checkEndpoint({ root, signal }: HostOptions): Promise<EndpointCheck> {
+  const { manifest, ...local } = await readLocalConnection(root);
+  const configured = await fetchControlPlaneEndpoint(local, signal);
+  const endpoint = configured === '' ? local.server : endpointUrlOf(configured, manifest.port);
+  const where = { endpoint, source: configured === '' ? 'kubeconfig' : 'controlPlaneEndpoint' } as const;
+  if (configured === '' && hostOf(endpoint) === manifest.address) return { ...where, outcome: 'none', others: [], failure: undefined };
+  const own = await identify({ ...local, server: endpoint }, signal);
+  const { ca, cert, key } = local;
+  const probes = await Promise.allSettled(
+    Array.from({ length: ENDPOINT_PROBES }, () => identify({ server: endpoint, ca, cert, key }, signal, ENDPOINT_TIMEOUT_MS)),
+  );
+  signal.throwIfAborted();
+  const reached = probes.flatMap((probe) => (probe.status === 'fulfilled' ? [probe.value] : []));
+  const others = reached.filter(
+    ({ fingerprint, address }) => fingerprint !== own.fingerprint || (address && own.address && address !== own.address),
+  );
+  const hits = reached.length - others.length;
+  const failed = probes.find((probe) => probe.status === 'rejected');
+  const withoutHits = others.length > 0 ? 'other' : 'unreachable';
+  const withMisses = hits > 0 ? 'sometimes' : withoutHits;
+  return {
+    ...where,
+    outcome: hits === ENDPOINT_PROBES ? 'reaches' : withMisses,
+    others: [...new Set(others.map(({ address }) => address))].filter((address) => address !== '').toSorted(),
+    failure: failed && asError(failed.reason).message,
+  };
+}
+
+/** @returns an empty string if there is none, or if the administrator may not read it. The kubeconfig then decides */
+async function fetchControlPlaneEndpoint(connection: Connection, signal: AbortSignal): Promise<string> {
+  const stored = await requestObject(connection, { path: configMapPath('kube-system', 'kubeadm-config') }, signal).catch(() => undefined);
+  signal.throwIfAborted();
+  const config = await parseYaml(textOf(partOf(stored ?? {}, 'data', 'ClusterConfiguration')));
+  return textOf(partOf((config ?? {}) as JsonObject, 'controlPlaneEndpoint'));
+}
+
+/**
+ * kubeadm gives each API server its own certificate, but other installers copy one to all hosts. So this also reads the
+ * advertised address, which each API server reports at /api.
+ */
+async function identify(
+  connection: Connection,
+  signal: AbortSignal,
+  timeoutMs?: number,
+): Promise<{ fingerprint: string; address: string }> {
+  const { fingerprint, body } = await send(connection, { path: '/api', ...(timeoutMs !== undefined && { timeoutMs }) }, signal);
+  return { fingerprint, address: /"serverAddress":\s*"([\w.:[\]-]+)"/.exec(body)?.[1] ?? '' };
+}

@@ -1,0 +1,133 @@
+/** A minimal client of the Kubernetes API, because a node may have no kubectl. It authenticates with kubeadm's client certificates. */
+import { request } from 'node:https';
+import { isIP } from 'node:net';
+import { dirname, join, resolve } from 'node:path';
+import type { TLSSocket } from 'node:tls';
+import { asError, WardenError } from '../../errors.ts';
+import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
+import { readText } from '../../platform/instances/files.ts';
+import { parseYaml } from '../../platform/settings.ts';
+
+export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
+export const ADMIN_KUBECONFIG = `${KUBERNETES_DIRECTORY}/admin.conf`;
+
+const REQUEST_TIMEOUT_MS = 10_000;
+const MAX_RESPONSE_BYTES = 16 * 2 ** 20;
+
+/** The current context of a kubeconfig. Certificates and the key are PEM. */
+export interface Kubeconfig {
+  readonly server: string;
+  readonly ca: string | undefined;
+  readonly cert: string | undefined;
+  readonly key: string | undefined;
+}
+
+export interface Connection extends Kubeconfig {
+  /** Connects to this URL, but otherwise acts as a client of `server`. The certificate may have any name. */
+  readonly via?: string;
+}
+
+export interface ApiResponse {
+  readonly status: number;
+  readonly body: string;
+  /** The SHA-256 of the server's certificate. */
+  readonly fingerprint: string;
+}
+
+export interface ApiRequest {
+  readonly path: string;
+  /** Sent as a JSON merge patch. Without it, the request is a GET. */
+  readonly patch?: object;
+  readonly timeoutMs?: number;
+}
+
+/** @returns undefined if the file is missing, or names no server */
+export async function readKubeconfig(path: string, root: string): Promise<Kubeconfig | undefined> {
+  const config = ((await parseYaml((await readText(join(root, path))) ?? '')) ?? {}) as JsonObject;
+  const entry = (kind: string, name: unknown): JsonObject => {
+    const entries = listOf(config[`${kind}s`]).filter(isObject);
+    const found = (entries.find((each) => each['name'] === name) ?? entries[0])?.[kind];
+    return isObject(found) ? found : {};
+  };
+  const context = entry('context', config['current-context']);
+  const [cluster, user] = [entry('cluster', context['cluster']), entry('user', context['user'])];
+  const readPem = async (owner: JsonObject, field: string): Promise<string | undefined> => {
+    const [data, file] = [textOf(owner[`${field}-data`]), textOf(owner[field])];
+    if (data !== '') return Buffer.from(data, 'base64').toString();
+    return file === '' ? undefined : readText(join(root, resolve(dirname(path), file)));
+  };
+  const server = textOf(partOf(cluster, 'server'));
+  if (!URL.canParse(server)) return undefined;
+  return {
+    server,
+    ca: await readPem(cluster, 'certificate-authority'),
+    cert: await readPem(user, 'client-certificate'),
+    key: await readPem(user, 'client-key'),
+  };
+}
+
+/** Each request opens its own connection, so a load balancer chooses a server each time. */
+export function send(connection: Connection, { path, patch, timeoutMs }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
+  const { server, via, ca, cert, key } = connection;
+  const name = hostOf(server);
+  const deadline = AbortSignal.timeout(timeoutMs ?? REQUEST_TIMEOUT_MS);
+  const options = {
+    method: patch === undefined ? 'GET' : 'PATCH',
+    headers: { accept: 'application/json, */*', ...(patch && { 'content-type': 'application/merge-patch+json' }) },
+    agent: false,
+    ca,
+    cert,
+    key,
+    // The name selects among the certificates of --tls-sni-cert-key.
+    servername: isIP(name) === 0 ? name : '',
+    ...(via !== undefined && { checkServerIdentity: (): undefined => undefined }),
+    signal: AbortSignal.any([signal, deadline]),
+  };
+  return new Promise<ApiResponse>((done, fail) => {
+    const sent = request(new URL(path, via ?? server), options, (response) => {
+      const fingerprint = (response.socket as TLSSocket).getPeerCertificate().fingerprint256;
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      response.on('data', (chunk: Buffer) => {
+        bytes += chunk.length;
+        if (bytes > MAX_RESPONSE_BYTES) sent.destroy(new Error(`the response to ${path} is too large`));
+        else chunks.push(chunk);
+      });
+      response.on('error', fail);
+      response.on('end', () => done({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString(), fingerprint }));
+    });
+    sent.on('error', fail).end(patch && JSON.stringify(patch));
+  }).catch((error: unknown) => {
+    signal.throwIfAborted();
+    const reason = deadline.aborted ? 'no response in time' : asError(error).message || String((error as NodeJS.ErrnoException).code);
+    throw new WardenError('failed', `${via ?? server}: ${reason}`, { cause: error });
+  });
+}
+
+/** @returns undefined if the object does not exist */
+export async function requestObject(connection: Connection, what: ApiRequest, signal: AbortSignal): Promise<JsonObject | undefined> {
+  const { status, body } = await send(connection, what, signal);
+  if (status === 404) return undefined;
+  const object = ((await parseYaml(body)) ?? {}) as JsonObject;
+  if (status >= 200 && status < 300) return object;
+  throw new WardenError('failed', `the API server responded to ${what.path} with ${status}: ${textOf(object['message']) || 'no reason'}`);
+}
+
+export function configMapPath(namespace: string, name: string): string {
+  return `/api/v1/namespaces/${namespace}/configmaps/${name}`;
+}
+
+/** Returns the host of a URL, without the brackets of an IPv6 address. */
+export function hostOf(url: string): string {
+  return new URL(url).hostname.replaceAll(/[[\]]/g, '');
+}
+
+export function urlOf(host: string, port: number | string): string {
+  return `https://${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+}
+
+/** Returns the URL of a `controlPlaneEndpoint`. As in kubeadm, its port defaults to that of the API server. */
+export function endpointUrlOf(endpoint: string, defaultPort: number): string {
+  return isIP(endpoint) === 0 && /:\d+$/.test(endpoint) ? `https://${endpoint}` : urlOf(endpoint, defaultPort);
+}

@@ -1,0 +1,45 @@
+/** The printed steps that add a new control-plane host to a recovered kubeadm cluster. */
+import type { Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
+import { ADMIN_KUBECONFIG } from './client.ts';
+
+export interface NewHostOptions {
+  /** The recovered host, as a `where` of a step. */
+  readonly here: string;
+  /** The node names of the hosts that may never return. kubeadm gives their etcd members the same names. */
+  readonly lost: readonly string[];
+  /** Whether the cluster has a `controlPlaneEndpoint`. */
+  readonly hasEndpoint: boolean;
+}
+
+export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): Step[] {
+  const removal: Step = {
+    title: 'Delete the Node object of each host that will not return',
+    why: 'kubeadm join refuses the name of a node that is still listed as ready, and the StatefulSet pods of a lost node move only once it is deleted.',
+    where: here,
+    commands: lost.map((name) => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, 'delete', 'node', '--ignore-not-found', name)),
+    decision: true,
+  };
+  const removals = lost.length === 0 ? [] : [removal];
+  if (!hasEndpoint) return removals;
+  return [
+    ...removals,
+    {
+      title: 'Upload the certificates, and print the join command for new control-plane hosts',
+      where: here,
+      commands: [
+        'key=$(kubeadm certs certificate-key)',
+        'kubeadm init phase upload-certs --upload-certs --certificate-key "$key" --skip-certificate-key-print',
+        'kubeadm token create --print-join-command --certificate-key "$key"',
+      ],
+      answer: 'a kubeadm join command, which is valid for two hours',
+    },
+    {
+      title: 'Run that join command',
+      where: 'each new control-plane host, one at a time',
+      commands: [],
+      notes: ['First copy the files that kubeadm does not upload, such as the encryption configuration and the audit policy.'],
+      decision: true,
+    },
+  ];
+}
