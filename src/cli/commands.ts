@@ -41,6 +41,12 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/backups/import.ts'),
   },
   {
+    name: 'recover',
+    arguments: '[source]',
+    summary: 'disaster recovery in one command, on kubeadm or systemd',
+    load: () => import('./commands/restore/recover.ts'),
+  },
+  {
     name: 'restore',
     arguments: '[source]',
     summary: 'restore a cluster from a backup, with point-in-time recovery',

@@ -14,7 +14,7 @@ export const PARKED = '/etc/kubernetes/manifests.before-restore';
 export const PODS_GONE = 'nothing; the last commands wait until the processes have exited';
 
 /** For each pod, a flag whose value distinguishes its process from others of the same name, such as a second etcd. */
-const IDENTIFYING_FLAGS = {
+export const IDENTIFYING_FLAGS = {
   etcd: 'listen-peer-urls',
   'kube-apiserver': 'etcd-servers',
   'kube-controller-manager': 'kubeconfig',

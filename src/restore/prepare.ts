@@ -67,6 +67,8 @@ export interface RestoreOptions
   readonly owner: string | undefined;
   /** Works as in etcdutl, and applies only to files. */
   readonly skipHashCheck: boolean;
+  /** The caller stops the old members before anything is built, and grows the new cluster afterwards. */
+  readonly stopsMembers?: true;
   /** Members that run in pods, with their directories there. A plan then requires nothing of this host. */
   readonly inPods?: readonly PlannedTarget[] | undefined;
 }
@@ -188,7 +190,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       neededBytes: source.databaseBytes,
       // The commands of a plan contain --replace where it is needed.
       replace: replace || planOnly,
-      isStoppedFirst: planOnly,
+      isStoppedFirst: planOnly || options.stopsMembers === true,
       needed: request.needed,
       owner,
       // With `auto`, too little space for etcdutl's plain snapshot file only means that the native builder is used.
@@ -200,9 +202,8 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const alarms = (summary?.head.alarms ?? []).length > 0;
     const [running, expected, everyTarget, spaceRefusal] = await Promise.all([
       checkRunningMembers({
-        cluster,
-        targets: names,
-        access,
+        // Such a caller has its own probes.
+        ...(options.stopsMembers ? { cluster: { ...cluster, members: [] }, targets: [], access: undefined } : { cluster, targets: names, access }),
         authenticateTo,
         ownIds: clusterIds.filter((id) => id !== DEFAULT_CLUSTER_ID),
         signal,
@@ -235,7 +236,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       running,
       clusterIds,
       notes: [
-        ...fewerMembersNotes(members, oldMembers),
+        ...(options.stopsMembers ? [] : fewerMembersNotes(members, oldMembers)),
         ...(backupMembers === undefined || initialCluster.size < 2
           ? []
           : ['the plan uses the members and addresses of the backup: to change them, use --initial-cluster']),

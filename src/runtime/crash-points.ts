@@ -81,7 +81,11 @@ export const REPLACE_CRASH_POINTS = [
   'after-promote',
 ] as const;
 
+/** `recover` has one after each step, before the step is recorded as done. */
+type RecoverCrashPoint = `recover-${string}`;
+
 export type CrashPoint =
+  | RecoverCrashPoint
   | (typeof CRASH_POINTS)[number]
   | (typeof MAINTENANCE_CRASH_POINTS)[number]
   | (typeof RESTORE_CRASH_POINTS)[number]

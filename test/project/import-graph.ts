@@ -11,7 +11,7 @@ export interface SourceFile {
 const LAYERS: readonly (readonly string[])[] = [
   ['cli'],
   ['daemon'],
-  ['http', 'notify', 'init'],
+  ['http', 'notify', 'init', 'recover'],
   ['doctor'],
   ['backup', 'member'],
   ['restore', 'maintenance'],

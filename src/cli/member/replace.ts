@@ -5,8 +5,9 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
 import { refusedBy } from '../../member/rules.ts';
-import { openReplace, type ReplacePreview, type ReplaceRequest } from '../../member/replace/replace.ts';
-import type { ReplaceOutcome, StepDone } from '../../member/replace/step-loop.ts';
+import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask } from '../../member/replace/replace.ts';
+import type { StepDone } from '../../member/procedure.ts';
+import type { ReplaceOutcome } from '../../member/replace/step-loop.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { choiceOption, durationOption, flagOf, textOption } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
@@ -21,9 +22,13 @@ import { gatesJson, gatesText } from './members.ts';
 
 export async function replace(invocation: Invocation): Promise<CommandResult> {
   const request = requestOf(invocation);
-  const { context, options, output, json, prompt } = invocation;
-  context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
-  const task = await openReplace(request, context);
+  invocation.context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
+  return confirmAndReplace(invocation, request, await openReplace(request, invocation.context));
+}
+
+/** Closes the task. */
+export async function confirmAndReplace(invocation: Invocation, request: ReplaceRequest, task: ReplaceTask): Promise<CommandResult> {
+  const { options, output, json, prompt } = invocation;
   try {
     const { preview } = task;
     if (preview.managedBy !== undefined) return procedureCommandResult(invocation, request, preview.managedBy, preview);

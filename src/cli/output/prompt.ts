@@ -44,6 +44,12 @@ export function terminalQuestion(signal: AbortSignal): ((question: string, sugge
   };
 }
 
+/** Returns undefined without a terminal. There is no default: the end of the input counts as an empty response. */
+export function terminalInput(signal: AbortSignal): ((question: string) => Promise<string>) | undefined {
+  if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined;
+  return async (question) => (await readLine(`${printable(question)} `, signal, process)) ?? '';
+}
+
 /** @returns undefined at the end of the input */
 async function readLine(prompt: string, signal: AbortSignal, { stdin, stderr }: Terminal): Promise<string | undefined> {
   const lines = createInterface({ input: stdin, output: stderr });

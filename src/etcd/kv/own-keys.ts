@@ -6,7 +6,7 @@
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const prefix = keyPrefix.replace(/\/+$/, '');
   // `advance` is no longer written, but may still exist.
-  const exactKeys = ['lock', 'identity', 'advance', 'probe', 'succession', 'voters'].map((name) => Buffer.from(`${prefix}/${name}`));
+  const exactKeys = ['lock', 'identity', 'advance', 'probe', 'succession', 'voters', 'recovering'].map((name) => Buffer.from(`${prefix}/${name}`));
   const prefixes = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
   return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
 }
@@ -21,4 +21,8 @@ export function successionKey(keyPrefix: string): string {
 
 export function votersKey(keyPrefix: string): string {
   return `${keyPrefix.replace(/\/+$/, '')}/voters`;
+}
+
+export function recoveringKey(keyPrefix: string): string {
+  return `${keyPrefix.replace(/\/+$/, '')}/recovering`;
 }

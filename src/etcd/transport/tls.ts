@@ -55,14 +55,14 @@ export class TlsMaterial {
     return {
       secureContext: this.context(),
       ...this.verification(endpoint),
-      ...(serverName === undefined ? {} : { servername: serverName }),
+      ...(serverName === undefined || isIP(serverName) !== 0 ? {} : { servername: serverName }),
     };
   }
 
   /** Sets the server name for SNI. grpc-js would send an IP address, which RFC 6066 forbids and Node warns about on stderr. */
   channelOptions(endpoint: Endpoint): ChannelOptions {
-    const name = this.#access.serverName ?? (isIP(endpoint.host) === 0 ? endpoint.host : 'etcd.invalid');
-    return { 'grpc.ssl_target_name_override': name };
+    const name = this.#access.serverName ?? endpoint.host;
+    return { 'grpc.ssl_target_name_override': isIP(name) === 0 ? name : 'etcd.invalid' };
   }
 
   /** Verifies the certificate against the dialed host, or the configured server name. */

@@ -8,12 +8,14 @@ import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import { moveData } from '../../local-data/data-dir.ts';
+import { stampOf } from '../../local-data/moved-away.ts';
 import { findStayingNames, neededPathsOf } from '../../local-data/other-files.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
 import { addMember, promoteMember, removeMember } from '../requests.ts';
 import { transferLeadershipFrom } from '../leadership-transfer.ts';
 import { joinProgress, joinInstructions, joinSettings, type JoinSettings } from '../join.ts';
+import type { StepNote } from '../procedure.ts';
 import { stopIfRefused } from '../rules.ts';
 import { symptomsOfLog } from './diagnose.ts';
 import { settingsProblems } from './manifest/start-config.ts';
@@ -25,9 +27,6 @@ import type { ReplaceState, Step } from './types.ts';
 
 /** etcd may briefly report a learner as behind while clients are writing. */
 const PROMOTION_TIMEOUT_MS = 120_000;
-
-/** A warning is repeated in the result of the replacement. */
-export type StepNote = string | { readonly warning: string };
 
 /**
  * @returns notes for the operator
@@ -196,6 +195,7 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
     running = false;
   }
   if (!running) {
+    await manager.configure?.(settings, signal);
     const edit = await manager.setExisting(stampOf(run.now()), signal);
     crashPoint('after-edit');
     if (edit !== undefined) notes.push(`line ${edit.line} of ${edit.path} is now ${edit.after?.trim()}; the old file is ${edit.copy}`);
@@ -303,9 +303,4 @@ function keyOf(step: Step): string {
 async function wait(name: string, { context: { signal }, timing }: StepContext): Promise<void> {
   await sleep(timing.pollMs, undefined, { signal }).catch(() => undefined);
   if (signal.aborted) throw interruption(signal, `waiting for ${name}`);
-}
-
-/** Returns, for example, `20261123T010203Z`. */
-function stampOf(date: Date): string {
-  return date.toISOString().replace(/[-:]|\.\d+/g, '');
 }

@@ -50,7 +50,7 @@ export function symptomsOfLog(lines: readonly string[]): Symptom[] {
 }
 
 /** `manual`: this command cannot set initial-cluster-state, and waits for an operator to do it. */
-export type EditTrial = 'possible' | 'manual' | Error;
+export type EditTrial = 'complete' | 'possible' | 'manual' | Error;
 
 /** Evidence is gathered once, before the first step. */
 export interface Evidence {

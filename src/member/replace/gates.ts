@@ -255,7 +255,7 @@ function localAccessGates(
 
 /** Otherwise the command would remove the member, and only then find that it cannot start it again. */
 function editGates({ fresh }: Subject, { edit, managed }: Evidence): MemberGate[] {
-  if (fresh !== undefined || edit === undefined || edit === 'possible') return [];
+  if (fresh !== undefined || edit === undefined || edit === 'possible' || edit === 'complete') return [];
   if (edit === 'manual')
     return [
       gate('start-settings', 'warned', `this command cannot set initial-cluster-state to existing for ${managed?.where ?? 'this unit'}`, {
@@ -268,8 +268,8 @@ function editGates({ fresh }: Subject, { edit, managed }: Evidence): MemberGate[
 }
 
 /** Warns about settings that only the operator can change. */
-function settingsGates(state: ReplaceState, { old, fresh, peerUrls }: Subject, { managed }: Evidence): MemberGate[] {
-  if (managed === undefined || peerUrls === undefined) return [];
+function settingsGates(state: ReplaceState, { old, fresh, peerUrls }: Subject, { managed, edit }: Evidence): MemberGate[] {
+  if (managed === undefined || peerUrls === undefined || edit === 'complete') return [];
   const name = nameOf(state);
   const others = state.view.members.filter((member) => member !== old && member !== fresh);
   const settings = joinSettings(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);

@@ -17,18 +17,20 @@ import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
 import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { clusterOf } from '../../store/stores.ts';
+import type { StepDone } from '../procedure.ts';
 import type { MemberGate } from '../rules.ts';
 import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText } from './diagnose.ts';
 import { openShiftGates, replaceGates } from './gates.ts';
 import { podManager } from './local/pod-manager.ts';
+import type { ServiceManager } from './local/service-manager.ts';
 import { staticPodManager } from './local/static-pod-manager.ts';
 import { unitManager } from './local/systemd-manager.ts';
 import { gatherEvidence, probeReplaceState } from './probe.ts';
 import { openRecordStore } from './record.ts';
 import { rancherReplacement } from './rancher.ts';
 import { statefulSetGates } from './statefulset.ts';
-import { runReplace, type ReplaceOutcome, type StepDone } from './step-loop.ts';
+import { runReplace, type ReplaceOutcome } from './step-loop.ts';
 import { plannedSteps, type PlannedStep } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
 import type { ReplaceTiming, StepContext } from './step-context.ts';
@@ -43,7 +45,11 @@ export interface ReplaceRequest {
   readonly peerUrls: readonly string[] | undefined;
   /** Undefined if the data is on another host. */
   readonly dataPaths: DataPaths | undefined;
-  readonly managedBy: { readonly unit: string; readonly environmentFile: string | undefined } | { readonly staticPod: string } | undefined;
+  readonly managedBy:
+    | { readonly unit: string; readonly environmentFile: string | undefined }
+    | { readonly staticPod: string }
+    | { readonly manager: ServiceManager }
+    | undefined;
   readonly healthy: boolean;
   readonly degraded: boolean;
   readonly dataMoved: boolean;
@@ -81,7 +87,6 @@ const DEFAULT_TIMING: ReplaceTiming = { pollMs: 1_000, waitMs: 60 * 60_000, stop
 
 /**
  * Probes the cluster without changing anything.
- * @param options overrides for tests
  * @throws WardenError `usage`, `cluster-ids-disagree`, or the connection error if no member responds
  */
 export async function openReplace(
@@ -234,6 +239,7 @@ function inOwnPod(
 
 function managerOf({ managedBy }: ReplaceRequest): StepContext['manager'] {
   if (managedBy === undefined) return undefined;
+  if ('manager' in managedBy) return managedBy.manager;
   return 'unit' in managedBy ? unitManager(managedBy.unit, managedBy.environmentFile) : staticPodManager(managedBy.staticPod);
 }
 

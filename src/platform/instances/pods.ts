@@ -11,8 +11,8 @@ import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch, unknownLaunch } from './launch.ts';
 import type { FileView, FoundDefinition, Launch } from './types.ts';
 
-/** `member replace` keeps a manifest under this suffix, one directory up, while etcd is stopped. */
-const HELD = '.held-by-etcd-warden';
+/** `member replace` and `recover` keep a manifest under this suffix, one directory up, while its pod is stopped. */
+export const HELD = '.held-by-etcd-warden';
 
 export interface ManifestFile {
   /** Where the kubelet reads it. */

@@ -17,6 +17,7 @@ import { lstat, mkdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
+import { stampOf } from '../../local-data/moved-away.ts';
 import { changeOwner, type Owner } from '../../local-data/owner.ts';
 import { Renames } from '../../local-data/renames.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
@@ -77,8 +78,7 @@ async function copyLabel({ template }: Directory, to: string, signal: AbortSigna
 export async function publish(staging: Staging, record: Buffer, time: Date): Promise<Published> {
   const { location, wal } = staging;
   const renames = new Renames(BUILDING);
-  // The timestamp is sortable and has no colons, as in backup IDs.
-  const suffix = `${KEPT_SUFFIX}${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
+  const suffix = `${KEPT_SUFFIX}${stampOf(time)}`;
   const { from, to } = dataRename(staging);
   const rollback: string[] = [];
   try {

@@ -230,7 +230,7 @@ function startClients(input: PlanInput): PlanStep {
 }
 
 /** @param restarted the processes that an earlier step has already restarted */
-export function restartCaches({ raised }: PlannedRevisionBump, restarted: 'API servers' | 'servers'): PlanStep {
+export function restartCaches({ raised }: Pick<PlannedRevisionBump, 'raised'>, restarted: 'API servers' | 'servers'): PlanStep {
   return step({
     name: 'restart-caches',
     title: 'restart the clients that cache revisions',

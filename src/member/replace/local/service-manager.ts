@@ -1,3 +1,4 @@
+import type { JoinSettings } from '../../join.ts';
 import type { Edit } from '../manifest/edit.ts';
 import type { StartConfig } from '../manifest/start-config.ts';
 
@@ -16,16 +17,18 @@ export interface ServiceManager {
   readConfig(signal: AbortSignal): Promise<StartConfig>;
   /**
    * Does the work of `setExisting` in memory.
-   * @returns `manual` if initial-cluster-state would still not be existing
+   * @returns `manual` if initial-cluster-state would still not be existing; `complete` if `configure` will set everything
    * @throws WardenError the error that `setExisting` or `readConfig` would throw
    */
-  tryEdit(signal: AbortSignal): Promise<'possible' | 'manual'>;
+  tryEdit(signal: AbortSignal): Promise<'complete' | 'possible' | 'manual'>;
   /**
    * Saves a copy of the file, then sets initial-cluster-state to existing and changes nothing else.
    * @returns undefined if nothing was changed, because it is already set or no file may be edited
    * @throws WardenError `refused` if the file cannot be edited safely
    */
   setExisting(stamp: string, signal: AbortSignal): Promise<ManagedEdit | undefined>;
+  /** Set if the manager writes all settings with which etcd joins, so that none is left to the operator. */
+  configure?(settings: JoinSettings, signal: AbortSignal): Promise<void>;
   start(signal: AbortSignal): Promise<void>;
   /** Returns the log lines, oldest first, or an empty list if there is no log. */
   readLog(signal: AbortSignal): Promise<readonly string[]>;

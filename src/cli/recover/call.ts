@@ -1,0 +1,209 @@
+/** What the modes of `recover` share: the question, the run, and the form of the result. */
+import { ERRORS } from '../../errors.ts';
+import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
+import type { RecoverContext } from '../../recover/context.ts';
+import type { LocalMember } from '../../recover/host/types.ts';
+import { type Journal, retireJournal, saveJournal } from '../../recover/journal.ts';
+import { SERVING_STEP } from '../../recover/rebuild.ts';
+import { findUndeclared, resolveLost } from '../../recover/rules.ts';
+import { type RecoveryStep, remainingOf, runSteps } from '../../recover/steps.ts';
+import type { OldCluster, OldMember } from '../../recover/types.ts';
+import { refused } from '../../restore/errors.ts';
+import { type Step, stepJson } from '../../step.ts';
+import { command } from '../../util/quote.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { flagOf, listOption } from '../options.ts';
+import { confirm, terminalInput } from '../output/prompt.ts';
+import { nextText } from '../output/steps.ts';
+import { fields, labelled, render, type Text } from '../output/text.ts';
+import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
+
+export interface Call {
+  readonly invocation: Invocation;
+  readonly context: RecoverContext;
+  /** As it is now. */
+  readonly member: LocalMember;
+  /** Of the last recovery or join on this host. */
+  readonly journal: Journal | undefined;
+}
+
+export const SOURCE_OPTIONS = ['latest', 'at', 'revision', 'fromDataDir', 'onto'] as const;
+
+/** Returns the source as the operator named it, or an empty string. */
+export function namedSourceOf({ arguments: args, options }: Invocation): string {
+  const flags = SOURCE_OPTIONS.flatMap((name) => {
+    const value = options[name];
+    return value === undefined ? [] : [`--${flagOf(name)}`, ...(typeof value === 'string' ? [value] : [])];
+  });
+  return command(...args.slice(0, 1).filter(Boolean), ...flags);
+}
+
+/** Returns the flags that a command on another host needs to reach the members. */
+export function remoteFlagsOf({ options }: Invocation): string[] {
+  const given = { directory: process.cwd(), stores: [] };
+  const selection = options['config'] === undefined && options['cacert'] !== undefined ? [] : ['config', 'cluster'];
+  return [...givenFlags(options, 'call', selection, given), ...givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given)];
+}
+
+/** A run that has moved no data, or whose new member serves clients, does not block a different one. */
+export function refuseUnfinished(journal: Journal | undefined): void {
+  if (journal === undefined || journal.state === 'finished' || journal.state === 'undone') return;
+  const { state, done, successor, rebuild, joining } = journal;
+  if (state === 'undoing') {
+    if (done.includes('undo-restore')) return;
+    throw refused('an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
+  }
+  if (successor === undefined || done.includes(rebuild === undefined ? 'join' : SERVING_STEP)) return;
+  const same = `etcd-warden recover ${joining === undefined ? rebuild!.named : command('--join', joining.host)}`.trim();
+  throw refused(
+    'a different recovery on this host has not finished',
+    `continue it with \`${same}\`, or run \`etcd-warden recover --undo\``,
+  );
+}
+
+export interface Screen {
+  readonly action: 'rebuild' | 'join' | 'undo';
+  readonly headline: string;
+  /** What was found, which data is used, and what is lost. */
+  readonly facts: readonly (readonly [name: string, value: Text])[];
+  readonly details?: Text;
+  readonly warnings: readonly string[];
+  readonly steps: readonly RecoveryStep[];
+  readonly json: Readonly<Record<string, unknown>>;
+}
+
+function screenText({ headline, facts, details, warnings, steps }: Screen): Text {
+  const plan = steps.map(({ title }, index) => `${String(index + 1).padStart(2)}. ${title}`);
+  return [headline, '', fields([...facts, ['steps', plan.length === 0 ? undefined : plan]]), '', details, labelled('warning', warnings)];
+}
+
+function jsonOf({ member, context, invocation }: Call, { action, steps, json }: Screen): Record<string, unknown> {
+  const { name, platform, dataDir } = member;
+  return {
+    action,
+    dryRun: invocation.options['dryRun'] === true,
+    cluster: context.cluster.name,
+    member: { name, platform, dataDir },
+    ...json,
+    plan: steps.map((step) => ({ step: step.name, what: step.title })),
+  };
+}
+
+export interface Question {
+  /** Completes `confirmation required: ...`. */
+  readonly what: string;
+  /** The members that have to be declared off, and the clusters in which `--lost` is looked up. */
+  readonly undeclared?: readonly OldMember[];
+  readonly clusters?: readonly OldCluster[];
+}
+
+/** @returns the result of a dry run, or the members that the operator declared off */
+export async function ask(
+  call: Call,
+  screen: Screen,
+  { what, undeclared = [], clusters = [] }: Question,
+): Promise<CommandResult | OldMember[]> {
+  const { invocation, context } = call;
+  const { options, output, json } = invocation;
+  let lost = clusters.length === 0 ? [] : resolveLost(listOption(invocation, 'lost'), clusters);
+  let refusal = findUndeclared(undeclared, lost);
+  if (options['dryRun'] === true)
+    return {
+      exitCode: refusal === undefined ? 0 : ERRORS.refused.exit,
+      json: {
+        ...jsonOf(call, screen),
+        outcome: refusal === undefined ? 'planned' : 'refused',
+        steps: [],
+        warnings: screen.warnings,
+        next: [],
+      },
+      text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
+    };
+  if (!json && !(options['yes'] === true && options['quiet'] === true)) output.err(render(screenText(screen), output.errWidth));
+  const readInput = json || options['yes'] === true ? undefined : terminalInput(context.signal);
+  if (refusal !== undefined && readInput !== undefined) {
+    // This clears the progress line.
+    await output.write('');
+    const typed = await readInput(`${refusal.message}. If they are off and stay off, type their names:`);
+    lost = [...lost, ...resolveLost([typed], clusters)];
+    refusal = findUndeclared(undeclared, lost);
+  }
+  if (refusal !== undefined) throw refusal;
+  await confirm(invocation, what, `${what}? Nothing is deleted.`);
+  return lost;
+}
+
+/** Runs the steps that are left. A new journal replaces that of the last run. */
+export async function perform(call: Call, journal: Journal, steps: readonly RecoveryStep[]): Promise<ProcedureOutcome> {
+  const { output, json } = call.invocation;
+  if (call.journal !== undefined && call.journal !== journal) await retireJournal(call.journal);
+  const done: StepDone[] = [];
+  const outcome = await runSteps(remainingOf(steps, journal), journal, call.context, (step) => done.push(step)).catch((error: unknown) => {
+    // A terminal has already shown the finished steps.
+    if (!json && !output.live) for (const { message } of done) output.err(render(message, output.errWidth));
+    throw error;
+  });
+  journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
+  await saveJournal(journal);
+  return outcome;
+}
+
+export interface Ending {
+  readonly summary: string;
+  readonly next: readonly Step[];
+  readonly isPartial: boolean;
+  readonly json: Readonly<Record<string, unknown>>;
+}
+
+export function resultOf(call: Call, screen: Screen, { steps, warnings }: ProcedureOutcome, ending: Ending): CommandResult {
+  const isLive = call.invocation.output.live;
+  return {
+    exitCode: ending.isPartial ? ERRORS.partial.exit : 0,
+    json: {
+      ...jsonOf(call, screen),
+      ...ending.json,
+      outcome: 'done',
+      steps,
+      warnings: [...screen.warnings, ...warnings],
+      next: ending.next.map(stepJson),
+    },
+    text: [isLive ? labelled('warning', warnings) : steps.map(({ message }) => message), '', ending.summary, nextText(ending.next)],
+  };
+}
+
+/** For a run that has nothing to do. */
+export function healthyResult({ member, context, invocation }: Call, summary: string, notes: readonly string[]): CommandResult {
+  const { name, platform, dataDir } = member;
+  const dryRun = invocation.options['dryRun'] === true;
+  return {
+    json: {
+      action: 'none',
+      outcome: 'healthy',
+      dryRun,
+      cluster: context.cluster.name,
+      member: { name, platform, dataDir },
+      warnings: notes,
+    },
+    text: [summary, notes],
+  };
+}
+
+const STATE_TEXT: Readonly<Record<OldMember['state'], string>> = {
+  self: 'this host',
+  responds: 'running',
+  listens: 'running, but does not report its status',
+  stopped: 'its host refuses connections',
+  unknown: 'does not respond',
+  replaced: 'another cluster runs at its address',
+};
+
+export function membersText({ members }: OldCluster): Text {
+  return members.map(({ name, peerUrls, learner, state }) => `${name} (${peerUrls[0]}${learner ? ', learner' : ''}): ${STATE_TEXT[state]}`);
+}
+
+export function clusterJson({ clusterId, members }: OldCluster): Record<string, unknown> {
+  return {
+    clusterId: clusterId ?? null,
+    members: members.map(({ name, id, peerUrls, learner, state }) => ({ name, id, peerUrls, learner, state })),
+  };
+}

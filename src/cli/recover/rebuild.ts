@@ -1,0 +1,146 @@
+/** Implements `recover` without `--join` and `--undo`. */
+import { resolve } from 'node:path';
+import { asError } from '../../errors.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isHealthy } from '../../etcd/cluster/voters.ts';
+import { hex } from '../../etcd/ids.ts';
+import { proposeRebuild, refuseEmptied, refuseSuperseded } from '../../recover/assess.ts';
+import { checkHost } from '../../recover/host/local-member.ts';
+import { listOldData } from '../../recover/host/old-data.ts';
+import { type Journal, newJournal } from '../../recover/journal.ts';
+import { checkEndpoint } from '../../recover/kubeadm/api-server.ts';
+import { stepsAfterRebuild } from '../../recover/next-steps.ts';
+import { type RebuildRequest, rebuildSteps, SERVING_STEP, STORE_STEPS } from '../../recover/rebuild.ts';
+import { openLocalReplace } from '../../recover/repair.ts';
+import { readSituation, type Situation } from '../../recover/situation.ts';
+import { remainingOf } from '../../recover/steps.ts';
+import { withdrawnOf } from '../../recover/undo.ts';
+import type { CommandResult } from '../command.ts';
+import { confirmAndReplace } from '../member/replace.ts';
+import { textOption } from '../options.ts';
+import { etcdFor, parseRestoreOptions, searchOptionsOf } from '../restore/options.ts';
+import { ask, type Call, healthyResult, namedSourceOf, perform, refuseUnfinished, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
+
+/** After this, the same source means a new recovery, even if a store has missed the last one. */
+const STORE_RETRY_MS = 24 * 3_600_000;
+
+export async function rebuildOrRepair(call: Call): Promise<CommandResult> {
+  const { context, member, journal } = call;
+  const request = requestOf(call);
+  const isSame = journal?.rebuild?.named === request.named;
+  if (isSame && journal.state === 'running' && !journal.done.includes(SERVING_STEP)) return resume(call, journal, request);
+  refuseUnfinished(journal);
+  const situation = await readSituation(member, journal === undefined ? [] : withdrawnOf(journal), context);
+  const { quorum, current } = situation;
+  if (isSame && current.clusterId === journal.successor) {
+    if (journal.state === 'running' && (quorum !== undefined || current.members.length === 1)) return resume(call, journal, request);
+    const isRecent = context.now().getTime() - Date.parse(journal.restoreRecord?.time ?? '') < STORE_RETRY_MS;
+    if (
+      journal.state === 'finished' &&
+      journal.owesStores === true &&
+      isRecent &&
+      quorum !== undefined &&
+      context.inputs.stores.length > 0
+    ) {
+      journal.done = journal.done.filter((name) => !STORE_STEPS.includes(name));
+      return resume(call, journal, request);
+    }
+  }
+  await refuseSuperseded(situation, request.named !== '');
+  if (quorum !== undefined && request.named === '') return repair(call, situation);
+  const proposal = await proposeRebuild(situation, request, context);
+  const screen = rebuildScreen(call, proposal, rebuildSteps(member, proposal.rebuild, request));
+  const { undeclared, rebuild } = proposal;
+  const lost = await ask(call, screen, { what: `recover the cluster on ${member.name}`, undeclared, clusters: rebuild.clusters });
+  if (!Array.isArray(lost)) return lost;
+  const decided = { rebuild: { ...rebuild, lost: lost.map(({ name }) => name) }, earlier: situation.successions };
+  return finish(call, await newJournal(member, decided, context.now()), screen, request);
+}
+
+function requestOf({ invocation, context, member }: Call): RebuildRequest {
+  const { stateDir } = context.config;
+  const fromDataDir = textOption(invocation, 'fromDataDir');
+  const own = fromDataDir !== undefined && resolve(fromDataDir) === member.dataDir ? { fromWalDir: member.walDir } : {};
+  // Here --etcd also applies if the recovery chooses a disk by itself.
+  const flags = { ...own, ...invocation.options, ...(fromDataDir === undefined && { etcd: undefined }) };
+  const options = parseRestoreOptions({ ...invocation, options: flags }, context.cluster, stateDir);
+  return {
+    options: { ...options, owner: options.owner ?? member.owner },
+    named: namedSourceOf(invocation),
+    applier: etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir),
+    elsewhere: searchOptionsOf(invocation).elsewhere,
+    flags: remoteFlagsOf(invocation),
+  };
+}
+
+async function resume(call: Call, journal: Journal, request: RebuildRequest): Promise<CommandResult> {
+  const rebuild = journal.rebuild!;
+  const screen = continuingScreen(journal, remainingOf(rebuildSteps(journal.member, rebuild, request), journal));
+  // A member that was running at the question may be off by now.
+  const clusters = rebuild.clusters.map(({ clusterId, members }) => ({
+    clusterId,
+    members: members.map((each) => (each.state === 'self' ? each : { ...each, state: 'unknown' as const })),
+  }));
+  const lost = await ask(call, screen, { what: `continue the recovery on ${journal.member.name}`, clusters });
+  if (!Array.isArray(lost)) return lost;
+  rebuild.lost = [...new Set([...rebuild.lost, ...lost.map(({ name }) => name)])];
+  journal.state = 'running';
+  return finish(call, journal, screen, request);
+}
+
+async function finish(call: Call, journal: Journal, screen: Screen, request: RebuildRequest): Promise<CommandResult> {
+  const { member } = journal;
+  const { signal, progress } = call.context;
+  const outcome = await perform(call, journal, rebuildSteps(member, journal.rebuild!, request));
+  progress({ step: 'endpoint', message: "checking the cluster's endpoint" });
+  const checked = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
+  const endpoint = checked instanceof Error ? undefined : checked;
+  const unchecked = checked instanceof Error ? [`cannot check the cluster's endpoint: ${checked.message}`] : [];
+  const kept = await listOldData(journal);
+  const { clusterId, revision } = journal.restoreRecord!;
+  return resultOf(
+    call,
+    screen,
+    { ...outcome, warnings: [...outcome.warnings, ...unchecked] },
+    {
+      summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
+      next: stepsAfterRebuild(journal, { kept, endpoint, flags: request.flags }),
+      isPartial: journal.owesStores === true,
+      json: {
+        clusterId,
+        revision,
+        oldData: kept,
+        endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
+      },
+    },
+  );
+}
+
+async function repair(call: Call, situation: Situation): Promise<CommandResult> {
+  const { invocation, context, member } = call;
+  const { view, access } = situation.quorum!;
+  refuseEmptied(situation);
+  const own = view.members.find((each) => situation.probe.isSelf(each));
+  const journal = await newJournal(member, { earlier: [] }, context.now());
+  // A member that is not listed, or not yet a voter, has no old entry to remove.
+  const { request, task } = await openLocalReplace(journal, { endpoints: access.endpoints, isListed: own?.started === true }, context);
+  const { symptoms, underWay, memberId } = task.preview;
+  if (own !== undefined && memberId !== undefined && symptoms.length === 0 && !underWay) {
+    await task.close();
+    const broken = view.members.filter((each) => each !== own && (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
+    return healthyResult(call, `nothing is broken on this host: ${member.name} works, and cluster ${hex(view.clusterId)} has a quorum`, [
+      ...(broken.length === 0 ? [] : [`${broken.join(', ')} does not work: run \`etcd-warden recover\` there`]),
+      ...(view.alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
+      'to go back in time, name the source: a backup ID, --latest or --at',
+    ]);
+  }
+  await checkHost(member, context.now(), context.signal).catch(async (error: unknown) => {
+    await task.close();
+    throw error;
+  });
+  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, task);
+  const { outcome, dryRun, cluster } = json as Readonly<Record<string, unknown>>;
+  const { name, platform, dataDir } = member;
+  return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, replacement: json } };
+}

@@ -1,0 +1,139 @@
+/** Implements `recover`: finds this host's member and the stores, and chooses between recovery, join and undo. */
+import { loadIdentities } from '../../archive/age/identity.ts';
+import { clusterIdsOf } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { ERRORS, usageError, WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { listInstances } from '../../platform/instances/list.ts';
+import { type RecoverContext, withCluster } from '../../recover/context.ts';
+import { chooseInstance, findConnection, isManaged, readLocalMember } from '../../recover/host/local-member.ts';
+import { readJournal, withHostLock } from '../../recover/journal.ts';
+import { refused } from '../../restore/errors.ts';
+import type { RestoreInputs } from '../../restore/prepare.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import { durationOption, flagOf, textOption } from '../options.ts';
+import { printNote } from '../output/terminal.ts';
+import { render, verbatim } from '../output/text.ts';
+import { withChangeStores } from '../restore/change-stores.ts';
+import { restore } from '../restore/restore.ts';
+import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
+import { type Call, namedSourceOf, SOURCE_OPTIONS } from './call.ts';
+import { join } from './join.ts';
+import { rebuildOrRepair } from './rebuild.ts';
+import { undo } from './undo.ts';
+
+const DEFAULT_WAIT_MS = 30 * 60_000;
+
+type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>;
+
+export async function recover(invocation: Invocation): Promise<CommandResult> {
+  const { options, loaded, output } = invocation;
+  refuseMixedModes(invocation);
+  const platform = textOption(invocation, 'platform')?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
+  if (options['manifest'] !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
+    return printPlan(invocation, `the platform is ${options['manifest'] === undefined ? platform : 'a StatefulSet'}`);
+  const withoutStores = (): Promise<CommandResult> => onHost(invocation, settingsForFile(loaded), { stores: [], catalog: undefined });
+  if (!hasStores(loaded)) return withoutStores();
+  let isListed = false;
+  const fromStores = withCatalog(
+    invocation,
+    (source) => {
+      isListed = true;
+      const { stores, settings, catalog, cluster: name } = source;
+      storesNamed(invocation, stores);
+      return withChangeStores(invocation, source, (changeStores) =>
+        onHost(invocation, settings && { ...settings, name }, { stores, catalog, changeStores }),
+      );
+    },
+    { quick: true, signed: true },
+  );
+  return fromStores.catch((error: unknown) => {
+    const needsStores =
+      namedSourceOf(invocation) !== '' && options['fromDataDir'] === undefined && !/[/.]/.test(invocation.arguments[0] ?? '');
+    if (isListed || needsStores || !(error instanceof WardenError) || ['interrupted', 'usage'].includes(error.code)) throw error;
+    printNote(output, `continuing without the stores, which may hold newer data: ${error.message}`, 'warning');
+    return withoutStores();
+  });
+}
+
+function refuseMixedModes(invocation: Invocation): void {
+  const { options, arguments: args } = invocation;
+  const [mode, other] = ['join', 'undo'].filter((name) => options[name] !== undefined);
+  if (other !== undefined) throw usageError('specify either --join or --undo, not both');
+  if (textOption(invocation, 'join')?.trim() === '') throw usageError('--join needs the host on which `etcd-warden recover` runs');
+  const misplaced = [...SOURCE_OPTIONS, 'survivor', ...(mode === 'join' ? ['lost'] : [])].find((name) => options[name] !== undefined);
+  if (mode !== undefined && (args[0] ?? misplaced) !== undefined)
+    throw usageError(`--${mode} does not work with ${args[0] ?? `--${flagOf(misplaced!)}`}`, 'only the first host chooses the data');
+}
+
+async function onHost(invocation: Invocation, settings: ClusterConfig | undefined, backups: Backups): Promise<CommandResult> {
+  const { options, loaded, context, output } = invocation;
+  const { signal } = context;
+  const isAmbiguous = loaded.selected.cluster === undefined && Object.keys(loaded.config.clusters).length > 1;
+  if (settings === undefined || (isAmbiguous && backups.catalog === undefined))
+    throw usageError('the configuration does not show which cluster to recover', 'choose one with --cluster');
+  const all = await listInstances(signal);
+  const instance = await chooseInstance(
+    all,
+    {
+      name: textOption(invocation, 'member'),
+      dataDir: textOption(invocation, 'dataDir'),
+      clusterIds: backups.catalog && clusterIdsOf(backups.catalog),
+      endpoints: loaded.hasConnection ? settings.endpoints : [],
+    },
+    signal,
+  );
+  if (instance === undefined) return printPlan(invocation, 'this host has no etcd unit or static pod');
+  if (!isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
+  if (process.geteuid?.() !== 0) throw refused(`only root can stop ${instance.label} and replace its data`, 'run the command with sudo');
+  const { connection, obstacle } = await findConnection(instance);
+  const hasTls = settings.tls?.caFile !== undefined || settings.tls?.certFile !== undefined;
+  if (connection === undefined && !loaded.hasConnection)
+    throw refused(`cannot connect to ${instance.label}, because ${obstacle}`, 'add --endpoints, --cacert, --cert and --key');
+  const { endpoints, ...tls } = connection ?? {};
+  // Flags may name only the user, or only the other members.
+  const isDefault =
+    loaded.config.file === undefined && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
+  const cluster = {
+    ...settings,
+    ...((!loaded.hasConnection || isDefault) && endpoints !== undefined && { endpoints }),
+    ...(!hasTls && loaded.config.file === undefined && { tls: { ...settings.tls, ...tls } }),
+    backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) },
+  };
+  const ask = invocation.json || options['yes'] === true ? undefined : invocation.prompt;
+  const recovering: RecoverContext = {
+    ...withCluster(context, cluster),
+    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask },
+    print: (text) => output.err(render(verbatim(text), output.errWidth)),
+    waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
+  };
+  const run = async (): Promise<CommandResult> => {
+    const journal = await readJournal(instance);
+    const found = await readLocalMember(instance, { all, connection }, signal);
+    // Units that stopped together with etcd are no longer active.
+    const isStopped = journal?.state === 'running' || journal?.state === 'undoing';
+    const member = isStopped && found.dependents.length === 0 ? { ...found, dependents: journal.member.dependents } : found;
+    const call: Call = { invocation, context: recovering, member, journal };
+    return options['undo'] === true ? undo(call) : options['join'] === undefined ? rebuildOrRepair(call) : join(call);
+  };
+  return options['dryRun'] === true ? run() : withHostLock(instance, run);
+}
+
+/** Other platforms keep their plans. */
+async function printPlan(invocation: Invocation, reason: string): Promise<CommandResult> {
+  const { options } = invocation;
+  const message = `\`recover\` works on kubeadm and systemd, and ${reason}`;
+  const refusal = refused(message, 'follow `etcd-warden restore --latest --plan`');
+  if (options['join'] !== undefined || options['undo'] === true) throw refusal;
+  const source = namedSourceOf(invocation) === '' ? { latest: true } : {};
+  const planOptions = { ...options, ...source, plan: true, timeout: undefined, member: undefined };
+  const { json, text } = await restore({ ...invocation, options: planOptions }).catch((error: unknown) => {
+    if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
+    throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? refusal.hint!);
+  });
+  return {
+    exitCode: ERRORS.refused.exit,
+    json: { action: 'plan', outcome: 'by-hand', reason, restorePlan: json },
+    text: [text, '', `NOTHING WAS CHANGED: ${message}. Follow the plan above.`],
+  };
+}

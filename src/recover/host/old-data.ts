@@ -1,0 +1,129 @@
+/** Finds the data that a recovery has moved aside, and puts it back. Nothing is deleted, and every move can be repeated. */
+import { mkdir, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { hex } from '../../etcd/ids.ts';
+import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
+import { exists, readFileHead } from '../../local-data/files.ts';
+import { isWithin } from '../../local-data/mounts.ts';
+import { isMovedAway } from '../../local-data/moved-away.ts';
+import { Renames } from '../../local-data/renames.ts';
+import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
+import { BLOCKER } from '../../restore/directory/location.ts';
+
+const ROLLED_BACK = '.rolled-back-';
+
+export interface MovedData {
+  readonly member: DataPaths & { readonly hasData: boolean };
+  readonly movedBefore: readonly string[];
+  readonly stamp: string;
+  /** The ID of the new cluster, in hex. */
+  readonly successor?: string | undefined;
+}
+
+/** Lists the data that restores and replacements have moved aside, next to the member's directories or inside them. */
+export async function listMovedData({ dataDir, walDir }: DataPaths): Promise<string[]> {
+  return [...new Set([...(await listMovedFrom(dataDir)), ...(walDir === undefined ? [] : await listMovedFrom(walDir))])];
+}
+
+/** Returns the oldest first. */
+async function listMovedFrom(directory: string): Promise<string[]> {
+  const real = await resolve(directory);
+  const beside = (await list(dirname(real))).filter((name) => name.startsWith(`${basename(real)}.`));
+  const paths = [...beside.map((name) => join(dirname(real), name)), ...(await list(real)).map((name) => join(real, name))];
+  const timeOf = (path: string): string => /\d{8}T\d+Z(?:-\d+)?$/.exec(path)?.[0] ?? '';
+  return paths.filter((path) => isMovedAway(path) && !path.includes(ROLLED_BACK)).toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)));
+}
+
+/** Returns where the old data is now. It is empty until the data has been moved. */
+export async function listOldData({ member, movedBefore }: MovedData): Promise<string[]> {
+  return (await listMovedData(member)).filter((path) => isNew(path, movedBefore));
+}
+
+/** A directory that was moved earlier is renamed together with the directory that contains it. */
+function isNew(path: string, movedBefore: readonly string[]): boolean {
+  return !movedBefore.some((earlier) => basename(earlier) === basename(path));
+}
+
+/**
+ * etcd must be stopped.
+ * @returns where the new data was moved
+ */
+export async function putOldDataBack(moved: MovedData): Promise<string[]> {
+  const renames = new Renames('the old data was being put back');
+  const { dataDir, walDir } = moved.member;
+  // A WAL inside the data directory moves with it, unless only `member` is moved.
+  await putDataBack(moved, await resolve(dataDir), renames);
+  if (walDir !== undefined && !isWithin(walDir, join(dataDir, 'member'))) await putWalBack(moved, await resolve(walDir), renames);
+  return renames.kept;
+}
+
+async function putDataBack({ member, movedBefore, stamp, successor }: MovedData, dataDir: string, renames: Renames): Promise<void> {
+  const setAside = async (path: string): Promise<void> => {
+    if ((await list(path)).length > 0) renames.kept.push(await renames.setAside(path, `${path}${ROLLED_BACK}${stamp}`));
+    else if (await exists(path)) await rmdir(path);
+  };
+  const own = join(dataDir, 'member');
+  const walDir = member.walDir === undefined ? undefined : await resolve(member.walDir);
+  const candidates = (await listMovedFrom(dataDir)).filter(
+    (path) => isNew(path, movedBefore) && (walDir === undefined || !path.startsWith(`${walDir}.`)),
+  );
+  const [old, ...later] = member.hasData ? candidates : [];
+  if (old === undefined) {
+    if (!member.hasData && (await listWalOf(walDirectoryOf(member), successor)).length > 0) await setAside(own);
+    return;
+  }
+  // After an interruption, these would otherwise be taken for the old data.
+  for (const path of later) await renames.setAside(path, path.replace(/\.[a-z-]+-(?=\d{8}T[^.]*$)/, ROLLED_BACK));
+  if (!isWithin(old, dataDir)) {
+    await setAside(dataDir);
+    return renames.put(old, dataDir);
+  }
+  const isMember = basename(old).startsWith('member.');
+  const from = isMember ? old : join(old, 'member');
+  if (await exists(from)) {
+    await setAside(own);
+    await renames.put(from, own);
+  }
+  if (!isMember) await rmdir(old).catch(() => undefined);
+}
+
+/** Moves single files, because the directory can be a mount point, and a move may have stopped halfway. */
+async function putWalBack({ movedBefore, stamp, successor }: MovedData, walDir: string, renames: Renames): Promise<void> {
+  const places = (await listMovedFrom(walDir)).filter((path) => isNew(path, movedBefore));
+  const written = await listWalOf(walDir, successor);
+  if (written.length > 0) {
+    const isMounted = (await stat(walDir)).dev !== (await stat(dirname(walDir))).dev || places.some((path) => isWithin(path, walDir));
+    const wanted = `${isMounted ? join(walDir, basename(walDir)) : walDir}${ROLLED_BACK}${stamp}`;
+    renames.kept.push(await renames.setContentAside(walDir, written, wanted));
+  }
+  for (const place of places) {
+    const later = await listWalOf(place, successor);
+    // The first file comes last: etcd would mistake the head of a WAL for an older state.
+    const names = (await list(place)).filter((name) => name.endsWith('.wal') && !later.includes(name)).toSorted();
+    if (names.length > 0) await mkdir(walDir, { recursive: true, mode: 0o700 });
+    for (const name of names.toReversed())
+      // An interrupted move leaves a file under both names.
+      if (!(await exists(join(walDir, name)))) await renames.put(join(place, name), join(walDir, name));
+    await rmdir(place).catch(() => undefined);
+  }
+  await rm(join(walDir, BLOCKER), { force: true });
+}
+
+/** Lists the WAL files of one cluster. */
+async function listWalOf(directory: string, clusterId: string | undefined): Promise<string[]> {
+  const found: string[] = [];
+  for (const name of (await list(directory)).filter((each) => each.endsWith('.wal')).toSorted()) {
+    const identity = await identityIn(await readFileHead(join(directory, name), WAL_HEAD_BYTES));
+    if (identity.kind === 'known' && hex(identity.clusterId) === clusterId) found.push(name);
+  }
+  return found;
+}
+
+/** The directory itself may have been moved away. */
+function resolve(path: string): Promise<string> {
+  return realpath(path).catch(async () => join(await realpath(dirname(path)).catch(() => dirname(path)), basename(path)));
+}
+
+function list(directory: string): Promise<string[]> {
+  return readdir(directory).catch(() => []);
+}

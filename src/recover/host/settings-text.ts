@@ -1,0 +1,135 @@
+/** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
+import { isMap, isScalar, isSeq, parseDocument, Scalar, type YAMLMap, type YAMLSeq } from 'yaml';
+import { WardenError } from '../../errors.ts';
+import { type UsedSettings, valueOf, variableOf } from '../../platform/settings.ts';
+
+export interface SettingChange {
+  /** Without its dashes. */
+  readonly flag: string;
+  /** Undefined removes the setting. */
+  readonly value: string | undefined;
+}
+
+export interface FileEdit {
+  readonly path: string;
+  readonly text: string;
+}
+
+/** etcd treats an empty value like none. */
+export function isApplied(used: Pick<UsedSettings, 'settings'>, { flag, value }: SettingChange): boolean {
+  return (valueOf(used, flag) || undefined) === value;
+}
+
+export function cannotSetError(where: string, { flag, value }: SettingChange): WardenError {
+  return new WardenError('refused', `cannot ${value === undefined ? 'remove' : 'set'} ${flag} in the settings of ${where}`, {
+    hint: 'give etcd its settings directly, not through a script; or follow `etcd-warden restore --latest --plan`',
+  });
+}
+
+/** Each of these would make a member start a cluster of its own, or conflicts with `initial-cluster`. */
+const BOOTSTRAP_FLAGS = ['force-new-cluster', 'discovery', 'discovery-srv', 'discovery-token', 'discovery-endpoints'];
+
+/** With `existing`, a member that loses its data fails to start, instead of serving an empty database. */
+export function membershipChanges(peerUrls: readonly string[], initialCluster: string, used: UsedSettings): SettingChange[] {
+  const advertised = valueOf(used, 'initial-advertise-peer-urls') ?? 'http://localhost:2380';
+  const isAdvertised = advertised.split(',').toSorted().join() === peerUrls.toSorted().join();
+  return [
+    ...(isAdvertised ? [] : [{ flag: 'initial-advertise-peer-urls', value: peerUrls.join(',') }]),
+    { flag: 'initial-cluster', value: initialCluster },
+    { flag: 'initial-cluster-state', value: 'existing' },
+    ...BOOTSTRAP_FLAGS.filter((flag) => valueOf(used, flag) !== 'false').map((flag) => ({ flag, value: undefined })),
+  ].filter((change) => !isApplied(used, change));
+}
+
+/**
+ * Edits a file of `NAME=value` lines. A variable that is not there is appended.
+ * @param prefix `Environment=` for a unit
+ */
+export function withVariable(text: string, { flag, value }: SettingChange, prefix = ''): string {
+  const start = `${prefix}${variableOf(flag)}`;
+  const assignment = new RegExp(String.raw`^([ \t]*${start}[ \t]*=[ \t]*)(?:(")[^"]*"|(')[^']*'|(?:\\\r?\n|[^\r\n])*)`, 'gm');
+  if (assignment.test(text))
+    return text.replace(
+      assignment,
+      (_, head: string, double = '', single = '') => `${head}${double}${single}${value ?? ''}${double}${single}`,
+    );
+  const newline = text.includes('\r\n') ? '\r\n' : '\n';
+  return `${text}${text === '' || text.endsWith('\n') ? '' : newline}${start}=${value ?? ''}${newline}`;
+}
+
+/** Edits a flag on a command line, in a unit or in an environment variable. */
+export function withFlag(text: string, { flag, value }: SettingChange): string {
+  const written = String.raw`(?:\\"[^"]*\\"|"[^"]*"|'[^']*'|[^\s"'\\]+)`;
+  // Go does not take the next word as the value of a Boolean flag.
+  const separator = flag === 'force-new-cluster' ? '=' : String.raw`(?:=|(?:\s|\\\r?\n)+)`;
+  const pattern = new RegExp(String.raw`^[ \t]*[#;].*|(?<![\w-])(--?${flag})(?![\w-])(?:${separator}${written})?`, 'gm');
+  const replacement = (name: string): string => (value === undefined ? '' : `${name}=${value}`);
+  return text.replace(pattern, (all, name: string | undefined) => (name === undefined ? all : replacement(name)));
+}
+
+/** etcd and the kubelet read YAML 1.1, in which `0644` is octal. */
+const YAML_INPUT = { version: '1.1', uniqueKeys: false, logLevel: 'silent' } as const;
+/** As kubeadm writes it. */
+const YAML_OUTPUT = { lineWidth: 0, indentSeq: false } as const;
+
+/** Edits the `--config-file`, whose keys etcd matches in any case. */
+export function withConfigValue(text: string, { flag, value }: SettingChange): string {
+  const document = parseDocument(text, YAML_INPUT);
+  const map = document.contents;
+  if (document.errors.length > 0 || !isMap(map)) return text;
+  const keys = map.items.flatMap(({ key }) => (isScalar(key) && String(key.value).toLowerCase() === flag ? [key.value] : []));
+  if (map.flow === true && isJson(text)) {
+    const kept = Object.entries(JSON.parse(text) as object).filter(([key]) => !keys.includes(key));
+    return `${JSON.stringify({ ...Object.fromEntries(kept), [flag]: value }, undefined, 2)}\n`;
+  }
+  for (const key of value === undefined ? keys : keys.slice(1)) document.delete(key);
+  if (value !== undefined) document.set(keys[0] ?? flag, value);
+  return document.toString(YAML_OUTPUT);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Edits the etcd container of a pod. The setting becomes a flag, because etcd rejects one that is also a variable. */
+export function withPodFlag(text: string, { flag, value }: SettingChange): string {
+  const document = parseDocument(text, YAML_INPUT);
+  const containers = document.getIn(['spec', 'containers'], true);
+  const container = isSeq(containers) ? containers.items.filter(isMap).find(runsEtcd) : undefined;
+  if (document.errors.length > 0 || container === undefined) return text;
+  const lists = ['command', 'args'].flatMap((field) => listIn(container, field) ?? []);
+  let position: { readonly list: YAMLSeq; readonly index: number } | undefined;
+  for (const list of lists)
+    for (let index = list.items.length - 1; index >= 0; index--) {
+      const [, name, rest] = /^--?([^=]+)(=?)/.exec(textAt(list, index)) ?? [];
+      if (name !== flag) continue;
+      const hasSeparateValue = rest === '' && !(textAt(list, index + 1) || '-').startsWith('-');
+      list.items.splice(index, hasSeparateValue ? 2 : 1);
+      position = { list, index };
+    }
+  const env = listIn(container, 'env');
+  if (env !== undefined) env.items = env.items.filter((item) => !isMap(item) || item.get('name') !== variableOf(flag));
+  const { list = lists.at(-1), index = list?.items.length ?? 0 } = position ?? {};
+  if (value !== undefined) list?.items.splice(index, 0, new Scalar(`--${flag}=${value}`));
+  return document.toString(YAML_OUTPUT);
+}
+
+function runsEtcd(container: YAMLMap): boolean {
+  const command = listIn(container, 'command');
+  return command === undefined ? container.get('name') === 'etcd' : textAt(command, 0).split('/').at(-1) === 'etcd';
+}
+
+function listIn(map: YAMLMap, field: string): YAMLSeq | undefined {
+  const found = map.get(field, true);
+  return isSeq(found) ? found : undefined;
+}
+
+function textAt({ items }: YAMLSeq, index: number): string {
+  const item = items[index];
+  return isScalar(item) ? String(item.value) : '';
+}

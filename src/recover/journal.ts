@@ -1,0 +1,162 @@
+/**
+ * Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
+ * content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
+ */
+import { once } from 'node:events';
+import { mkdir, readFile, rm } from 'node:fs/promises';
+import { connect, createServer } from 'node:net';
+import { basename, dirname, join } from 'node:path';
+import { asError, WardenError } from '../errors.ts';
+import type { Succession } from '../format/succession.ts';
+import type { RestoreRecord } from '../format/types.ts';
+import { exists, findUnusedName, keepCopy, moveFile, replaceFile } from '../local-data/files.ts';
+import { stampOf } from '../local-data/moved-away.ts';
+import { syncDirectory } from '../store/local/directories.ts';
+import { replaceFile as writeSmallFile } from '../store/local/small-file.ts';
+import { listMovedData } from './host/old-data.ts';
+import type { FileEdit } from './host/settings-text.ts';
+import type { LocalMember } from './host/types.ts';
+import type { Joining, Rebuild } from './types.ts';
+
+export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
+const SCHEMA = 1;
+
+export interface Journal {
+  readonly schema: number;
+  /** When it started, as in the names of the data that it moves aside. */
+  readonly stamp: string;
+  readonly member: LocalMember;
+  /** What was decided at the question. A repair has neither, and its journal is never saved. */
+  readonly rebuild?: Rebuild;
+  readonly joining?: Joining;
+  /** The successions that were known when it started. */
+  readonly earlier: readonly Succession[];
+  /** The data that had been moved aside before it started. */
+  readonly movedBefore: readonly string[];
+  /** The finished steps, including those of an undo. */
+  done: string[];
+  state: 'running' | 'finished' | 'undoing' | 'undone';
+  /** Each file that was changed, with the copy of the original. A file that was created has none. */
+  files: { readonly path: string; readonly copy: string | undefined }[];
+  /** The edits that move etcd to its private address, until they are taken back. */
+  temporary?: readonly (FileEdit & { readonly before: string | undefined })[] | undefined;
+  /** The ID of the new cluster, in hex. */
+  successor?: string;
+  restoreRecord?: RestoreRecord;
+  /** What the old data of a joining member has that the new cluster lacks. */
+  newer?: string | undefined;
+  /** The `--survivor` value of that data. */
+  survivor?: string;
+  successions?: readonly Succession[];
+  /** The stores have yet to receive the succession and a backup, or the withdrawal. */
+  owesStores?: boolean;
+}
+
+export async function newJournal(
+  member: LocalMember,
+  decided: Pick<Journal, 'rebuild' | 'joining' | 'earlier'>,
+  now: Date,
+): Promise<Journal> {
+  const movedBefore = await listMovedData(member);
+  return { schema: SCHEMA, stamp: stampOf(now), member, ...decided, movedBefore, done: [], state: 'running', files: [] };
+}
+
+type Owner = Pick<LocalMember, 'platform' | 'unit'>;
+
+function pathOf({ platform, unit }: Owner): string {
+  return join(JOURNAL_DIRECTORY, `${platform}-${encodeURIComponent(unit)}.json`);
+}
+
+/** Returns the directory with the originals of the files that this recovery has changed. */
+export function copiesDirectoryOf({ stamp }: Journal): string {
+  return join(JOURNAL_DIRECTORY, stamp);
+}
+
+/** @throws WardenError `disk-failed`, `newer-schema` */
+export async function readJournal(owner: Owner): Promise<Journal | undefined> {
+  const path = pathOf(owner);
+  let journal: Journal;
+  try {
+    journal = JSON.parse(await readFile(path, 'utf8')) as Journal;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new WardenError('disk-failed', `cannot read the record of an earlier recovery, ${path}: ${asError(error).message}`, {
+      hint: 'if no recovery is in progress on this host, move that file away',
+      cause: error,
+    });
+  }
+  if (journal.schema === SCHEMA) return journal;
+  throw new WardenError('newer-schema', `${path} has schema ${journal.schema}, and this release knows only ${SCHEMA}`, {
+    hint: 'use the release of etcd-warden that started that recovery',
+  });
+}
+
+export async function saveJournal(journal: Journal): Promise<void> {
+  if (journal.rebuild === undefined && journal.joining === undefined) return;
+  await writeDurably(pathOf(journal.member), JSON.stringify(journal, undefined, 2), 0o600);
+}
+
+/** The journal of a recovery that changed something stays, next to its copies. */
+export async function retireJournal(journal: Journal): Promise<void> {
+  if (journal.done.length > 0)
+    await writeDurably(join(copiesDirectoryOf(journal), 'journal.json'), JSON.stringify(journal, undefined, 2), 0o600);
+  await rm(pathOf(journal.member), { force: true });
+}
+
+/** Call this before a file is changed or created, so that `--undo` can take that back. */
+export async function keepOriginal(journal: Journal, path: string): Promise<void> {
+  if (journal.files.some((file) => file.path === path)) return;
+  const directory = copiesDirectoryOf(journal);
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  const copy = (await exists(path)) ? await keepCopy(path, join(directory, basename(path))) : undefined;
+  // Replacing the copy with itself syncs it.
+  if (copy !== undefined) await writeDurably(copy, await readFile(copy, 'utf8'), 0o600);
+  journal.files.push({ path, copy });
+  await saveJournal(journal);
+}
+
+/** Keeps the owner, mode and SELinux label of a file that exists. */
+export async function writeEdit({ path, text }: FileEdit, signal: AbortSignal): Promise<void> {
+  if (!(await exists(path))) return writeDurably(path, text, 0o644, 0o755);
+  await replaceFile(path, text, signal);
+  await syncDirectory(dirname(path));
+}
+
+/** Puts the originals back. What the files hold now is kept next to the copies. */
+export async function putFilesBack(journal: Journal, signal: AbortSignal): Promise<void> {
+  for (const { path, copy } of journal.files.toReversed()) {
+    const kept = join(copiesDirectoryOf(journal), `${basename(path)}.rolled-back`);
+    if (await exists(path)) await (copy === undefined ? moveFile(path, await findUnusedName(kept)) : keepCopy(path, kept));
+    if (copy !== undefined) await writeEdit({ path, text: await readFile(copy, 'utf8') }, signal);
+  }
+}
+
+async function writeDurably(path: string, text: string, mode: number, directoryMode = 0o700): Promise<void> {
+  if ((await mkdir(dirname(path), { recursive: true, mode: directoryMode })) !== undefined) await syncDirectory(dirname(dirname(path)));
+  await writeSmallFile(path, text, { synced: true, mode });
+  await syncDirectory(dirname(path));
+}
+
+/**
+ * Excludes a second `recover` for the same member. The lock is a listening socket, so it ends with its process.
+ * @throws WardenError `locked`
+ */
+export async function withHostLock<T>(owner: Owner, work: () => Promise<T>): Promise<T> {
+  const path = pathOf(owner).replace(/\.json$/, '.lock');
+  await mkdir(JOURNAL_DIRECTORY, { recursive: true, mode: 0o700 });
+  const holder = connect(path);
+  const isHeld = await once(holder, 'connect').then(
+    () => true,
+    () => false,
+  );
+  holder.destroy();
+  if (isHeld) throw new WardenError('locked', 'another `recover` is running on this host', { hint: 'wait for it, or stop it with Ctrl-C' });
+  await rm(path, { force: true });
+  const server = createServer((socket) => socket.destroy()).listen(path);
+  await once(server, 'listening');
+  try {
+    return await work();
+  } finally {
+    server.close();
+  }
+}

@@ -1,0 +1,154 @@
+/** Finds the members of the cluster that this host belongs to, and what runs at their addresses. Changes nothing. */
+import { asError, WardenError } from '../errors.ts';
+import { accessOf, accessThrough } from '../etcd/client/access.ts';
+import { withMember } from '../etcd/client/member-client.ts';
+import { probePort } from '../etcd/cluster/port-state.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
+import { hex } from '../etcd/ids.ts';
+import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
+import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
+import { mergeSuccessions, type Succession } from '../format/succession.ts';
+import { type Sighting, sightMembers } from '../succession/sightings.ts';
+import { withTimeout } from '../util/timeouts.ts';
+import type { RecoverContext } from './context.ts';
+import { withHostOf } from './host/local-member.ts';
+import type { LocalMember } from './host/types.ts';
+import type { OldCluster, OldMember } from './types.ts';
+
+const LIST_TIMEOUT_MS = 3_000;
+
+/** Asks each address only once, because every host that is off costs a timeout. */
+export class AddressProbe {
+  readonly #context: RecoverContext;
+  readonly #member: LocalMember;
+  readonly #access: ClusterAccess;
+  readonly #sightings = new Map<string, Promise<Sighting | undefined>>();
+  readonly #ports = new Map<string, ReturnType<typeof probePort>>();
+
+  constructor(member: LocalMember, context: RecoverContext) {
+    this.#member = member;
+    this.#context = context;
+    const configured = accessOf(context.cluster);
+    const isListed = configured.endpoints.includes(member.localUrl);
+    this.#access = isListed ? configured : { ...configured, endpoints: [...configured.endpoints, member.localUrl] };
+  }
+
+  /** Returns the addresses at which this host can query a member. etcd advertises `localhost` by default. */
+  clientUrlsOf({ peerUrls: [peerUrl], clientUrls }: Pick<ListedMember, 'peerUrls' | 'clientUrls'>): string[] {
+    const isRemote = (url: string): boolean => URL.canParse(url) && /^https?:/.test(url) && !isLoopback(parseEndpoint(url, false));
+    if (peerUrl === undefined || !isRemote(peerUrl)) return [...clientUrls];
+    const usable = clientUrls.filter((url) => isRemote(url) && !/\/\/(?:0\.0\.0\.0|\[::\])/.test(url));
+    return usable.length > 0 ? usable : [withHostOf(peerUrl, this.#member.clientUrl)];
+  }
+
+  /** Probes the configured endpoints and these members, and returns everything that has responded so far. */
+  async sight(members: readonly Pick<ListedMember, 'peerUrls' | 'clientUrls'>[]): Promise<Sighting[]> {
+    const { signal, cluster } = this.#context;
+    for (const url of [...this.#access.endpoints, ...members.flatMap((member) => this.clientUrlsOf(member))])
+      if (!this.#sightings.has(url))
+        this.#sightings.set(
+          url,
+          sightMembers(this.#access, [url], { keyPrefix: cluster.keyPrefix, signal }).then(([found]) => found),
+        );
+    for (const url of members.flatMap(({ peerUrls }) => peerUrls))
+      if (!this.#ports.has(url) && /^https?:/.test(url)) this.#ports.set(url, probePort(url, signal));
+    const found = await Promise.all(this.#sightings.values());
+    return found.filter((each) => each !== undefined);
+  }
+
+  /** Returns the records that any responding cluster has. */
+  async successions(): Promise<Succession[]> {
+    return mergeSuccessions((await this.sight([])).flatMap(({ records = [] }) => records));
+  }
+
+  /** @returns an empty list if the member does not report it */
+  async fetchMembers({ endpoint }: Sighting): Promise<readonly ListedMember[]> {
+    const { signal } = this.#context;
+    const list = await withTimeout(LIST_TIMEOUT_MS, signal, (limited) =>
+      withMember(this.#access, endpoint, (client) => client.memberList({ signal: limited })),
+    ).catch(() => undefined);
+    signal.throwIfAborted();
+    return list?.members ?? [];
+  }
+
+  isSelf({ id, peerUrls }: Pick<ListedMember, 'id' | 'peerUrls'>): boolean {
+    return hex(id) === this.#member.identity?.memberId || peerUrls.some((url) => this.#member.peerUrls.includes(url));
+  }
+
+  async describe(clusterId: string | undefined, members: readonly ListedMember[]): Promise<OldCluster> {
+    const sightings = await this.sight(members);
+    const stateOf = async (member: ListedMember): Promise<OldMember['state']> => {
+      if (this.isSelf(member)) return 'self';
+      const isOfCluster = (each: Sighting): boolean => each.clusterId === clusterId || each.memberId === hex(member.id);
+      const there = (await Promise.all(this.clientUrlsOf(member).flatMap((url) => this.#sightings.get(url) ?? []))).flatMap(
+        (one) => one ?? [],
+      );
+      const own = [...sightings.filter((each) => isOfCluster(each) && each.memberId === hex(member.id)), ...there.filter(isOfCluster)];
+      if (own.length > 0) return own.some(({ status }) => status !== undefined) ? 'responds' : 'listens';
+      if (there.length > 0) return 'replaced';
+      const ports = await Promise.all(member.peerUrls.flatMap((url) => this.#ports.get(url) ?? []));
+      if (ports.includes('open')) return 'listens';
+      return ports.length > 0 && ports.every((port) => port === 'silent') ? 'stopped' : 'unknown';
+    };
+    const described = await Promise.all(
+      members.map(async (member) => ({
+        id: hex(member.id),
+        name: member.name || hex(member.id),
+        peerUrls: member.peerUrls,
+        clientUrls: this.isSelf(member) ? member.clientUrls : this.clientUrlsOf(member),
+        learner: member.learner,
+        state: await stateOf(member),
+      })),
+    );
+    return { clusterId, members: described.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })) };
+  }
+
+  /** Returns the access to the members of this cluster that respond. */
+  async accessTo(clusterId: string | undefined): Promise<ClusterAccess | undefined> {
+    const endpoints = (await this.sight([])).flatMap((each) => (each.clusterId === clusterId && each.status ? [each.endpoint] : []));
+    return endpoints.length === 0 ? undefined : accessThrough(this.#access, [...new Set(endpoints)]);
+  }
+
+  /**
+   * Reads through the members that respond. That waits for an election, so it is skipped if none can succeed.
+   * @returns undefined if the cluster has no quorum
+   */
+  async findQuorum({
+    clusterId,
+    members,
+  }: OldCluster): Promise<{ readonly view: ClusterView; readonly access: ClusterAccess } | undefined> {
+    const { signal } = this.#context;
+    const statuses = (await this.sight([])).flatMap((each) => (each.clusterId === clusterId ? (each.status ?? []) : []));
+    const responding = new Set(statuses.filter(({ role }) => role !== 'learner').map(({ memberId }) => memberId));
+    const all = await this.accessTo(clusterId);
+    if (all === undefined || (statuses.every(({ leader }) => leader === 0n) && responding.size < majorityOf(members))) return undefined;
+    // A member that started on an empty directory can be a cluster of its own, with the same ID.
+    const others = statuses.filter(({ memberId }) => hex(memberId) !== members.find(({ state }) => state === 'self')?.id);
+    const endpoints = others.map(({ endpoint }) => endpoint);
+    for (const access of others.length > 0 ? [all, accessThrough(all, endpoints)] : [all]) {
+      const view = await probeCluster(access, { signal, reads: true }).catch(asError);
+      signal.throwIfAborted();
+      if (!(view instanceof Error)) return view.quorum ? { view, access } : undefined;
+      if (!(view instanceof WardenError) || view.code !== 'separate-clusters' || access !== all) throw view;
+    }
+    return undefined;
+  }
+}
+
+export function majorityOf(members: readonly Pick<OldMember, 'learner'>[]): number {
+  return Math.floor(members.filter(({ learner }) => !learner).length / 2) + 1;
+}
+
+export function isRunning({ state }: OldMember): boolean {
+  return state === 'responds' || state === 'listens';
+}
+
+/** Returns the members of all clusters apart from this host's. Of several at one address, the first counts. */
+export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
+  const others = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
+  return others.filter((member) => others.find(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === member);
+}
+
+export function listedOf({ id, state: _state, ...member }: OldMember): ListedMember {
+  return { ...member, id: BigInt(`0x${id}`) };
+}

@@ -1,0 +1,35 @@
+/** Replaces the member of this host in a cluster that has a quorum, as `member replace` does. */
+import type { ClusterAccess } from '../etcd/types.ts';
+import { openReplace, type ReplaceRequest, type ReplaceTask } from '../member/replace/replace.ts';
+import { type RecoverContext, withCluster } from './context.ts';
+import { managerOf } from './host/service.ts';
+import type { Journal } from './journal.ts';
+
+const POLL_MS = 250;
+
+/**
+ * @param endpoints those of the cluster that the member joins
+ * @param isListed false if the cluster has no old member to remove first
+ */
+export async function openLocalReplace(
+  journal: Journal,
+  { endpoints, isListed }: Pick<ClusterAccess, 'endpoints'> & { readonly isListed: boolean },
+  context: RecoverContext,
+): Promise<{ readonly request: ReplaceRequest; readonly task: ReplaceTask }> {
+  const { name, peerUrls, dataDir, walDir, platform } = journal.member;
+  const { cluster, waitMs } = context;
+  const request: ReplaceRequest = {
+    cluster: cluster.name,
+    member: name,
+    peerUrls: isListed ? undefined : peerUrls,
+    dataPaths: { dataDir, walDir },
+    managedBy: { manager: managerOf(journal) },
+    healthy: false,
+    degraded: false,
+    dataMoved: false,
+    waitMs,
+    platform,
+  };
+  const reaching = withCluster(context, { ...cluster, endpoints, discover: true });
+  return { request, task: await openReplace(request, reaching, { timing: { pollMs: POLL_MS } }) };
+}

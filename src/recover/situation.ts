@@ -1,0 +1,140 @@
+/** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
+import { successionsOf } from '../catalog/history/successions.ts';
+import { type Backup, isImported } from '../catalog/types.ts';
+import { WardenError } from '../errors.ts';
+import { hex } from '../etcd/ids.ts';
+import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
+import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
+import type { StoredMember } from '../mvcc/members.ts';
+import { valueOf } from '../platform/settings.ts';
+import { isEligible } from '../restore/choose-backup.ts';
+import { type DataDirectory, inspectDataDir } from '../restore/from-data/inspect.ts';
+import { parseInitialCluster } from '../restore/identity.ts';
+import { openBase } from '../restore/prepare.ts';
+import type { Sighting } from '../succession/sightings.ts';
+import type { RecoverContext } from './context.ts';
+import { serviceOf } from './host/service.ts';
+import type { LocalMember } from './host/types.ts';
+import { AddressProbe } from './old-cluster.ts';
+import type { OldCluster } from './types.ts';
+
+export interface Situation {
+  readonly member: LocalMember;
+  readonly probe: AddressProbe;
+  /** Undefined if this host has no readable database. */
+  readonly disk: DataDirectory | undefined;
+  readonly current: OldCluster;
+  /** The members of `current` that respond. */
+  readonly sightings: readonly Sighting[];
+  readonly quorum: { readonly view: ClusterView; readonly access: ClusterAccess } | undefined;
+  /** Set if the newest backup is not explained by `current`: it is of another cluster, or ahead of every member that is known. */
+  readonly stored: (OldCluster & { readonly backup: Backup }) | undefined;
+  /** From the stores and from all clusters that respond. */
+  readonly successions: readonly Succession[];
+  /** The highest revision that this host's disk or a responding member has. */
+  readonly revision: bigint;
+}
+
+/** @param withdrawn the records of a recovery that was undone on this host, which the stores may not know yet */
+export async function readSituation(member: LocalMember, withdrawn: readonly Succession[], context: RecoverContext): Promise<Situation> {
+  const { signal, progress, inputs } = context;
+  progress({ step: 'look', message: 'probing the members' });
+  const probe = new AddressProbe(member, context);
+  const disk = await inspectDataDir(member.dataDir, member.walDir, signal).catch(() => undefined);
+  signal.throwIfAborted();
+  const onDisk = (disk?.summary.members ?? []).map(listedFrom);
+  const backup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
+  const diskRevision = (disk?.summary.head.revision ?? 0n) + BigInt(disk?.log?.entries.length ?? 0);
+  const isExplained = (clusterId: string | undefined, revision: bigint): boolean =>
+    backup === undefined || (backup.manifest.clusterId === clusterId && BigInt(backup.manifest.revision) <= revision);
+  const [inBackup, configured] = await Promise.all([
+    backup === undefined || isExplained(member.identity?.clusterId, diskRevision) ? [] : readMembersOf(backup, context),
+    readConfiguredPeers(member, signal),
+    // The dead hosts time out meanwhile.
+    probe.sight(onDisk),
+  ]);
+  const seen = await probe.sight([...inBackup, ...configured]);
+  const successions = mergeSuccessions([
+    ...(inputs.catalog === undefined ? [] : successionsOf(inputs.catalog)),
+    ...(await probe.successions()),
+    ...withdrawn,
+  ]);
+  const running = await chooseCluster(member, seen, { probe, successions });
+  const clusterId = running?.clusterId ?? member.identity?.clusterId ?? backup?.manifest.clusterId;
+  const fallback = clusterId === backup?.manifest.clusterId && inBackup.length > 0 ? inBackup : configured;
+  const current = await probe.describe(clusterId, [running?.members ?? [], onDisk].find(({ length }) => length > 0) ?? fallback);
+  const sightings = (await probe.sight([])).filter((each) => each.clusterId === clusterId);
+  const own = clusterId === member.identity?.clusterId || member.identity === undefined ? diskRevision : 0n;
+  const revision = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), own);
+  const isNewGeneration = clusterId !== undefined && backup !== undefined && follows(clusterId, backup, successions, context);
+  const stored =
+    backup === undefined || isNewGeneration || isExplained(clusterId, revision)
+      ? undefined
+      : { ...(await probe.describe(backup.manifest.clusterId, inBackup)), backup };
+  return { member, probe, disk, current, sightings, quorum: await probe.findQuorum(current), stored, successions, revision };
+}
+
+export function listedFrom({ isLearner, ...member }: StoredMember): ListedMember {
+  return { ...member, learner: isLearner };
+}
+
+/** Whether the cluster was recovered or restored after this backup, and has none of its own yet. */
+function follows(clusterId: string, { manifest }: Backup, successions: readonly Succession[], { inputs }: RecoverContext): boolean {
+  const { acceptances = [], everyRestore = acceptances, backups = [] } = inputs.catalog ?? {};
+  if (supersededBy(successions, manifest.clusterId) === clusterId) return true;
+  const isRestored = everyRestore.some((each) => each.clusterId === clusterId) && supersededBy(successions, clusterId) === undefined;
+  return isRestored && !backups.some((each) => each.manifest.clusterId === clusterId);
+}
+
+/** A survivor recovers without its backups, so an unreadable one lists no members. */
+async function readMembersOf({ id }: Backup, context: RecoverContext): Promise<ListedMember[]> {
+  try {
+    const { source, summary } = await openBase(id, context.inputs, context);
+    await source.close();
+    return summary.members.map(listedFrom);
+  } catch (error) {
+    context.signal.throwIfAborted();
+    if (!(error instanceof WardenError)) throw error;
+    return [];
+  }
+}
+
+/** `initial-cluster` can be out of date, and has no IDs. Without other data, it is the only trace of the other members. */
+async function readConfiguredPeers(member: LocalMember, signal: AbortSignal): Promise<ListedMember[]> {
+  const text = valueOf(await serviceOf(member).readLaunch(signal), 'initial-cluster');
+  try {
+    return [...parseInitialCluster(text ?? '')].map(([name, peerUrls]) => ({ id: 0n, name, peerUrls, clientUrls: [], learner: false }));
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Prefers a cluster that lists this host among other members, because the local etcd may have started as a new cluster.
+ * @returns undefined if the cluster of this host does not respond
+ */
+async function chooseCluster(
+  { identity }: LocalMember,
+  sightings: readonly Sighting[],
+  { probe, successions }: Pick<Situation, 'probe' | 'successions'>,
+): Promise<{ readonly clusterId: string; readonly members: readonly ListedMember[] } | undefined> {
+  // The member with the highest applied index has the newest list.
+  const appliedOf = ({ status }: Sighting): bigint => status?.raftAppliedIndex ?? 0n;
+  const newestFirst = sightings.toSorted((a, b) => Number(appliedOf(b) - appliedOf(a)));
+  const clusters = await Promise.all(
+    Array.from(
+      Map.groupBy(newestFirst, ({ clusterId }) => clusterId),
+      async ([clusterId, [first]]) => ({
+        clusterId,
+        members: await probe.fetchMembers(first!),
+      }),
+    ),
+  );
+  const candidates = clusters.filter(({ clusterId }) => clusterId === identity?.clusterId || !supersededBy(successions, clusterId));
+  const own = candidates.find(({ clusterId }) => clusterId === identity?.clusterId);
+  const listing = candidates.find(
+    (each) => each !== own && each.members.length > 1 && each.members.some((member) => probe.isSelf(member) && hex(member.id) !== '0'),
+  );
+  if (identity === undefined) return listing ?? candidates[0];
+  return supersededBy(successions, identity.clusterId) === undefined && (own?.members.length ?? 0) < 2 ? (listing ?? own) : own;
+}

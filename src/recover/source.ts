@@ -1,0 +1,196 @@
+/** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
+import { resolve } from 'node:path';
+import { WardenError } from '../errors.ts';
+import { hex } from '../etcd/ids.ts';
+import type { MemberStatus } from '../etcd/types.ts';
+import { type LogApplier, rankData } from '../restore/candidates/choose.ts';
+import { describeSource } from '../restore/candidates/rank.ts';
+import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
+import { chooseBackup } from '../restore/choose-backup.ts';
+import { refused } from '../restore/errors.ts';
+import { withFallbackHint } from '../restore/fallback-hint.ts';
+import { lastPoint } from '../restore/from-data/inspect.ts';
+import { hostOf } from '../restore/plan/shell.ts';
+import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
+import { command } from '../util/quote.ts';
+import { provesDamage } from '../verify/verify.ts';
+import type { RecoverContext } from './context.ts';
+import { alone } from './host/service.ts';
+import type { LocalMember } from './host/types.ts';
+import { hasNewerLog } from './rules.ts';
+import type { Situation } from './situation.ts';
+import type { FixedSource, Rebuild } from './types.ts';
+
+export interface SourceRequest {
+  /** As the flags of `restore` give them. */
+  readonly options: RestoreOptions;
+  /** The source as the operator named it, or empty. */
+  readonly named: string;
+  readonly applier: LogApplier;
+  /** From `--survivor`. */
+  readonly elsewhere: readonly DataSource[];
+}
+
+export interface ChosenSource {
+  /** The caller closes it. */
+  readonly prepared: PreparedRestore;
+  readonly source: FixedSource;
+  /** Undefined if the operator named the source. */
+  readonly ranked: RankedSources | undefined;
+  /** Why newer data cannot be used. */
+  readonly skipped: readonly string[];
+}
+
+type Source = RestoreOptions['source'];
+
+/** Returns the options of a restore that builds this member, alone, over its old data. */
+export function optionsFor(member: LocalMember, options: RestoreOptions, source: Source): RestoreOptions {
+  const { name, dataDir, walDir, platform } = member;
+  const members = { initialCluster: alone(member), members: [name], advertised: undefined, planOnly: false };
+  return { ...options, source, members, dataDir, walDir, platform, replace: true, attempt: 1, stopsMembers: true };
+}
+
+/** Returns the options that build what the question has fixed. */
+export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
+  const { source, token, bump, etcdVersion } = rebuild;
+  const revision = source.kind === 'disk' || source.revision === undefined ? undefined : BigInt(source.revision);
+  const from: Source =
+    source.kind === 'disk'
+      ? { member: { ...applier, path: source.path, walDir: source.walDir, onto: source.onto, planned: false }, revision }
+      : source.kind === 'file'
+        ? { file: source.path, revision }
+        : { reference: source.id, revision };
+  const content = bump === undefined ? options.content : { ...options.content, bump: { by: BigInt(bump) } };
+  return { ...optionsFor(member, options, from), token, etcdVersion, content };
+}
+
+/** @throws WardenError `refused` if another host has newer data; the error of the last source if none can be read */
+export async function chooseSource(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
+  const { options, applier } = request;
+  if (request.named !== '') {
+    const { catalog } = context.inputs;
+    const idOf = (reference: string | undefined): string | undefined =>
+      reference === undefined || catalog === undefined ? reference : chooseBackup(catalog, { reference }, context.now()).backup.id;
+    const { source: given } = options;
+    const source = 'member' in given ? { ...given, member: { ...given.member, onto: idOf(given.member.onto), planned: true } } : given;
+    return { ...(await openAndRead(source, situation, options, context)), ranked: undefined, skipped: [] };
+  }
+  const ranked = await rank(situation, request, context);
+  const skipped: string[] = [];
+  let failure: WardenError | undefined;
+  const newestBackup = ranked.sources.find(({ kind }) => kind === 'backup');
+  // If only its database is damaged, the raft log of this host is still the newest data.
+  const damaged = ranked.sources.filter(({ disk, unfit, clusterId }) => disk !== undefined && unfit === true && clusterId === undefined);
+  const usable = ranked.sources.filter(({ unfit }) => unfit !== true);
+  for (const candidate of [...(usable[0]?.kind === 'disk' ? [] : damaged), ...usable]) {
+    if (candidate.unfit !== true || newestBackup !== undefined) refuseNewerElsewhere(candidate, situation);
+    for (const source of sourcesOf(candidate, newestBackup, applier))
+      try {
+        return { ...(await openAndRead(source, situation, options, context)), ranked, skipped };
+      } catch (error) {
+        const isOnto = 'member' in source && source.member.onto !== undefined;
+        if (!(error instanceof WardenError) || !(provesDamage(error.code) || (isOnto && error.code === 'refused'))) throw error;
+        // Older backups are used only if the operator names one.
+        if (candidate.kind !== 'disk') throw error;
+        skipped.push(`${isOnto ? 'the raft log of this host' : describeSource(candidate)} cannot be used: ${error.message}`);
+        failure = error;
+      }
+  }
+  refuseNewerElsewhere(undefined, situation);
+  const doubts = ranked.sources.flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
+  throw new WardenError(failure?.code ?? 'nothing-found', ['no usable data was found', ...skipped, ...doubts].join('; '), {
+    hint:
+      context.inputs.catalog === undefined
+        ? 'name the store of the backups with --from, or run this on a host that still has its data'
+        : 'name a backup from `etcd-warden list`, or a snapshot file',
+  });
+}
+
+async function rank({ member, current }: Situation, { elsewhere }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
+  const unqueried = current.members.find(({ state }) => state === 'listens');
+  if (unqueried !== undefined)
+    throw refused(
+      `${unqueried.name} is running, but does not report its status, so it may have newer data or even a quorum`,
+      `check --endpoints, the certificates and --user; or stop it with \`recover --join\` there; or use this host's data anyway: ${command('--from-data-dir', member.dataDir)}`,
+    );
+  // The members are compared separately, and without access there is no quorum to find.
+  const ranked = (await rankData(member, { ...context.inputs, access: undefined }, { isAssumed: false, elsewhere }, context))!;
+  const foreign = ranked.sources.find((source) => source.foreign === true && source.disk !== undefined);
+  if (foreign !== undefined)
+    throw refused(
+      `it is unclear which data is right for ${member.dataDir}: ${foreign.doubts.at(-1)}`,
+      `name the source: ${command('--from-data-dir', member.dataDir)} for this host's data, or --latest for the backup`,
+    );
+  return ranked;
+}
+
+function sourcesOf({ kind, name, revision, disk, unfit }: DataSource, backup: DataSource | undefined, applier: LogApplier): Source[] {
+  if (disk === undefined) return [{ reference: name, revision: kind === 'changes' ? BigInt(revision ?? 0) : undefined }];
+  const member = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
+  return [
+    ...(unfit === true ? [] : [{ member, revision: undefined }]),
+    ...(backup === undefined ? [] : [{ member: { ...member, onto: backup.name }, revision: undefined }]),
+  ];
+}
+
+/** @param candidate undefined if this host has no data at all */
+function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightings, current }: Situation): void {
+  const refusal = (what: string, host: string): WardenError =>
+    refused(
+      `${what} has newer data than this host`,
+      `run \`etcd-warden recover\` on ${host}. To use older data anyway, name it: a backup ID, --at, or --from-data-dir`,
+    );
+  if (candidate?.kind === 'disk' && candidate.disk === undefined)
+    throw refusal(describeSource(candidate), candidate.host ?? candidate.name);
+  const self = current.members.find(({ state }) => state === 'self')?.id;
+  const statuses = sightings.flatMap(({ status }) => status ?? []);
+  const isNewer = (status: MemberStatus): boolean => {
+    if (candidate?.disk === undefined || disk?.log === undefined) return status.revision > BigInt(candidate?.revision ?? 0);
+    const { term, index } = lastPoint(disk);
+    const commits = [
+      BigInt(disk.log.commit),
+      BigInt(disk.applied.index),
+      statuses.find(({ memberId }) => hex(memberId) === self)?.raftIndex,
+    ];
+    const commit = commits.reduce<bigint>((most, each = 0n) => (each > most ? each : most), 0n);
+    return hasNewerLog(status, { term: BigInt(term), index: BigInt(index), commit });
+  };
+  const [newest] = statuses
+    .filter((status) => hex(status.memberId) !== self && isNewer(status))
+    .toSorted((a, b) => Number(b.raftIndex - a.raftIndex));
+  if (newest === undefined) return;
+  const name = current.members.find(({ id }) => id === hex(newest.memberId))?.name ?? hex(newest.memberId);
+  throw refusal(`${name}, at index ${newest.raftIndex} in term ${newest.raftTerm},`, `${name} (${hostOf(newest.endpoint)})`);
+}
+
+async function openAndRead(
+  source: Source,
+  { member, quorum, sightings }: Situation,
+  options: RestoreOptions,
+  context: RecoverContext,
+): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
+  const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst: true as const } } : source;
+  const running = sightings.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
+  const etcdVersion = options.etcdVersion ?? running;
+  const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
+  try {
+    const [refusal] = prepared.refusals;
+    if (refusal !== undefined) throw refusal;
+    // A member with a quorum keeps writing to its database.
+    if (quorum === undefined || prepared.survivor?.usedBy === undefined)
+      await prepared.request.source.readInto({ write: () => undefined, restart: () => Promise.resolve() }, context.signal);
+    return { prepared, source: fix(source, prepared) };
+  } catch (error) {
+    await prepared.close();
+    throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
+  }
+}
+
+function fix(source: Source, { request, chosen }: PreparedRestore): FixedSource {
+  if ('member' in source) return { kind: 'disk', path: source.member.path, walDir: source.member.walDir, onto: source.member.onto };
+  const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
+  if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision };
+  const { id, asOfMs } = request.source.backup!;
+  const time = new Date(chosen?.timeBracket?.before?.timeMs ?? asOfMs).toISOString();
+  return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };
+}

@@ -1,0 +1,114 @@
+/** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
+import { WardenError } from '../errors.ts';
+import { type ProcedureOutcome, runProcedure, type StepDone, type StepNote } from '../member/procedure.ts';
+import { crashPoint } from '../runtime/crash-points.ts';
+import type { RecoverContext } from './context.ts';
+import { controlKubelet } from './host/static-pods.ts';
+import { serviceOf, START_TIMEOUT_MS, startAndWait, startClients, stopClients } from './host/service.ts';
+import type { LocalMember } from './host/types.ts';
+import { type Journal, saveJournal } from './journal.ts';
+import { waitForApiServer } from './kubeadm/api-server.ts';
+
+export interface RecoveryStep {
+  /** JSON and the journal contain it. A restore plan has the same name for the same step. */
+  readonly name: string;
+  /** In the imperative, for the question. */
+  readonly title: string;
+  /** It runs again if the process is killed before the journal has recorded it. */
+  run(journal: Journal, context: RecoverContext): Promise<readonly StepNote[]>;
+}
+
+export function remainingOf(steps: readonly RecoveryStep[], journal: Pick<Journal, 'done'> | undefined): RecoveryStep[] {
+  return steps.filter(({ name }) => journal?.done.includes(name) !== true);
+}
+
+/** @throws WardenError the error of a step; the same command resumes from that step */
+export async function runSteps(
+  steps: readonly RecoveryStep[],
+  journal: Journal,
+  context: RecoverContext,
+  onStep: (step: StepDone) => void,
+): Promise<ProcedureOutcome> {
+  await saveJournal(journal);
+  const member = journal.member.name;
+  const run = async (step: RecoveryStep): Promise<readonly StepNote[]> => {
+    context.progress({ step: step.name, subject: member, message: step.title });
+    const notes = await step.run(journal, context).catch((error: unknown) => {
+      throw withResumeHint(error, journal);
+    });
+    crashPoint(`recover-${step.name}`);
+    journal.done.push(step.name);
+    await saveJournal(journal);
+    return notes;
+  };
+  const next = (): Promise<{ kind: string; member: string; run: () => Promise<readonly StepNote[]> } | undefined> => {
+    const [step] = remainingOf(steps, journal);
+    return Promise.resolve(step && { kind: step.name, member, run: () => run(step) });
+  };
+  return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context, onStep);
+}
+
+function withResumeHint(error: unknown, { state }: Journal): unknown {
+  if (!(error instanceof Error) || (error instanceof WardenError && error.hint !== undefined)) return error;
+  const hint = `run the same command again to continue${state === 'running' ? '; `etcd-warden recover --undo` goes back' : ''}`;
+  return new WardenError(error instanceof WardenError ? error.code : 'failed', error.message, { hint, cause: error.cause });
+}
+
+/** @param prefix distinguishes the steps of an undo, which are in the same journal */
+export function stopSteps({ label, pods, dependents }: LocalMember, prefix = ''): RecoveryStep[] {
+  const clients: RecoveryStep = {
+    name: `${prefix}stop-clients`,
+    title: 'stop the control plane of this host',
+    async run({ member }, { signal }) {
+      await stopClients(member, signal);
+      return [`stopped ${pods.join(', ')}`];
+    },
+  };
+  const all = [label, ...dependents].join(', ');
+  const etcd: RecoveryStep = {
+    name: `${prefix}stop-etcd`,
+    title: `stop ${all}`,
+    async run({ member }, { signal }) {
+      await serviceOf(member).stop(signal);
+      return [`stopped ${all}`];
+    },
+  };
+  return pods.length > 0 ? [clients, etcd] : [etcd];
+}
+
+export function startEtcdStep({ label }: LocalMember, prefix = ''): RecoveryStep {
+  return {
+    name: `${prefix}start-etcd`,
+    title: `start ${label}`,
+    async run({ member }, { signal }) {
+      await startAndWait(member, member.localUrl, signal);
+      return [`etcd listens at ${member.clientUrl}`];
+    },
+  };
+}
+
+export function startClientsSteps({ pods, dependents }: LocalMember, prefix = ''): RecoveryStep[] {
+  const step: RecoveryStep = {
+    name: `${prefix}start-clients`,
+    title: `start ${pods.length > 0 ? 'the control plane of this host' : dependents.join(', ')}`,
+    async run({ member }, { signal }) {
+      await startClients(member, signal);
+      return [`started ${[...pods, ...dependents].join(', ')}`];
+    },
+  };
+  return pods.length + dependents.length > 0 ? [step] : [];
+}
+
+/** The kubelet may have listed its pods from an API server of the old cluster. Its restart restarts no pod. */
+export function readySteps({ pods }: LocalMember): RecoveryStep[] {
+  const step: RecoveryStep = {
+    name: 'restart-kubelet',
+    title: 'wait for the API server, and restart the kubelet',
+    async run(_, { signal }) {
+      await waitForApiServer({ timeoutMs: START_TIMEOUT_MS, signal });
+      await controlKubelet('restart', signal);
+      return ['the API server is ready, and the kubelet was restarted'];
+    },
+  };
+  return pods.includes('kube-apiserver') ? [step] : [];
+}

@@ -1,0 +1,107 @@
+/** Makes the new cluster known: in its own data, and in the stores. A store that is down never stops a recovery. */
+import { backUpTo } from '../backup/without-daemon.ts';
+import { successionsOf } from '../catalog/history/successions.ts';
+import { asError } from '../errors.ts';
+import { mergeSuccessions, type Succession } from '../format/succession.ts';
+import type { StepNote } from '../member/procedure.ts';
+import { writeSuccessions } from '../succession/in-etcd.ts';
+import { publishSuccessions as publish } from '../succession/in-stores.ts';
+import { newSuccession } from '../succession/record.ts';
+import { wait } from '../util/waiting.ts';
+import { accessAt, type RecoverContext, withCluster } from './context.ts';
+import { startAndWait } from './host/service.ts';
+import { type Journal, saveJournal } from './journal.ts';
+import { listedOf } from './old-cluster.ts';
+
+/** A member that has just started elects itself first. */
+const WRITE_ATTEMPTS = 10;
+const RETRY_MS = 1_000;
+
+export async function recordSuccession(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+  const { member } = journal;
+  const { signal, cluster } = context;
+  const successor = journal.successor!;
+  journal.successions ??= successionsFor(journal, context);
+  await saveJournal(journal);
+  if (journal.successions.length === 0)
+    return [
+      { warning: 'the ID of the old cluster is unknown, so no succession was recorded: add other hosts with `etcd-warden member add`' },
+    ];
+  // A unit that is not enabled does not start after a power cut.
+  await startAndWait(member, member.localUrl, signal);
+  // With the earlier records, a member that has missed a recovery can join too.
+  const records = mergeSuccessions([...journal.earlier, ...journal.successions]);
+  for (let attempt = 1; ; attempt++)
+    try {
+      await writeSuccessions(accessAt(context, member.localUrl), successor, records, { keyPrefix: cluster.keyPrefix, signal });
+      break;
+    } catch (error) {
+      if (attempt === WRITE_ATTEMPTS) throw error;
+      await wait(RETRY_MS, signal);
+    }
+  return [`cluster ${successor} supersedes cluster ${journal.successions.map(({ predecessor }) => predecessor).join(' and ')}`];
+}
+
+function successionsFor({ rebuild, restoreRecord, successor }: Journal, { cluster, now }: RecoverContext): Succession[] {
+  const { clusters, source, lost } = rebuild!;
+  const { revision, raisedFrom = revision } = restoreRecord!;
+  const origin = { kind: source.kind, revision: raisedFrom, ...('id' in source && { backup: source.id, time: source.time }) };
+  // Of two lists for one cluster, the second is from a backup that is newer than this host's data.
+  const members = new Map(clusters.map((each) => [each.clusterId, each.members.map(listedOf)]));
+  return [...members].flatMap(([predecessor, listed]) =>
+    predecessor === undefined
+      ? []
+      : newSuccession(
+          { cluster: cluster.name, predecessor, successor: successor!, source: origin, revision, members: listed, lost },
+          now(),
+        ),
+  );
+}
+
+export async function publishSuccessions(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+  const { stores } = context.inputs;
+  const later = 'the daemon records it there once it reaches both';
+  journal.owesStores = stores.length === 0;
+  if (stores.length === 0) return [{ warning: `no store has the succession yet; ${later}` }];
+  const outcomes = await publish(stores, context.cluster.name, mergeSuccessions([...journal.earlier, ...journal.successions!]), context);
+  const done = outcomes.flatMap(({ store, error }) => (error === undefined ? [store] : []));
+  journal.owesStores = done.length < outcomes.length;
+  return [
+    ...(done.length === 0 ? [] : [`recorded the succession in ${done.join(', ')}`]),
+    ...outcomes.flatMap(({ store, error }) =>
+      error ? [{ warning: `store ${store} lacks the succession (${error.message}); ${later}` }] : [],
+    ),
+  ];
+}
+
+export async function backUpSuccessor(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+  const { stores, catalog, identities = [] } = context.inputs;
+  const fail = (why: string): StepNote[] => {
+    journal.owesStores = true;
+    return [{ warning: `the new cluster has no backup yet: ${why}` }];
+  };
+  if (stores.length === 0) return fail('run `etcd-warden backup`, or start the daemon');
+  let { recipients } = context.cluster.encryption;
+  // Without a configuration file, a plain backup would land next to encrypted ones.
+  if (recipients.length === 0 && (catalog?.backups.at(-1)?.manifest.stored.encryption ?? 'none') !== 'none') {
+    if (identities.length === 0) return fail('the earlier ones are encrypted, so run `etcd-warden backup` with --recipients');
+    const { identityToRecipient } = await import('age-encryption');
+    recipients = await Promise.all(identities.map(identityToRecipient));
+  }
+  const { cluster } = context;
+  const own = { ...cluster, endpoints: [journal.member.localUrl], encryption: { ...cluster.encryption, recipients } };
+  const request = { cluster: cluster.name, label: 'after recover', onNewGeneration: 'refuse', manual: true } as const;
+  const acceptCluster = journal.successions?.length === 0;
+  const taken = await backUpTo(stores, { ...request, acceptCluster }, { prune: false }, withCluster(context, own)).catch(asError);
+  context.signal.throwIfAborted();
+  if (taken instanceof Error) return fail(taken.message);
+  const { id, outcome, suspect } = taken.result;
+  if (suspect !== undefined) return fail(`${id} is suspect: ${suspect}`);
+  if (outcome !== 'complete') journal.owesStores = true;
+  return [outcome === 'complete' ? `took backup ${id}` : { warning: `backup ${id} is not on every store` }];
+}
+
+/** Returns what the stores know, as far as they could be listed. */
+export function storedSuccessions({ inputs: { catalog } }: RecoverContext): Succession[] {
+  return catalog === undefined ? [] : successionsOf(catalog);
+}
