@@ -61,8 +61,8 @@ test('each command gets only the etcd and store flags that it uses', async () =>
   const flagsFor = flagsOf(FILELESS);
   for (const { name, load } of COMMANDS) {
     const { uses } = (await load()).definition;
-    // `restore` can also query the old members, and `changes` the live keys.
-    if (uses === undefined || name === 'restore' || name === 'changes') continue;
+    // `restore` and `recover` also query the old members, and `changes` the live keys.
+    if (uses === undefined || ['restore', 'recover', 'changes'].includes(name)) continue;
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
     expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);
   }

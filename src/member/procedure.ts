@@ -38,7 +38,7 @@ const MAX_STEP_ATTEMPTS = 3;
 export async function runProcedure<Kind extends string>(
   procedure: Procedure<Kind>,
   { signal, progress, logger }: Pick<JobContext, 'signal' | 'progress'> & { readonly logger: Logger },
-  onStep: (step: StepDone<Kind>) => void,
+  onStep?: (step: StepDone<Kind>) => void,
 ): Promise<ProcedureOutcome<Kind>> {
   const steps: StepDone<Kind>[] = [];
   const warnings: string[] = [];
@@ -62,7 +62,7 @@ export async function runProcedure<Kind extends string>(
     steps.push(done);
     logger.info({ member, step: kind, tookMs: done.tookMs }, message);
     progress({ step: kind, subject: member, message, finished: true });
-    onStep(done);
+    onStep?.(done);
   }
 }
 

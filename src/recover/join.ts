@@ -12,6 +12,7 @@ import { inspectDisk } from '../restore/candidates/collect.ts';
 import { formatSurvivorArg } from '../restore/candidates/survivor-arg.ts';
 import { refused } from '../restore/errors.ts';
 import { hostOf } from '../restore/plan/shell.ts';
+import { findJoinRefusal } from '../succession/contest.ts';
 import { readSuccession } from '../succession/in-etcd.ts';
 import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
@@ -147,6 +148,11 @@ export async function proposeJoin(
     if (target.kind === 'unrelated') throw unrelatedError(endpoint, target.clusterId, member);
     return undefined;
   }
+  if (target.kind === 'successor') {
+    const reach = { access: accessAt(context, endpoint), keyPrefix: context.cluster.keyPrefix, stores: context.inputs.stores };
+    const refusal = await findJoinRefusal(reach, target.succession, context);
+    if (refusal !== undefined) throw refusal;
+  }
   await checkHost(member, context.now(), signal);
   const edits = await checkJoinEdits(member, signal);
   const [obstacle] = await findObstacles(member, managerOf(journal), signal);
@@ -170,9 +176,9 @@ async function describeNewer(member: LocalMember, { source }: Succession, signal
   const ahead = BigInt(revision) - BigInt(source.revision);
   const parts = [
     ...(ahead > 0n ? [`revisions ${BigInt(source.revision) + 1n} to ${revision}`] : []),
-    ...(waiting > 0 ? [`${ahead > 0n ? '' : 'perhaps '}${waiting} unapplied raft log entries`] : []),
+    ...(waiting > 0 ? [`${waiting} raft log entries that it has not applied`] : []),
   ];
-  return `the old data of ${member.name} has writes that the recovered data lacks: ${parts.join(' and ')}, until ${time}`;
+  return `the old data of ${member.name} ${ahead > 0n ? 'has' : 'may have'} writes that the recovered data lacks: ${parts.join(' and ')}, until ${time}`;
 }
 
 export function joinSteps(member: LocalMember, endpoint: string): RecoveryStep[] {
@@ -243,29 +249,29 @@ async function joinSuccessor(journal: Journal, context: RecoverContext): Promise
         failures = 0;
         continue;
       }
-      const { task } = await openLocalReplace(journal, { endpoints: [endpoint], isListed: false }, context);
-      journal.successor = hex(task.preview.clusterId);
-      await saveJournal(journal);
-      const { warnings } = await task
-        .run({ print: context.print, confirm: undefined, onStep: () => undefined })
-        .finally(() => task.close());
-      return [
-        `${member.name} is a voter of cluster ${journal.successor}`,
-        ...(await oldDataNotes(journal)),
-        ...warnings.map((warning) => ({ warning })),
-      ];
+      return await addAndPromote(journal, context);
     } catch (error) {
       if (!(error instanceof WardenError) || !TRANSIENT_CODES.has(error.code) || ++failures > MAX_FAILURES) throw error;
     }
   }
 }
 
-async function oldDataNotes(journal: Journal): Promise<StepNote[]> {
-  const [dataDir, ...more] = await listOldData(journal);
-  if (dataDir === undefined) return [];
-  const save = command('etcd-warden', 'export', dataDir, 'old.db');
-  return [
-    `the old data is in ${[dataDir, ...more].join(' and ')}`,
-    ...(journal.newer === undefined ? [] : [{ warning: `${journal.newer}. \`${save}\` saves it for \`diff\` and \`get --put\`` }]),
-  ];
+async function addAndPromote(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+  const { task } = await openLocalReplace(journal, { endpoints: [journal.joining!.endpoint], isListed: false }, context);
+  try {
+    journal.successor = hex(task.preview.clusterId);
+    await saveJournal(journal);
+    const { warnings } = await task.run({ print: context.print, confirm: undefined, onStep: () => undefined });
+    const joined = `${journal.member.name} has joined cluster ${journal.successor}`;
+    return [joined, ...(await newerDataNotes(journal)), ...warnings.map((warning) => ({ warning }))];
+  } finally {
+    await task.close();
+  }
+}
+
+async function newerDataNotes(journal: Journal): Promise<StepNote[]> {
+  const [dataDir, walDir] = await listOldData(journal);
+  if (dataDir === undefined || journal.newer === undefined) return [];
+  const save = command('etcd-warden', 'export', dataDir, 'old.db', ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));
+  return [{ warning: `${journal.newer}. \`${save}\` saves it for \`diff\` and \`get --put\`` }];
 }

@@ -39,17 +39,15 @@ export interface Aftermath {
   readonly flags: readonly string[];
 }
 
-/** The commands for the other hosts come last, where a terminal shows them. */
-export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: Aftermath): Step[] {
+export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: Aftermath): { next: Step[]; later: Step[] } {
   const { member } = journal;
   const { clusters, running } = journal.rebuild!;
   const others = othersOf(clusters);
   const absent = others.filter(({ name }) => !running.includes(name));
-  return [
+  const later = [...(absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags)), ...cleanUpSteps(journal, kept)];
+  const next = [
     ...endpointSteps(endpoint, absent, member),
     ...restartSteps(journal, 'recovered'),
-    ...(absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags)),
-    ...cleanUpSteps(journal, kept),
     ...absent.map((other) => ({
       title: 'join each old host as soon as it returns',
       why: 'until then, keep it off: old members that start can form the old cluster again, and accept writes',
@@ -64,6 +62,7 @@ export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: A
         commands: [joinCommandOf(member, other, flags)],
       })),
   ];
+  return { next, later };
 }
 
 function endpointSteps(check: EndpointCheck | undefined, absent: readonly OldMember[], { peerUrls }: LocalMember): Step[] {

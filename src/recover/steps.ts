@@ -1,6 +1,6 @@
 /** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
 import { WardenError } from '../errors.ts';
-import { type ProcedureOutcome, runProcedure, type StepDone, type StepNote } from '../member/procedure.ts';
+import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
 import type { RecoverContext } from './context.ts';
 import { controlKubelet } from './host/static-pods.ts';
@@ -23,12 +23,7 @@ export function remainingOf(steps: readonly RecoveryStep[], journal: Pick<Journa
 }
 
 /** @throws WardenError the error of a step; the same command resumes from that step */
-export async function runSteps(
-  steps: readonly RecoveryStep[],
-  journal: Journal,
-  context: RecoverContext,
-  onStep: (step: StepDone) => void,
-): Promise<ProcedureOutcome> {
+export async function runSteps(steps: readonly RecoveryStep[], journal: Journal, context: RecoverContext): Promise<ProcedureOutcome> {
   await saveJournal(journal);
   const member = journal.member.name;
   const run = async (step: RecoveryStep): Promise<readonly StepNote[]> => {
@@ -41,11 +36,11 @@ export async function runSteps(
     await saveJournal(journal);
     return notes;
   };
-  const next = (): Promise<{ kind: string; member: string; run: () => Promise<readonly StepNote[]> } | undefined> => {
+  const next = (): Promise<DueStep<string> | undefined> => {
     const [step] = remainingOf(steps, journal);
     return Promise.resolve(step && { kind: step.name, member, run: () => run(step) });
   };
-  return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context, onStep);
+  return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context);
 }
 
 function withResumeHint(error: unknown, { state }: Journal): unknown {

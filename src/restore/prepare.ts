@@ -203,7 +203,9 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const [running, expected, everyTarget, spaceRefusal] = await Promise.all([
       checkRunningMembers({
         // Such a caller has its own probes.
-        ...(options.stopsMembers ? { cluster: { ...cluster, members: [] }, targets: [], access: undefined } : { cluster, targets: names, access }),
+        ...(options.stopsMembers
+          ? { cluster: { ...cluster, members: [] }, targets: [], access: undefined }
+          : { cluster, targets: names, access }),
         authenticateTo,
         ownIds: clusterIds.filter((id) => id !== DEFAULT_CLUSTER_ID),
         signal,

@@ -198,8 +198,13 @@ describe('two of five members survive with different logs', () => {
     // A member that starts without a quorum does not serve clients, but it can query the others.
     expect(await recover(a, lost, { code: 14, transcript: 'systemd-two-survivors' })).toContain(`recover\` on s2 (${b.address})`);
     const joined = recover(a, ['--join', b.address]);
-    await untilSucceeds(a, '! systemctl is-active etcd | grep -q "^activ"; test -e /etc/systemd/system/etcd.service.d/etcd-warden-recover.conf');
-    expect(await recover(b, ['--lost', 's1,s3,s4,s5'], { code: 3, transcript: 'systemd-two-survivors' })).toContain('no store has the succession yet');
+    await untilSucceeds(
+      a,
+      '! systemctl is-active etcd | grep -q "^activ"; test -e /etc/systemd/system/etcd.service.d/etcd-warden-recover.conf',
+    );
+    expect(await recover(b, ['--lost', 's1,s3,s4,s5'], { code: 3, transcript: 'systemd-two-survivors' })).toContain(
+      'no store has the succession yet',
+    );
     await joined;
     expect(await victim.readWrites(a)).toEqual(expect.arrayContaining(acknowledged));
     expect(await victim.listVoters(a)).toEqual(['s1', 's2']);
@@ -221,7 +226,9 @@ describe('a kill at each step', () => {
     await reboot();
     expect(await a.property('etcd', 'MainPID')).toBe('0');
     for (const point of ['restore-old-data-aside', 'restore-data-put', 'recover-restore', 'recover-configure']) await crash(point);
-    expect(await recover(a, ['--latest', ...lost()], { ...bucket, code: 14 })).toContain('a different recovery on this host has not finished');
+    expect(await recover(a, ['--latest', ...lost()], { ...bucket, code: 14 })).toContain(
+      'a different recovery on this host has not finished',
+    );
     for (const point of ['recover-check', 'recover-start-etcd']) await crash(point);
     await victim.etcd.etcdctl(a, 'put', 'new', 'written meanwhile');
     await reboot();
@@ -241,7 +248,10 @@ describe('a kill at each step', () => {
   });
 
   test('so does --undo', async () => {
-    for (const [host, steps] of [[b, 'leave stop-etcd restore'], [a, 'stop-etcd restore withdraw start-etcd']] as const) {
+    for (const [host, steps] of [
+      [b, 'leave stop-etcd restore'],
+      [a, 'stop-etcd restore withdraw start-etcd'],
+    ] as const) {
       for (const step of steps.split(' ')) await recover(host, ['--undo', ...from()], { ...bucket, crashAt: `recover-undo-${step}` });
       await recover(host, ['--undo', ...from()], bucket);
     }

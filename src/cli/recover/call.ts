@@ -1,6 +1,6 @@
 /** What the modes of `recover` share: the question, the run, and the form of the result. */
 import { ERRORS } from '../../errors.ts';
-import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
+import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
 import { type Journal, retireJournal, saveJournal } from '../../recover/journal.ts';
@@ -14,7 +14,7 @@ import { command } from '../../util/quote.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { flagOf, listOption } from '../options.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
-import { nextText } from '../output/steps.ts';
+import { nextText, stepsText } from '../output/steps.ts';
 import { fields, labelled, render, type Text } from '../output/text.ts';
 import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
 
@@ -73,7 +73,7 @@ export interface Screen {
 }
 
 function screenText({ headline, facts, details, warnings, steps }: Screen): Text {
-  const plan = steps.map(({ title }, index) => `${String(index + 1).padStart(2)}. ${title}`);
+  const plan = steps.map(({ title }, index) => `${`${index + 1}.`.padEnd(steps.length > 9 ? 3 : 2)} ${title}`);
   return [headline, '', fields([...facts, ['steps', plan.length === 0 ? undefined : plan]]), '', details, labelled('warning', warnings)];
 }
 
@@ -113,9 +113,7 @@ export async function ask(
       json: {
         ...jsonOf(call, screen),
         outcome: refusal === undefined ? 'planned' : 'refused',
-        steps: [],
         warnings: screen.warnings,
-        next: [],
       },
       text: [screenText(screen), refusal === undefined ? 'dry run: nothing was changed' : `REFUSED: ${refusal.message}; ${refusal.hint}`],
     };
@@ -135,14 +133,15 @@ export async function ask(
 
 /** Runs the steps that are left. A new journal replaces that of the last run. */
 export async function perform(call: Call, journal: Journal, steps: readonly RecoveryStep[]): Promise<ProcedureOutcome> {
-  const { output, json } = call.invocation;
+  const { invocation, context } = call;
+  const { output, options } = invocation;
   if (call.journal !== undefined && call.journal !== journal) await retireJournal(call.journal);
-  const done: StepDone[] = [];
-  const outcome = await runSteps(remainingOf(steps, journal), journal, call.context, (step) => done.push(step)).catch((error: unknown) => {
-    // A terminal has already shown the finished steps.
-    if (!json && !output.live) for (const { message } of done) output.err(render(message, output.errWidth));
-    throw error;
-  });
+  // A log shows each finished step at once too, because the command may wait for other hosts.
+  const progress: RecoverContext['progress'] = (event) => {
+    if (event.finished !== true || output.live || options['quiet'] === true) context.progress(event);
+    else output.err(render(event.message, output.errWidth));
+  };
+  const outcome = await runSteps(remainingOf(steps, journal), journal, { ...context, progress });
   journal.state = journal.state === 'undoing' ? 'undone' : 'finished';
   await saveJournal(journal);
   return outcome;
@@ -151,12 +150,12 @@ export async function perform(call: Call, journal: Journal, steps: readonly Reco
 export interface Ending {
   readonly summary: string;
   readonly next: readonly Step[];
+  readonly later: readonly Step[];
   readonly isPartial: boolean;
   readonly json: Readonly<Record<string, unknown>>;
 }
 
 export function resultOf(call: Call, screen: Screen, { steps, warnings }: ProcedureOutcome, ending: Ending): CommandResult {
-  const isLive = call.invocation.output.live;
   return {
     exitCode: ending.isPartial ? ERRORS.partial.exit : 0,
     json: {
@@ -166,8 +165,16 @@ export function resultOf(call: Call, screen: Screen, { steps, warnings }: Proced
       steps,
       warnings: [...screen.warnings, ...warnings],
       next: ending.next.map(stepJson),
+      later: ending.later.map(stepJson),
     },
-    text: [isLive ? labelled('warning', warnings) : steps.map(({ message }) => message), '', ending.summary, nextText(ending.next)],
+    // What is urgent comes last, where a terminal shows it.
+    text: [
+      '',
+      ending.later.length > 0 && ['for later:', stepsText(ending.later)],
+      ending.summary,
+      labelled('warning', warnings),
+      nextText(ending.next),
+    ],
   };
 }
 

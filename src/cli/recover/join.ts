@@ -62,7 +62,8 @@ async function confirmAndJoin(call: Call, journal: Journal, screen: Screen): Pro
   const kept = await listOldData(journal);
   return resultOf(call, screen, outcome, {
     summary: `JOINED: ${member.name} is a voter of cluster ${journal.successor}.`,
-    next: cleanUpSteps(journal, kept),
+    next: [],
+    later: cleanUpSteps(journal, kept),
     isPartial: false,
     json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null },
   });

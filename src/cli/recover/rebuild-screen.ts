@@ -5,7 +5,7 @@ import { othersOf } from '../../recover/old-cluster.ts';
 import type { RecoveryStep } from '../../recover/steps.ts';
 import type { FixedSource } from '../../recover/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { count, type Text } from '../output/text.ts';
+import type { Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
 import { type Call, clusterJson, membersText, type Screen } from './call.ts';
@@ -86,7 +86,7 @@ function lossText({ rebuild: { source, clusters }, dropped, preview }: Proposal,
   const others = othersOf(clusters).flatMap(({ name, learner }) => (learner ? [] : [name]));
   return [
     dropped !== undefined &&
-      `the last ${count(dropped.entries, 'raft log entry').replace(/entrys$/, 'entries')}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
+      `the last ${dropped.entries === 1 ? 'raft log entry' : `${dropped.entries} raft log entries`}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
     others.length > 0 ? `only writes that reached ${others.join(', ')} but not this member` : dropped === undefined && 'nothing',
   ];
 }
@@ -99,7 +99,7 @@ function clientsText({ member }: Call, proposal: Proposal): Text {
   const { source, seen, bump } = proposal.revisions;
   const stopped = [...(member.pods.length > 0 ? ['the control plane of this host'] : []), ...member.dependents];
   const scope = stopped.length === 0 ? 'recover cannot stop them' : `recover stops only ${stopped.join(', ')}`;
-  const advice = 'restart the clients that watch or cache keys afterwards, or add --bump-revision';
+  const advice = 'restart the clients that watch or cache keys, or add --bump-revision';
   const revisions = goesBack(proposal)
     ? `REVISIONS GO BACK from ${seen} to ${source + (bump ?? 0n)}: ${advice}`
     : bump !== undefined

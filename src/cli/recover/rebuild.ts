@@ -105,7 +105,7 @@ async function finish(call: Call, journal: Journal, screen: Screen, request: Reb
     { ...outcome, warnings: [...outcome.warnings, ...unchecked] },
     {
       summary: `RECOVERED: cluster ${clusterId} runs on ${member.name}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-      next: stepsAfterRebuild(journal, { kept, endpoint, flags: request.flags }),
+      ...stepsAfterRebuild(journal, { kept, endpoint, flags: request.flags }),
       isPartial: journal.owesStores === true,
       json: {
         clusterId,

@@ -54,6 +54,7 @@ export async function undo(call: Call): Promise<CommandResult> {
   return resultOf(call, screen, outcome, {
     summary: `UNDONE: ${member.name} has its old data and settings again.`,
     next: [...(written === undefined ? [] : restartSteps(journal, 'undone')), ...others],
+    later: [],
     isPartial: journal.owesStores,
     json: {},
   });

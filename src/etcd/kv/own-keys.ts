@@ -6,7 +6,9 @@
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const prefix = keyPrefix.replace(/\/+$/, '');
   // `advance` is no longer written, but may still exist.
-  const exactKeys = ['lock', 'identity', 'advance', 'probe', 'succession', 'voters', 'recovering'].map((name) => Buffer.from(`${prefix}/${name}`));
+  const exactKeys = ['lock', 'identity', 'advance', 'probe', 'succession', 'voters', 'recovering'].map((name) =>
+    Buffer.from(`${prefix}/${name}`),
+  );
   const prefixes = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
   return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
 }

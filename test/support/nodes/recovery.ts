@@ -51,7 +51,8 @@ export async function startWriter(host: Host, write: string): Promise<Writer> {
   const directory = (await host.sh('mktemp -d -p /var/tmp')).trim();
   const loop = `number=0; until [ -e stop ]; do number=$((number + 1)); ${write} && echo $number >>acknowledged; sleep 0.05; done; touch stopped`;
   await host.start(['bash', '-c', `cd ${directory}; touch acknowledged; ${loop}`], `${directory}/log`);
-  const read = async (): Promise<string[]> => (await host.sh(`cat ${directory}/acknowledged 2>/dev/null || true`)).split('\n').filter(Boolean);
+  const read = async (): Promise<string[]> =>
+    (await host.sh(`cat ${directory}/acknowledged 2>/dev/null || true`)).split('\n').filter(Boolean);
   return {
     async waitFor(count) {
       const wanted = (await read()).length + count;

@@ -25,7 +25,8 @@ export async function startVictim(site: Site, names: readonly string[], minor?: 
   return {
     hosts: hosts as unknown as Victim['hosts'],
     etcd,
-    startWriter: (host) => startWriter(host, `etcdctl --endpoints=${etcd.clientUrl(host)} ${tls} --command-timeout=2s put /writes/$number x`),
+    startWriter: (host) =>
+      startWriter(host, `etcdctl --endpoints=${etcd.clientUrl(host)} ${tls} --command-timeout=2s put /writes/$number x`),
     readWrites: async (host) => (await etcd.etcdctl(host, 'get', '--prefix', '--keys-only', '/writes/')).match(/\d+/g) ?? [],
     read: async (host, key) => (await etcd.etcdctl(host, 'get', '--print-value-only', key)).trim(),
     listVoters: async (host) =>
