@@ -1,4 +1,7 @@
-/** The summaries of all leaves, in typed arrays: about 50 bytes per leaf, or 13 MiB per GiB of small records. */
+/**
+ * The summaries of all leaves, in typed arrays. An 8 GiB database has one or two million leaves. Neighbors are similar,
+ * so a full chunk stores each field as the difference from its minimum, in as few bytes as possible: about 20 per leaf.
+ */
 import type { LeafReader } from './leaf-reader.ts';
 
 const CHUNK_BITS = 12;
@@ -12,14 +15,31 @@ const BUMP_MARKER = 8;
 const KUBERNETES = 16;
 const ENCRYPTED_AT_REST = 32;
 
-interface Chunk {
-  readonly mains: Float64Array;
-  readonly words: Uint32Array;
+/** The columns of a chunk. `span` is the last main revision minus the first. */
+const FIELD = {
+  firstMain: 0,
+  span: 1,
+  firstSub: 2,
+  lastSub: 3,
+  page: 4,
+  pages: 5,
+  size: 6,
+  tombstones: 7,
+  creations: 8,
+  crc: 9,
+  length: 10,
+  record: 11,
+  flags: 12,
+} as const;
+const FIELDS = 13;
+
+interface Column {
+  readonly base: number;
+  readonly values: Uint8Array | Uint16Array | Uint32Array | Float64Array;
 }
 
-/** The offset of each field in `words`. */
-const WORD = { page: 0, pages: 1, counts: 2, creations: 3, firstSub: 4, lastSub: 5, crc: 6, length: 7, record: 8, flags: 9 } as const;
-const WORDS = 10;
+/** Shared by all columns whose values are equal. */
+const ZEROS = new Uint8Array(CHUNK);
 
 /** The leaves of bucket `key`. */
 export interface OrderedLeaves {
@@ -30,7 +50,12 @@ export interface OrderedLeaves {
 
 export class LeafTable {
   count = 0;
-  readonly #chunks: Chunk[] = [];
+  /** {@link FIELDS} columns for each full chunk. */
+  readonly #columns: Column[] = [];
+  /** The columns of the last chunk, one after the other. */
+  #open = new Float64Array(0);
+  /** The number of leaves in full chunks. */
+  #packed = 0;
 
   /**
    * @param pages the length of its run
@@ -39,21 +64,23 @@ export class LeafTable {
    */
   add(page: number, pages: number, leaf: LeafReader, record: number): number {
     const index = this.count;
-    if ((index & IN_CHUNK) === 0) this.#chunks.push({ mains: new Float64Array(2 * CHUNK), words: new Uint32Array(WORDS * CHUNK) });
-    const { mains, words } = this.#chunkOf(index);
-    const at = (index & IN_CHUNK) * WORDS;
-    mains[(index & IN_CHUNK) * 2] = leaf.firstMain;
-    mains[(index & IN_CHUNK) * 2 + 1] = leaf.lastMain;
-    words[at + WORD.page] = page;
-    words[at + WORD.pages] = pages;
-    words[at + WORD.counts] = leaf.count | (leaf.tombstones << 16);
-    words[at + WORD.creations] = leaf.creations;
-    words[at + WORD.firstSub] = leaf.firstSub;
-    words[at + WORD.lastSub] = leaf.lastSub;
-    words[at + WORD.crc] = leaf.crc;
-    words[at + WORD.length] = leaf.length;
-    words[at + WORD.record] = record;
-    words[at + WORD.flags] =
+    if (index === 0) this.#open = new Float64Array(FIELDS * CHUNK);
+    else if ((index & IN_CHUNK) === 0) this.#packChunk();
+    const open = this.#open;
+    const at = index & IN_CHUNK;
+    open[FIELD.firstMain * CHUNK + at] = leaf.firstMain;
+    open[FIELD.span * CHUNK + at] = leaf.lastMain - leaf.firstMain;
+    open[FIELD.firstSub * CHUNK + at] = leaf.firstSub;
+    open[FIELD.lastSub * CHUNK + at] = leaf.lastSub;
+    open[FIELD.page * CHUNK + at] = page;
+    open[FIELD.pages * CHUNK + at] = pages;
+    open[FIELD.size * CHUNK + at] = leaf.count;
+    open[FIELD.tombstones * CHUNK + at] = leaf.tombstones;
+    open[FIELD.creations * CHUNK + at] = leaf.creations;
+    open[FIELD.crc * CHUNK + at] = leaf.crc >>> 0;
+    open[FIELD.length * CHUNK + at] = leaf.length;
+    open[FIELD.record * CHUNK + at] = record;
+    open[FIELD.flags * CHUNK + at] =
       (leaf.firstTombstone ? FIRST_TOMBSTONE : 0) |
       (leaf.lastTombstone ? LAST_TOMBSTONE : 0) |
       (leaf.gapless ? GAPLESS : 0) |
@@ -65,24 +92,24 @@ export class LeafTable {
   }
 
   page(leaf: number): number {
-    return this.#word(leaf, WORD.page);
+    return this.#get(leaf, FIELD.page);
   }
 
   pages(leaf: number): number {
-    return this.#word(leaf, WORD.pages);
+    return this.#get(leaf, FIELD.pages);
   }
 
   /** The number of records. */
   size(leaf: number): number {
-    return this.#word(leaf, WORD.counts) & 0xffff;
+    return this.#get(leaf, FIELD.size);
   }
 
   tombstones(leaf: number): number {
-    return this.#word(leaf, WORD.counts) >>> 16;
+    return this.#get(leaf, FIELD.tombstones);
   }
 
   creations(leaf: number): number {
-    return this.#word(leaf, WORD.creations);
+    return this.#get(leaf, FIELD.creations);
   }
 
   creationsSince(main: number): number {
@@ -92,62 +119,80 @@ export class LeafTable {
   }
 
   crc(leaf: number): number {
-    return this.#word(leaf, WORD.crc);
+    return this.#get(leaf, FIELD.crc);
   }
 
   length(leaf: number): number {
-    return this.#word(leaf, WORD.length);
+    return this.#get(leaf, FIELD.length);
   }
 
   record(leaf: number): number {
-    return this.#word(leaf, WORD.record);
+    return this.#get(leaf, FIELD.record);
   }
 
   firstMain(leaf: number): number {
-    return this.#chunkOf(leaf).mains[(leaf & IN_CHUNK) * 2]!;
+    return this.#get(leaf, FIELD.firstMain);
   }
 
   lastMain(leaf: number): number {
-    return this.#chunkOf(leaf).mains[(leaf & IN_CHUNK) * 2 + 1]!;
+    return this.firstMain(leaf) + this.#get(leaf, FIELD.span);
   }
 
   firstSub(leaf: number): number {
-    return this.#word(leaf, WORD.firstSub);
+    return this.#get(leaf, FIELD.firstSub);
   }
 
   lastSub(leaf: number): number {
-    return this.#word(leaf, WORD.lastSub);
+    return this.#get(leaf, FIELD.lastSub);
   }
 
   firstTombstone(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & FIRST_TOMBSTONE) !== 0;
+    return (this.#get(leaf, FIELD.flags) & FIRST_TOMBSTONE) !== 0;
   }
 
   lastTombstone(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & LAST_TOMBSTONE) !== 0;
+    return (this.#get(leaf, FIELD.flags) & LAST_TOMBSTONE) !== 0;
   }
 
   gapless(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & GAPLESS) !== 0;
+    return (this.#get(leaf, FIELD.flags) & GAPLESS) !== 0;
   }
 
   hasBumpMarker(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & BUMP_MARKER) !== 0;
+    return (this.#get(leaf, FIELD.flags) & BUMP_MARKER) !== 0;
   }
 
   kubernetes(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & KUBERNETES) !== 0;
+    return (this.#get(leaf, FIELD.flags) & KUBERNETES) !== 0;
   }
 
   encryptedAtRest(leaf: number): boolean {
-    return (this.#word(leaf, WORD.flags) & ENCRYPTED_AT_REST) !== 0;
+    return (this.#get(leaf, FIELD.flags) & ENCRYPTED_AT_REST) !== 0;
   }
 
-  #word(leaf: number, word: number): number {
-    return this.#chunkOf(leaf).words[(leaf & IN_CHUNK) * WORDS + word]!;
+  #get(leaf: number, field: number): number {
+    if (leaf >= this.#packed) return this.#open[field * CHUNK + (leaf & IN_CHUNK)]!;
+    const { base, values } = this.#columns[(leaf >>> CHUNK_BITS) * FIELDS + field]!;
+    return base + values[leaf & IN_CHUNK]!;
   }
 
-  #chunkOf(leaf: number): Chunk {
-    return this.#chunks[leaf >>> CHUNK_BITS]!;
+  #packChunk(): void {
+    for (let field = 0; field < FIELDS; field += 1) this.#columns.push(pack(this.#open.subarray(field * CHUNK, (field + 1) * CHUNK)));
+    this.#packed += CHUNK;
   }
+}
+
+/** @param numbers integers below 2^53, which this function overwrites */
+function pack(numbers: Float64Array): Column {
+  let base = Infinity;
+  let highest = 0;
+  for (let i = 0; i < CHUNK; i += 1) {
+    base = Math.min(base, numbers[i]!);
+    highest = Math.max(highest, numbers[i]!);
+  }
+  const range = highest - base;
+  if (range === 0) return { base, values: ZEROS };
+  for (let i = 0; i < CHUNK; i += 1) numbers[i]! -= base;
+  const Narrowest = range < 2 ** 8 ? Uint8Array : range < 2 ** 16 ? Uint16Array : range < 2 ** 32 ? Uint32Array : Float64Array;
+  return { base, values: new Narrowest(numbers) };
 }
