@@ -11,6 +11,7 @@ import { detectGeneration, earlierLineages } from '../catalog/history/generation
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { loadSigner, trustOf } from '../catalog/signing/settings.ts';
 import { type Catalog } from '../catalog/types.ts';
+import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -80,11 +81,10 @@ export interface BackupRequest extends HistoryRequest {
    */
   readonly leaveBy?: string | undefined;
   /**
-   * Which job builds the key index. `now` (default): this job. `later`: an `index` job. `apart`: an `index` job if the
-   * backup is large and on a local store, because a single process would need the memory for both. Without a private
-   * key, only this job can index an encrypted backup, so it always does.
+   * Which job builds the key index. `now` (default): this job, unless it has a deadline and would miss it. `later`: an
+   * `index` job. Without a private key, only this job can index an encrypted backup, so it always does.
    */
-  readonly index?: 'now' | 'later' | 'apart' | undefined;
+  readonly index?: 'now' | 'later' | undefined;
   /** If a store is full, first remove the backups that the retention policy allows to be removed. */
   readonly freeUpSpace?: boolean | undefined;
   /** A manual backup waits until another process has finished its backup or other work on the members. */
@@ -101,6 +101,12 @@ export interface TakenBackup {
 
 /** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
 const HISTORY_LISTING_TIMEOUT_MS = 30_000;
+
+/** Enough to sort and upload the key index of a few million records. */
+const MIN_INDEX_TIME_MS = 30_000;
+
+/** The scan of a smaller snapshot uses too little memory for a garbage collection to pay off. */
+const LARGE_SNAPSHOT_BYTES = 512 * 2 ** 20;
 
 /**
  * @throws WardenError when no store has the backup. If only some have it, the outcome is `partial`.
@@ -305,6 +311,7 @@ class BackupRun {
       spoolDirectory: directory,
       stores,
       recipients,
+      indexDirectory: this.#wantsIndex ? scratchDirectory(context.config) : undefined,
       maxRate: cluster.backup.maxRate,
       requireSpace: (bytes) => checkSpool(directory, spaceFor(bytes)),
       warn: (code, message) => this.#warn(code, message),
@@ -391,7 +398,7 @@ class BackupRun {
     attempt: AttemptResult,
     files: ControlPlaneFiles | undefined,
     urls: readonly string[],
-    scratchDirectory: string,
+    directory: string,
     context: JobContext,
   ): Promise<Manifest['kubernetes']> {
     const { scanResult } = attempt;
@@ -407,7 +414,7 @@ class BackupRun {
       cluster,
       urls,
       files,
-      scratchDirectory,
+      scratchDirectory: directory,
       context,
       warn: (code, message) => this.#warn(code, message),
     });
@@ -611,22 +618,32 @@ class BackupRun {
     return { results: this.#destinations.results(published), acceptances };
   }
 
-  /** Reads the open spool, because a host without a private key cannot read the backup later. */
+  /** A host without a private key cannot read an encrypted backup later. */
+  get #isOnlyChanceToIndex(): boolean {
+    const { recipients, identity } = this.#runContext.cluster.encryption;
+    return recipients.length > 0 && identity === undefined;
+  }
+
+  get #wantsIndex(): boolean {
+    const { request, cluster } = this.#runContext;
+    return cluster.index.enabled && (request.index !== 'later' || this.#isOnlyChanceToIndex);
+  }
+
   async #index(manifest: Manifest, attempt: AttemptResult, results: readonly StoreResult[]): Promise<void> {
-    const { request, cluster, stores, context } = this.#runContext;
-    const { encryption, index } = cluster;
-    const isOnlyChance = encryption.recipients.length > 0 && encryption.identity === undefined;
-    if (!index.enabled || 'failure' in attempt.scanResult || (request.index === 'later' && !isOnlyChance)) return;
-    const { needsSeparateIndexJob, indexPublished } = await import('./key-index.ts');
-    if (request.index === 'apart' && needsSeparateIndexJob({ plainBytes: manifest.plain.bytes, stores: results }, cluster, context.config))
-      return;
-    // Sorting the key index needs this memory.
-    await attempt.releaseHashData();
-    collectGarbage();
+    const { cluster, stores, context } = this.#runContext;
+    if (!this.#wantsIndex || 'failure' in attempt.scanResult) return;
+    const records = await attempt.endScan();
+    // Only the daemon sets a deadline, and its `index` job builds what is missing.
+    const isLeftToDaemon = this.#deadlineMs !== undefined && (records === undefined || this.#deadlineMs - Date.now() < MIN_INDEX_TIME_MS);
+    if (isLeftToDaemon && !this.#isOnlyChanceToIndex) return;
+    const { indexPublished } = await import('./key-index.ts');
+    // Sorting the key index needs the memory of the scan.
+    if (records === undefined || manifest.plain.bytes >= LARGE_SNAPSHOT_BYTES) collectGarbage();
     const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
     const deadlineSignals = this.#deadlineMs === undefined ? [] : [AbortSignal.timeout(Math.max(0, this.#deadlineMs - Date.now()))];
     const indexing = { ...context, signal: AbortSignal.any([context.signal, ...deadlineSignals]) };
-    for (const { store, error } of await indexPublished(manifest, attempt.file, storesWithBackup, encryption.recipients, indexing)) {
+    const lines = await indexPublished(manifest, attempt.file, storesWithBackup, cluster.encryption.recipients, indexing, records);
+    for (const { store, error } of lines) {
       if (error !== undefined) this.#warn('no-index', `${store} has no key index for this backup: ${error.message}`);
     }
   }

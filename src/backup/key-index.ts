@@ -17,18 +17,18 @@ import { copySignatures, signObjects } from '../catalog/signing/sign-existing.ts
 import { factContext } from '../catalog/signing/settings.ts';
 import type { Backup } from '../catalog/types.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
-import type { ClusterConfig, Config } from '../config/types.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
 import { dataKey, indexKey } from '../format/object-keys.ts';
 import type { Manifest } from '../format/types.ts';
 import { buildKeyIndex } from '../inspect/index/build.ts';
+import type { CollectedRecords } from '../inspect/index/collect.ts';
 import { subjectOf } from '../inspect/index/open.ts';
 import { command } from '../util/quote.ts';
 import { temporaryName } from '../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
-import type { StoreResult } from './take/attempt.ts';
 import { confirmStored } from './take/confirm.ts';
 import { storedFields } from './take/manifest.ts';
 import { prepareSpoolDirectory } from './take/spool-directory.ts';
@@ -44,37 +44,22 @@ export interface IndexLine {
 /** Missing indexes are added only for the newest backups, which users query most. */
 const NEWEST_INDEXED_BACKUPS = 3;
 
-/** For smaller databases, a separate process would need more memory than it saves. */
-const SEPARATE_JOB_MIN_BYTES = 128 * 2 ** 20;
-
 /** The size of one frame. */
 const READ_BLOCK_BYTES = 2 ** 20;
 
 /** A garbage collection takes about 15 ms. */
 const GC_INTERVAL_BLOCKS = 32;
 
-/**
- * Whether a separate `index` job should index a new backup. That job must be able to read the
- * backup again, without a download from S3.
- */
-export function needsSeparateIndexJob(
-  { plainBytes, stores }: { readonly plainBytes: number; readonly stores: readonly StoreResult[] },
-  { encryption, index }: Pick<ClusterConfig, 'encryption' | 'index'>,
-  config: Pick<Config, 'stores'>,
-): boolean {
-  const isReadable = encryption.recipients.length === 0 || encryption.identity !== undefined;
-  const isLocal = stores.some(({ store, outcome }) => outcome === 'stored' && config.stores[store]?.type === 'local');
-  return index.enabled && isReadable && isLocal && plainBytes >= SEPARATE_JOB_MIN_BYTES;
-}
-
 interface PlainSource {
   readonly file: RandomAccess;
   stream(): AsyncIterable<Buffer>;
+  readonly records?: CollectedRecords | undefined;
 }
 
 /**
- * Indexes a new backup from its spool, and uploads the index to each store. Without an identity, this is the only
- * chance to index an encrypted backup.
+ * Indexes a new backup, and uploads the index to each store. Without an identity, this is the only chance to index an
+ * encrypted backup.
+ * @param file the spool, which is read only without `records`
  * @returns one line for each store. Never throws.
  */
 export async function indexPublished(
@@ -83,9 +68,10 @@ export async function indexPublished(
   stores: readonly Store[],
   recipients: readonly string[],
   context: JobContext,
+  records?: CollectedRecords,
 ): Promise<IndexLine[]> {
   try {
-    const source = { file, stream: () => readInOrder(file, context.signal) };
+    const source = { file, records, stream: () => readInOrder(file, context.signal) };
     return await withIndex(manifest, source, { stores, recipients }, context, (index) => sendAll(manifest, index, stores, context));
   } catch (error) {
     context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to build the key index');

@@ -15,6 +15,7 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { ProgressEvent } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
 import type { MemberClient } from '../../etcd/client/member-client.ts';
+import { type CollectedRecords, RecordCollector } from '../../inspect/index/collect.ts';
 import { createIntegrityScan } from '../../mvcc/integrity-scan/integrity-scan.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { readHead, type Head } from '../../mvcc/head.ts';
@@ -33,6 +34,8 @@ export interface ReceiveOptions {
   readonly spoolName: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
+  /** The scratch directory for the records of the key index. Undefined if this job builds no index. */
+  readonly indexDirectory?: string | undefined;
   /** Approximate size of the plain file, from Status. */
   readonly expectedBytes: number;
   /** Bytes per second; 0 means no limit. */
@@ -84,8 +87,11 @@ export interface SpooledSnapshot {
 export interface AttemptResult extends SpooledSnapshot {
   /** Holds a failure only for a last-resort snapshot. Reads the spool, so do not use it after `dispose`. */
   readonly scanResult: IntegrityScanResult | { readonly failure: WardenError };
-  /** Frees the memory used for computing hashes. Call it once no more hashes are needed. */
-  readonly releaseHashData: () => Promise<void>;
+  /**
+   * Frees the memory used for computing hashes. Call it once no more hashes are needed.
+   * @returns the records for the key index, if all were collected. They are valid until `dispose`.
+   */
+  readonly endScan: () => Promise<CollectedRecords | undefined>;
 }
 
 /** The stream failed, so another member may succeed. */
@@ -110,8 +116,12 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const accepted = Promise.withResolvers<void>();
   accepted.promise.catch(() => {}); // without uploads, no other code handles a rejection
+  const { indexDirectory } = options;
+  const encrypted = options.recipients.length > 0;
+  const collector = indexDirectory === undefined ? undefined : new RecordCollector(createScratch(indexDirectory, { encrypted }));
   let scan: IntegrityScan | undefined = await createIntegrityScan({
-    scratch: createScratch(options.spoolDirectory, { encrypted: options.recipients.length > 0 }),
+    scratch: createScratch(options.spoolDirectory, { encrypted }),
+    onLeaf: collector?.addLeaf,
     seed: randomInt(2 ** 32),
     freeMemory: collectGarbage,
     // Yield, so that the HashKV request and the uploads make progress during the scan.
@@ -139,6 +149,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
     // The uploads read the spool, so they must finish before it is removed.
     await Promise.all(uploads);
     await scan?.close();
+    await collector?.close();
     await archive?.close();
     await writer.abort(reason);
   }
@@ -170,11 +181,13 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
         ...received,
         scan: finishScan,
         scanResult: await checkContent(lastResort, scan!, file, signal),
-        async releaseHashData() {
+        async endScan() {
+          const records = 'failure' in result.scanResult ? undefined : await collector?.finish(result.scanResult);
           await scan?.close();
           scan = undefined;
           if ('hashKv' in result.scanResult)
             result.scanResult = { ...result.scanResult, hashKv: () => Promise.reject(new Error('the hash data was already released')) };
+          return records;
         },
       };
       accepted.resolve();

@@ -23,6 +23,7 @@ import { dataKey } from '../../format/object-keys.ts';
 import { sanitizeText } from '../../format/manifest.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
+import { RecordCollector } from '../../inspect/index/collect.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
@@ -100,7 +101,8 @@ export async function importSnapshot(
     const directory = await prepareSpoolDirectory(destinations.ready, config.stateDir);
     await checkSpool(directory, requiredBytes);
     const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
-    let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32) });
+    const collector = config.clusters[request.cluster]?.index.enabled === true ? new RecordCollector(scratch) : undefined;
+    let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32), onLeaf: collector?.addLeaf });
     const writer = await createArchiveWriter({
       spoolPath: join(directory, temporaryName()),
       maxPlainBytes: file.size,
@@ -139,20 +141,22 @@ export async function importSnapshot(
         },
       );
       const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
+      const records = await collector?.finish(scanResult);
       // Sorting the key index needs this memory.
       await scan.close();
       scan = scanResult = undefined;
       collectGarbage();
-      if (config.clusters[manifest.cluster]?.index.enabled === true) {
+      if (collector !== undefined) {
         const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
         const { indexPublished } = await import('../key-index.ts');
-        await indexPublished(manifest, opened, storesWithBackup, recipients, context);
+        await indexPublished(manifest, opened, storesWithBackup, recipients, context, records);
       }
       const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
       logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
       return { ...lineOf(path, manifest), keyCount, outcome, stores: results };
     } finally {
       await scan?.close();
+      await collector?.close();
       await opened?.close();
       await writer.abort();
     }

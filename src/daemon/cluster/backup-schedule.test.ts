@@ -84,7 +84,6 @@ describe('the backup schedule', () => {
         acceptCluster: false,
         onNewGeneration: 'open',
         slot: '2026-11-22T12:00:00.000Z',
-        index: 'later',
         // Slow stores are abandoned shortly before the next slot.
         leaveBy: '2026-11-22T12:59:50.000Z',
       },

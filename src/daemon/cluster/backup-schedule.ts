@@ -247,8 +247,6 @@ export class BackupSchedule {
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
         leaveBy: new Date(nextMs - Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE)).toISOString(),
-        // A separate job builds the index, so that the next backup can start sooner.
-        index: 'later',
       },
     });
     const error = job.done.then((result) => {

@@ -2,7 +2,7 @@
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { RecordFields } from './record-fields.ts';
-import { addItem, compareItems, createRun, itemLength, type ItemLocation } from './sort-run.ts';
+import { addItem, addItems, compareItems, createRun, itemLength, type ItemLocation } from './sort-run.ts';
 import { createSorter } from './sort.ts';
 import { indexInvalid } from './format.ts';
 
@@ -45,6 +45,13 @@ export class ExternalSort {
   async #addToNextRun(leaf: Buffer, location: ItemLocation, fields: RecordFields): Promise<void> {
     await this.#spill();
     if (!addItem(this.#run, leaf, location, fields)) throw indexInvalid(`a key of ${fields.keyEnd - fields.keyAt} bytes is too long`);
+  }
+
+  /** @param items complete items, which are much shorter than a run */
+  async addItems(items: Buffer): Promise<void> {
+    if (addItems(this.#run, items)) return;
+    await this.#spill();
+    if (!addItems(this.#run, items)) throw new Error(`${items.length} bytes of items do not fit in a run`);
   }
 
   /** Calls `use` for all items in order. An item is valid until `use` returns or its promise resolves. */

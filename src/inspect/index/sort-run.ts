@@ -40,7 +40,7 @@ export interface ItemLocation {
   recordEnd: number;
   /** Page of the leaf. */
   page: number;
-  /** Offset of the leaf in its page: 0, except for an inline bucket. */
+  /** Added to the offsets above to get offsets in the page. Not 0 for an inline bucket, or a buffer with several pages. */
   base: number;
 }
 
@@ -79,6 +79,15 @@ export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, pa
   run.starts[run.count] = used;
   run.count += 1;
   run.used += length;
+  return true;
+}
+
+/** Appends complete items. @returns false, and adds none, if they may not all fit */
+export function addItems(run: Run, items: Buffer): boolean {
+  if (run.used + items.length > run.bytes.length || run.count + items.length / FIXED_LENGTH > run.starts.length) return false;
+  run.bytes.set(items, run.used);
+  for (let at = 0; at < items.length; at += itemLength(items, at)) run.starts[run.count++] = run.used + at;
+  run.used += items.length;
   return true;
 }
 

@@ -13,10 +13,10 @@ import { LeafReader } from './leaf-reader.ts';
 import type { LeafTable } from './leaf-table.ts';
 import { RecordTable } from './record-table.ts';
 import { rereadLeaves } from './reread.ts';
-import { PageScanner } from './page-scanner.ts';
+import { type LeafListener, PageScanner } from './page-scanner.ts';
 import { findLiveRecords } from './live-records.ts';
 import { orderLeaves, withCachedBranches } from './leaf-order.ts';
-import type { IntegrityScan, IntegrityScanResult } from './types.ts';
+import type { IntegrityScan, IntegrityScanResult, ReportedTree } from './types.ts';
 
 /**
  * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
@@ -24,10 +24,14 @@ import type { IntegrityScan, IntegrityScanResult } from './types.ts';
  */
 const MAX_EAGER_RECORDS = 2 ** 20;
 
+/** A shorter walk leaves too little garbage for a collection, which takes 40 ms. */
+const MIN_LEAVES_TO_FREE_MEMORY = 2 ** 16;
+
 export interface IntegrityScanOptions {
   readonly scratch: Scratch;
   /** The 32-bit seed for key digests, ideally random. */
   readonly seed?: number | undefined;
+  readonly onLeaf?: LeafListener | undefined;
   /** Called periodically during a long walk, to trigger garbage collection. */
   readonly freeMemory?: (() => void) | undefined;
   /** Awaited every few milliseconds during `finish`, so that the process can do other work. */
@@ -50,7 +54,7 @@ export function createIntegrityScan(options: IntegrityScanOptions): Promise<Inte
   const { seed = 0 } = options;
   const records = new RecordTable(options.scratch, options.heldBytes);
   const reader = new LeafReader(seed);
-  const scan = new PageScanner(records, reader);
+  const scan = new PageScanner(records, reader, options.onLeaf);
   return Promise.resolve({
     write: (bytes) => scan.write(bytes),
     keysSince: (revision) => (revision === 0n ? records.count : scan.leaves.creationsSince(Number(revision))),
@@ -71,7 +75,7 @@ async function finish(file: RandomAccess, scan: PageScanner, reader: LeafReader,
   const db = await openBolt(file, signal);
   const head = await readHead(db, signal);
   const order = await orderLeaves(db, scan, reader, options);
-  options.freeMemory?.();
+  if (order.length >= MIN_LEAVES_TO_FREE_MEMORY) options.freeMemory?.();
   if (head.revision > BigInt(Number.MAX_SAFE_INTEGER)) return await scanByTreeWalk(db, head, options);
   await records.settle();
   const [floor, compactRevision] = [Number(head.compactionFinished), Number(head.compactRevision)];
@@ -119,7 +123,18 @@ async function finish(file: RandomAccess, scan: PageScanner, reader: LeafReader,
           return rereadLeaves({ leaves, order, pageSize, survivors: live ? await survivorsOnce(inner) : undefined, signal: inner }, read);
         }
       : undefined,
+    reportedTree: locationsKnown ? () => treeOf(leaves, order, layout) : undefined,
   };
+}
+
+/** Needs one bit for each page. */
+function treeOf(leaves: LeafTable, order: Uint32Array, { pageSize, pages }: NonNullable<PageScanner['layout']>): ReportedTree {
+  const bits = new Uint8Array(Math.ceil(pages / 8));
+  for (const leaf of order) {
+    const page = leaves.page(leaf);
+    bits[page >>> 3]! |= 1 << (page & 7);
+  }
+  return { pageSize, has: (page) => (bits[page >>> 3]! & (1 << (page & 7))) !== 0 };
 }
 
 /** Walks all records to locate the problem. If there is none, two keys share a digest, and the result of the walk is used. */

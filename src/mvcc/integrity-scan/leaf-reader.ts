@@ -31,7 +31,7 @@ export const MAIN_HIGH_LIMIT = 0x200000;
 
 /** The location of a page: in the CRC32C WebAssembly memory, or in a buffer. */
 export interface LeafLocation {
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
   readonly view: DataView;
   readonly start: number;
   /** The end of its run. */

@@ -23,6 +23,9 @@ const MAX_RUN_BYTES = 8 * 2 ** 20;
 const BRANCH_CACHE_BYTES = 8 * 2 ** 20;
 const SLAB_BYTES = 2 ** 18;
 
+/** Receives each intact leaf of records, which may be a free page. Must not throw, and must not retain the leaf. */
+export type LeafListener = (page: number, leaf: LeafLocation) => void;
+
 export class PageScanner {
   readonly leaves = new LeafTable();
   readonly records: RecordTable;
@@ -33,8 +36,9 @@ export class PageScanner {
   /** The number of leaves that this pass has summarized. They come first in `leaves`. */
   seen = 0;
   readonly #reader: LeafReader;
+  readonly #onLeaf: LeafListener | undefined;
   #crc32c: Crc32cInstance | undefined = createCrc32cInstance();
-  #memory = new Uint8Array(this.#crc32c!.memory.buffer);
+  #memory: Buffer = Buffer.from(this.#crc32c!.memory.buffer);
   #view = new DataView(this.#memory.buffer);
   /** This object is reused for all leaves. */
   readonly #location: { -readonly [Name in keyof LeafLocation]: LeafLocation[Name] };
@@ -49,8 +53,9 @@ export class PageScanner {
   /** How many more bytes may be checksummed. Overlapping runs could otherwise take quadratic time. */
   #budget = 2 * MAX_RUN_BYTES;
 
-  constructor(records: RecordTable, reader: LeafReader) {
+  constructor(records: RecordTable, reader: LeafReader, onLeaf?: LeafListener) {
     this.records = records;
+    this.#onLeaf = onLeaf;
     this.#reader = reader;
     const { run } = this.#crc32c!;
     const crc = (at: number, length: number, before: number): number => ~run(at, length, ~before) >>> 0;
@@ -66,7 +71,7 @@ export class PageScanner {
   end(): void {
     this.branches.clear();
     this.#crc32c = undefined;
-    this.#memory = new Uint8Array(0);
+    this.#memory = Buffer.alloc(0);
     this.#view = new DataView(this.#memory.buffer);
     this.#location.bytes = this.#memory;
     this.#location.view = this.#view;
@@ -127,6 +132,7 @@ export class PageScanner {
     this.leaves.add(this.#next, pages, reader, this.records.count);
     this.seen += 1;
     this.records.add(reader.records, reader.count);
+    this.#onLeaf?.(this.#next, this.#location);
   }
 
   #cacheBranch(start: number, pageSize: number, littleEndian: boolean): void {
@@ -153,7 +159,7 @@ export class PageScanner {
     if (missing <= 0) return;
     const { memory } = this.#crc32c!;
     memory.grow(Math.ceil(missing / WASM_PAGE));
-    this.#memory = new Uint8Array(memory.buffer);
+    this.#memory = Buffer.from(memory.buffer);
     this.#view = new DataView(memory.buffer);
     this.#location.bytes = this.#memory;
     this.#location.view = this.#view;

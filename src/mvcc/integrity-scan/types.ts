@@ -53,6 +53,15 @@ export interface IntegrityScanResult {
         options: { readonly live: boolean; readonly signal: AbortSignal },
       ) => Promise<AsyncIterable<LeafGroup>>)
     | undefined;
+  /** Tells the leaves of the tree from the free pages that `onLeaf` has also received. Undefined if it has missed a leaf. */
+  readonly reportedTree?: (() => ReportedTree) | undefined;
+}
+
+/** Stays valid after the scan is closed. */
+export interface ReportedTree {
+  readonly pageSize: number;
+  /** Whether a leaf of bucket `key` starts at this page. */
+  has(page: number): boolean;
 }
 
 export interface LeafGroup {

@@ -10,6 +10,7 @@ import { openSnapshot } from '../../../src/inspect/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../../src/inspect/types.ts';
 import { loadCatalog } from '../../../src/catalog/load.ts';
 import { loadIdentities } from '../../../src/archive/age/identity.ts';
+import type { ProgressEvent } from '../../../src/context.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { openStores } from '../../../src/store/stores.ts';
 import { parseKeyValue } from '../../../src/mvcc/key-value.ts';
@@ -209,6 +210,33 @@ describe('the key index', () => {
       { id, store: 's3', outcome: 'built' },
     ]);
     await compareWithTree(await opened(subject, id, 's3'));
+  });
+
+  test('is built by a scheduled backup that has time for it, and otherwise left to its job without a warning', async () => {
+    for (const [name, timeLeftMs, isBuilt] of [
+      ['in-time', 3_600_000, true],
+      ['late', 1000, false],
+    ] as const) {
+      const subject = subjectIn(name);
+      const { id, warnings } = await subject.backup({ leaveBy: new Date(Date.now() + timeLeftMs).toISOString() });
+      expect(warnings.filter(({ code }) => code === 'no-index')).toEqual([]);
+      expect(existsSync(join(subject.disk, 'main', `${id}.index.zst`))).toBe(isBuilt);
+    }
+  });
+
+  test('is built from the records of the stream, exactly as from the stored backup', async () => {
+    const subject = subjectIn('same');
+    const indexed: number[] = [];
+    const progress = ({ step, bytes }: ProgressEvent): void => void (step === 'index' && indexed.push(bytes ?? 0));
+    const { id, plainBytes } = await subject.backup({}, { progress });
+    // Reading the backup would report each MiB.
+    expect(indexed.length).toBeGreaterThan(0);
+    expect(indexed.length).toBeLessThan(plainBytes / 2 ** 21);
+    const file = join(subject.disk, 'main', `${id}.index.zst`);
+    const collected = readFileSync(file);
+    for (const store of await storesOf(subject)) await store.delete(`main/${id}.index.zst`, { signal });
+    await runJob({ verb: 'index', request: { cluster: 'main' } }, subject.context());
+    expect(readFileSync(file).equals(collected)).toBe(true);
   });
 
   test('is removed with its backup', async () => {

@@ -100,39 +100,19 @@ export const definition: CommandDefinition = {
 };
 
 async function takeBackup(cluster: string, invocation: Invocation): Promise<BackupAndPruning> {
-  const { options, loaded, context } = invocation;
-  const { config } = loaded;
-  const { logger, signal, progress } = context;
+  const { options, context } = invocation;
   const { backUpWithoutDaemon } = await import('../../../backup/without-daemon.ts');
-  const taken = await backUpWithoutDaemon(
+  return backUpWithoutDaemon(
     {
       cluster,
       label: textOption(invocation, 'label'),
       acceptCluster: options['acceptCluster'] === true,
       onNewGeneration: 'refuse',
-      index: 'apart',
       manual: true,
     },
     { prune: options['prune'] === true },
     context,
   );
-  const { result } = taken;
-  // If another process took the backup, that process also indexes it.
-  if (result.outcome === 'skipped' || result.suspect !== undefined || result.takenBy !== undefined) return taken;
-  // The index is built in a child process, as in the daemon: backup and index together would need too much memory.
-  const { needsSeparateIndexJob } = await import('../../../backup/key-index.ts');
-  if (needsSeparateIndexJob(result, clusterOf(config, cluster), config)) {
-    const [{ runInChild }, { packConfig }] = await Promise.all([
-      import('../../../daemon/jobs/child-process.ts'),
-      import('../../../config/pack.ts'),
-    ]);
-    const job = { verb: 'index', request: { cluster } } as const;
-    await runInChild({ job, configuration: packConfig(config), logger, progress, signal }).catch((error: unknown) => {
-      signal.throwIfAborted();
-      logger.warn({ id: result.id, err: asError(error) }, 'the key index was not built');
-    });
-  }
-  return taken;
 }
 
 export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, prune: PruneResult | Error | undefined): number {
