@@ -3,7 +3,7 @@
  * been called, so this module runs a few commands, without a cluster and with an empty store.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMORY_FLAGS } from '../../src/runtime/memory-flags.ts';
 
@@ -22,10 +22,10 @@ const CACHE_REJECTED_EXIT_CODE = 113;
 
 /**
  * @param node the Node binary of the executable
- * @param directory contains the executable's assets, and receives one file per module in `compiled`
- * @returns the names of those files
+ * @param directory contains the executable's assets
+ * @returns the path of the asset `compiled` (load.cjs)
  */
-export function buildCodeCache(node: string, directory: string): string[] {
+export function buildCodeCache(node: string, directory: string): string {
   const home = join(directory, 'home');
   mkdirSync(join(home, 'store'), { recursive: true });
   for (const commandArgs of COMMANDS) {
@@ -46,7 +46,7 @@ export function buildCodeCache(node: string, directory: string): string[] {
     if (status === CACHE_REJECTED_EXIT_CODE) throw new Error(`V8 rejected its own code cache for \`${commandArgs.join(' ')}\``);
     if (error !== undefined || signal !== null) throw new Error(`\`${commandArgs.join(' ')}\` did not exit normally`, { cause: error });
   }
-  const compiled = readdirSync(join(directory, 'compiled'));
-  if (compiled.length === 0) throw new Error('V8 produced no code cache');
+  const compiled = join(directory, 'compiled');
+  if (!existsSync(compiled)) throw new Error('V8 produced no code cache');
   return compiled;
 }

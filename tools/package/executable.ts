@@ -36,7 +36,7 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
   // The assets are compressed, because Node keeps the pages of the blob in memory.
   const assets = Object.fromEntries([...modules, ...maps].map(([name, text]) => [name, write(name, zstdCompressSync(text))]));
   write('package.json', manifestOf(modules));
-  const compiled = runs ? buildCodeCache(node, work).map((name) => [`compiled/${name}`, join(work, 'compiled', name)]) : [];
+  const compiled = runs ? { compiled: buildCodeCache(node, work) } : {};
   const blob = join(work, 'executable.blob');
   // Node writes this path into the blob. It is relative, so that builds in different directories are identical.
   const main = 'load.cjs';
@@ -47,7 +47,7 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
     disableExperimentalSEAWarning: true,
     // The flags apply to all commands, because choosing them per command would require a re-execution.
     execArgv: MEMORY_FLAGS,
-    assets: { ...assets, 'package.json': join(work, 'package.json'), ...Object.fromEntries(compiled) },
+    assets: { ...assets, 'package.json': join(work, 'package.json'), ...compiled },
   };
   await execute(process.execPath, ['--experimental-sea-config', write('sea.json', JSON.stringify(config))], { cwd: work });
   copyFileSync(node, file);

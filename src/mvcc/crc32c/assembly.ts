@@ -12,7 +12,8 @@ export const V128 = 0x7b;
 const MAGIC_AND_VERSION: Code = [0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00];
 
 export function code(...instructions: readonly Code[]): Code {
-  return instructions.flat();
+  // `flat` is much slower, and every backup and restore assembles the module.
+  return ([] as number[]).concat(...instructions);
 }
 
 export interface WasmFunction {
@@ -54,7 +55,7 @@ function section(id: number, body: Code): Code {
 }
 
 function vector(items: readonly Code[]): Code {
-  return [...unsigned(items.length), ...items.flat()];
+  return [...unsigned(items.length), ...code(...items)];
 }
 
 function text(name: string): Code {
@@ -94,8 +95,8 @@ export const load8 = (offset: number): Code => [0x2d, 0, ...unsigned(offset)];
 /** Ends a block, or repeats a loop, `depth` levels up. */
 export const branch = (depth: number): Code => [0x0c, depth];
 export const branchIf = (depth: number): Code => [0x0d, depth];
-export const block = (...body: readonly Code[]): Code => [0x02, 0x40, ...body.flat(), 0x0b];
-export const loop = (...body: readonly Code[]): Code => [0x03, 0x40, ...body.flat(), 0x0b];
+export const block = (...body: readonly Code[]): Code => [0x02, 0x40, ...code(...body), 0x0b];
+export const loop = (...body: readonly Code[]): Code => [0x03, 0x40, ...code(...body), 0x0b];
 
 const simd = (opcode: number): number[] => [0xfd, ...unsigned(opcode)];
 export const loadV = (offset: number): Code => [...simd(0x00), 0, ...unsigned(offset)];
