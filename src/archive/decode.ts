@@ -52,8 +52,11 @@ export interface ContentOptions extends ReadOptions {
   readonly expectedBytes?: number | undefined;
 }
 
-/** A thread costs as much time as hashing 50 MiB, plus some memory. A backup is about a fifth the size of its content. */
-export const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;
+/** A thread costs as much time as hashing this many bytes, plus some memory. */
+export const HASH_THREAD_MIN_BYTES = 50 * 2 ** 20;
+
+/** A backup is about a fifth the size of its content. */
+const USUAL_COMPRESSION_RATIO = 5;
 
 /** Hashes the stored bytes of an object, which needs no key. */
 export async function hashStored(store: Store, key: string, options: ReadOptions): Promise<StoredSummary> {
@@ -84,7 +87,7 @@ export function hashPlain(store: Store, key: string, options: ContentOptions): P
  * @throws WardenError `key-missing`, `verification-failed`
  */
 export async function hashStoredAndDecode(store: Store, key: string, options: ContentOptions): Promise<DecodedSummary> {
-  const sha256 = createHasher(options);
+  const sha256 = createHasher((options.expectedBytes ?? 0) / USUAL_COMPRESSION_RATIO);
   try {
     let storedBytes = 0;
     const chunks = readStored(store, key, options, undefined, (chunk) => {
@@ -99,7 +102,7 @@ export async function hashStoredAndDecode(store: Store, key: string, options: Co
 }
 
 async function hashDecoded(source: AsyncIterable<Buffer>, key: string, options: ContentOptions): Promise<PlainSummary> {
-  const sha256 = createHasher(options);
+  const sha256 = createHasher(options.expectedBytes ?? 0);
   try {
     const plainBytes = await forwardPlain(source, key, options, (plain) => sha256.update(unshared(plain)));
     return { plainBytes, plainSha256: await sha256.digest() };
@@ -146,7 +149,7 @@ async function forwardPlain(
   }
 }
 
-function createHasher({ expectedBytes = 0 }: ContentOptions): HashThread {
+function createHasher(expectedBytes: number): HashThread {
   return expectedBytes < HASH_THREAD_MIN_BYTES ? createInlineHasher() : createHashThread();
 }
 
