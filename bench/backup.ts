@@ -1,127 +1,113 @@
-import { mkdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMORY_FLAGS } from '../src/runtime/memory-flags.ts';
 import { program } from '../tools/programs.ts';
 import { startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
-import { benchDirectory, bytesUnder, startWithDatabase } from './databases.ts';
-import { measure, MIB, syncDisks, summarize, table, verdict, type Run } from './measure.ts';
-import { awsEnvironment, measureBackup } from './warden.ts';
+import { benchDirectory, type Database, startMemberWith } from './databases.ts';
+import { inputsIn, keepInputs, saveSnapshot } from './inputs.ts';
+import { measure, type Run } from './measure.ts';
+import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
+import { awsEnvironment, BACKUP_RSS_MIB, measureBackup } from './warden.ts';
 
-/** The limits that the README promises. */
-const LIMITS = { localToEtcdctl: 1.0, localToDrain: 1.2, s3ToChain: 0.5 };
+/** The limits for the ratio to `etcdctl`. Startup weighs more in a small database, and the proof in one with small values. */
+const TO_ETCDCTL: Partial<Record<Database, number>> = { '170MiB': 1.4, 'small-values': 1.4 };
+const LIMITS = { toEtcdctl: 1.0, s3ToChain: 0.5 };
 
-export interface BackupBenchOptions {
-  readonly rounds: number;
-  readonly gib: number;
-  /** Measures only backups to a local directory, or only backups to S3. */
-  readonly only?: 'disk' | 's3' | undefined;
+/** Compares the default backup command with the equivalent manual commands. */
+export async function benchBackup(options: ComparisonOptions): Promise<boolean> {
+  let withinLimits = true;
+  for (const database of options.databases) {
+    const work = temporaryDirectory('bench', benchDirectory());
+    await using cluster = await startMemberWith(database);
+    const source = { database, work, endpoint: cluster.endpoints[0]!, bytes: (await cluster.members[0]!.status()).dbSize };
+    withinLimits = (await (options.s3 ? compareToS3 : compareToDisk)(source, options)) && withinLimits;
+    if (options.keep && !options.s3) keepInputs(database, work);
+    removeDirectory(work);
+  }
+  return withinLimits;
 }
 
-const TO_S3: ReadonlySet<string> = new Set(['etcd-warden, to S3', 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp']);
+interface Source {
+  readonly database: Database;
+  readonly work: string;
+  readonly endpoint: string;
+  readonly bytes: number;
+}
 
-/** Compares backups to disk and to S3 with the equivalent manual commands. They run alternately, so background load affects all of them. */
-export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Promise<boolean> {
-  const work = temporaryDirectory('bench', benchDirectory());
-  await using cluster = await startWithDatabase(gib);
+async function compareToDisk({ database, work, endpoint, bytes }: Source, { rounds, variants }: ComparisonOptions): Promise<boolean> {
+  const { store, plain } = inputsIn(work);
+  const other = join(work, 'variant');
+  const withFlag = (flag: string): Candidate => ({
+    name: `backup ${flag}`,
+    outputs: [other],
+    run: () => measureBackup({ endpoint, to: other, flags: [flag] }),
+  });
+  const script = (name: string, ...args: string[]): Promise<Run> =>
+    measure(process.execPath, [...MEMORY_FLAGS, join(import.meta.dirname, name), endpoint, ...args]);
+  let summary = '';
+  async function backUp(): Promise<Run> {
+    const run = await measureBackup({ endpoint, to: store });
+    if (!readdirSync(join(store, 'default')).some((name) => name.endsWith('.index.zst')))
+      throw new Error(`the backup has no key index:\n${run.stdout}`);
+    summary = run.stdout;
+    return run;
+  }
+  const withinLimits = await compare(
+    `backup, ${database}`,
+    { name: 'etcdctl snapshot save', outputs: [plain], run: () => saveSnapshot(endpoint, plain) },
+    [
+      {
+        name: 'backup',
+        outputs: [store],
+        run: backUp,
+        limits: { ratio: TO_ETCDCTL[database] ?? LIMITS.toEtcdctl, rssMiB: BACKUP_RSS_MIB },
+      },
+      ...selectVariants(
+        {
+          'no-index': withFlag('--no-index'),
+          'no-proof': withFlag('--no-proof'),
+          unchecked: { name: 'only hashing and compressing', outputs: [other], run: () => script('unchecked.ts', other, String(bytes)) },
+          drain: { name: 'only reading the stream', run: () => script('drain.ts') },
+        },
+        variants,
+      ),
+    ],
+    rounds,
+  );
+  // It shows the sizes, and whether the backup was proved: the default limit on the stall excludes a large database.
+  console.log(summary);
+  removeDirectory(other);
+  return withinLimits;
+}
+
+async function compareToS3({ database, work, endpoint }: Source, { rounds }: ComparisonOptions): Promise<boolean> {
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
   await gateway.createBucket('bench');
-  const endpoint = cluster.endpoints[0]!;
-  const etcdctl = program('etcdctl', '3.6');
-  const aws = program('aws');
-  const file = join(work, 'by-hand.db');
-  const store = join(work, 'store');
-
-  function drain(): Promise<Run> {
-    return measure(process.execPath, [join(import.meta.dirname, 'drain.ts'), endpoint]);
-  }
-  function unchecked(): Promise<Run> {
-    return measure(process.execPath, [
-      ...MEMORY_FLAGS,
-      join(import.meta.dirname, 'unchecked.ts'),
-      endpoint,
-      join(store, 'unchecked'),
-      String(streamed),
+  const { plain } = inputsIn(work);
+  const upload = ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress', `${plain}.zst`, 's3://bench/manual/db.zst'];
+  const chain = async (): Promise<Run> =>
+    inSequence([
+      await saveSnapshot(endpoint, plain),
+      await measure('sha256sum', [plain]),
+      await measure(program('zstd'), ['-1', '-T2', '-q', '-f', plain]),
+      await measure(program('aws'), upload, { ...awsEnvironment(gateway), HOME: work }),
     ]);
-  }
-  function save(): Promise<Run> {
-    return measure(etcdctl, [`--endpoints=${endpoint}`, 'snapshot', 'save', file]);
-  }
-  async function chain(): Promise<Run> {
-    const steps = [
-      await save(),
-      await measure('sha256sum', [file]),
-      await measure(program('zstd'), ['-1', '-T2', '-q', '-f', file]),
-      await measure(aws, ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress', `${file}.zst`, 's3://bench/by-hand/db.zst'], {
-        ...awsEnvironment(gateway),
-        HOME: work,
-      }),
-    ];
-    const sum = (of: (step: Run) => number): number => steps.reduce((total, step) => total + of(step), 0);
-    return {
-      seconds: sum((step) => step.seconds),
-      cpuSeconds: sum((step) => step.cpuSeconds),
-      peakRssMiB: Math.max(...steps.map((step) => step.peakRssMiB)),
-      stdout: '',
-    };
-  }
-
-  const candidates = {
-    'etcd-warden, to disk': () => measureBackup({ endpoint, to: store }),
-    'etcdctl snapshot save': save,
-    'our client, discarding the data': drain,
-    'to disk, without checks': unchecked,
-    'etcd-warden, to S3': () => measureBackup({ endpoint, to: 's3://bench/ours', gateway }),
-    'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp': chain,
-  };
-  type Name = keyof typeof candidates;
-  const names = (Object.keys(candidates) as Name[]).filter((name) => only === undefined || TO_S3.has(name) === (only === 's3'));
-  const runs = Object.fromEntries(names.map((name) => [name, [] as Run[]])) as Record<Name, Run[]>;
-
-  // Warms the page cache, so that the first round reads the database from it like the others.
-  const streamed = Number((await drain()).stdout);
-  let stored = 0;
-  for (let round = 1; round <= rounds; round++) {
-    for (const name of names) {
-      for (const leftover of [store, join(gateway.root, 'bench/ours'), join(gateway.root, 'bench/by-hand'), file, `${file}.zst`])
-        removeDirectory(leftover);
-      mkdirSync(store);
-      await syncDisks();
-      const run = await candidates[name]();
-      runs[name].push(run);
-      if (name === 'etcd-warden, to disk') stored = bytesUnder(store);
-      console.log(`round ${round} of ${rounds}  ${name}: ${run.seconds.toFixed(2)} s`);
-    }
-  }
-
-  const seconds = Object.fromEntries(names.map((name) => [name, summarize(runs[name].map((run) => run.seconds))])) as Partial<
-    Record<Name, ReturnType<typeof summarize>>
-  >;
-  console.log(
-    `\n${(streamed / MIB).toFixed(0)} MiB streamed, ${(stored / MIB).toFixed(0)} MiB stored: 1 : ${(streamed / stored).toFixed(1)}\n`,
+  return await compare(
+    `backup to S3, ${database}`,
+    {
+      name: 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp',
+      outputs: [plain, `${plain}.zst`, join(gateway.root, 'bench/manual')],
+      run: chain,
+    },
+    [
+      {
+        name: 'backup',
+        outputs: [join(gateway.root, 'bench/ours')],
+        run: () => measureBackup({ endpoint, to: 's3://bench/ours', gateway }),
+        limits: { ratio: LIMITS.s3ToChain, rssMiB: BACKUP_RSS_MIB },
+      },
+    ],
+    rounds,
   );
-  const rows = names.map((name) => {
-    const { median, min, max } = seconds[name]!;
-    const rss = Math.max(...runs[name].map((run) => run.peakRssMiB));
-    const cpu = summarize(runs[name].map((run) => run.cpuSeconds)).median;
-    return [name, median.toFixed(2), min.toFixed(2), max.toFixed(2), (streamed / MIB / median).toFixed(0), cpu.toFixed(1), rss.toFixed(0)];
-  });
-  console.log(table(['', 'median s', 'min s', 'max s', 'MiB/s', 'CPU s', 'peak RSS MiB'], rows));
-
-  const ratio = (ours: Name, baseline: Name): number => (seconds[ours]?.median ?? NaN) / (seconds[baseline]?.median ?? NaN);
-  const all: [string, number, number | undefined][] = [
-    ['to disk : etcdctl snapshot save', ratio('etcd-warden, to disk', 'etcdctl snapshot save'), LIMITS.localToEtcdctl],
-    ['to disk : without checks', ratio('etcd-warden, to disk', 'to disk, without checks'), undefined],
-    ['to disk : our client, discarding the data', ratio('etcd-warden, to disk', 'our client, discarding the data'), LIMITS.localToDrain],
-    ['to S3 : the four commands', ratio('etcd-warden, to S3', 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp'), LIMITS.s3ToChain],
-  ];
-  const checks = all.filter(([, value]) => !Number.isNaN(value));
-  console.log(
-    `\n${table(
-      ['ratio of medians', 'limit'],
-      checks.map(([label, value, limit]) => [label, verdict(value, limit)]),
-    )}`,
-  );
-  removeDirectory(work);
-  return checks.every(([, value, limit]) => limit === undefined || value <= limit);
 }

@@ -1,20 +1,7 @@
-import {
-  closeSync,
-  existsSync,
-  ftruncateSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import manifest from '../tools/setup/find.cjs';
 import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';
-import { run } from '../test/support/processes.ts';
 
 /** Part of the directory name. Change it whenever the generated data changes. */
 const DATA_VERSION = 'r1';
@@ -37,13 +24,9 @@ export function benchDirectory(): string {
   return directory;
 }
 
-/**
- * Starts an etcd 3.6 member with a database of about `gib` GiB, whose values compress about five to one. The database
- * is created once per host and cached, because filling it takes minutes. A sparse database has the data of the 2 GiB
- * database, followed by free pages.
- */
-export async function startWithDatabase(gib: number, options: { sparse?: boolean } = {}): Promise<Cluster> {
-  return startOnDataDir(options.sparse === true ? await prepareSparseData(gib) : await prepareFilledData(gib));
+/** Starts an etcd 3.6 member with about `gib` GiB of 10 KiB values. */
+export async function startWithDatabase(gib: number): Promise<Cluster> {
+  return startOnDataDir(await prepareLargeValues(gib));
 }
 
 async function startOnDataDir(dataDir: string): Promise<Cluster> {
@@ -61,51 +44,53 @@ async function startOnDataDir(dataDir: string): Promise<Cluster> {
   return cluster;
 }
 
-async function prepareFilledData(gib: number): Promise<string> {
-  const directory = join(benchDirectory(), `etcd-3.6-${gib}gib-${DATA_VERSION}`);
-  if (existsSync(directory)) return directory;
-  const staging = `${directory}.making`;
-  rmSync(staging, { recursive: true, force: true });
-  // Each value starts on its own 4 KiB page and takes three pages.
-  const keys = Math.round((gib * GIB) / (3 * 4096));
-  console.log(`filling a ${gib} GiB database (first run only): ${keys} keys of ${VALUE_BYTES} bytes`);
-  const cluster = await startCluster({
-    minor: '3.6',
-    dataDir: staging,
-    dataRoot: benchDirectory(),
-    quotaBackendBytes: QUOTA,
-    flags: FLAGS,
-  });
-  let reported = 0;
-  try {
-    await cluster.fill({
-      keys,
-      valueBytes: VALUE_BYTES,
-      onProgress(done) {
-        if (done - reported < keys / 10) return;
-        reported = done;
-        console.log(`  ${Math.round((done / keys) * 100)} %`);
-      },
-    });
-    console.log(`  ${(await cluster.members[0]!.status()).dbSize / MIB} MiB`);
-  } finally {
-    await cluster.stop();
-  }
-  renameSync(staging, directory);
-  return directory;
+const DATABASES = {
+  '170MiB': () => prepareTypical('170MiB', 170 * MIB),
+  '2GiB': () => prepareTypical('2GiB', 2 * GIB),
+  '8GiB': () => prepareTypical('8GiB', 8 * GIB),
+  'large-values': () => prepareLargeValues(2),
+  'small-values': prepareSmallValues,
+  churned: prepareChurned,
+};
+
+/** The databases for benchmarks that read every record. */
+export type Database = keyof typeof DATABASES;
+export const DATABASE_NAMES = Object.keys(DATABASES) as Database[];
+
+/** Creates the database, unless an earlier run has. @returns its data directory */
+export function prepareDatabase(database: Database): Promise<string> {
+  return DATABASES[database]();
 }
 
-/** The three databases for benchmarks that read every record. */
-export type Kind = 'large values' | 'small values' | 'churned';
-export const KINDS: readonly Kind[] = ['large values', 'small values', 'churned'];
+/** Starts an etcd 3.6 member that serves the database. */
+export async function startMemberWith(database: Database): Promise<Cluster> {
+  return startOnDataDir(await prepareDatabase(database));
+}
 
-/**
- * Starts an etcd 3.6 member with one of these databases: 2 GiB of 10 KiB values, 2 million keys of 400 bytes, or 2 GiB
- * that were mostly rewritten several times.
- */
-export async function startWithKind(kind: Kind): Promise<Cluster> {
-  if (kind === 'large values') return startWithDatabase(2);
-  return startOnDataDir(kind === 'small values' ? await prepareSmallValues() : await prepareChurned());
+/** Values of 3 000 bytes, a usual size for Kubernetes objects. Two of them share a leaf of two pages. */
+function prepareTypical(name: string, bytes: number): Promise<string> {
+  return createOnce(name, `a ${name} database`, (cluster) => fillWithProgress(cluster, Math.round(bytes / 4096), 3000));
+}
+
+/** Each value starts on its own 4 KiB page and takes three pages. */
+function prepareLargeValues(gib: number): Promise<string> {
+  return createOnce(`${gib}gib`, `a ${gib} GiB database`, (cluster) =>
+    fillWithProgress(cluster, Math.round((gib * GIB) / (3 * 4096)), VALUE_BYTES),
+  );
+}
+
+async function fillWithProgress(cluster: Cluster, keys: number, valueBytes: number): Promise<void> {
+  let reported = 0;
+  await cluster.fill({
+    keys,
+    valueBytes,
+    onProgress(done) {
+      if (done - reported < keys / 10) return;
+      reported = done;
+      console.log(`  ${Math.round((done / keys) * 100)} %`);
+    },
+  });
+  console.log(`  ${keys} keys of ${valueBytes} bytes, ${Math.round((await cluster.members[0]!.status()).dbSize / MIB)} MiB`);
 }
 
 /** Key and value take 400 bytes together. */
@@ -174,48 +159,6 @@ async function createOnce(name: string, description: string, make: (cluster: Clu
   }
   renameSync(staging, directory);
   return directory;
-}
-
-async function prepareSparseData(gib: number): Promise<string> {
-  const directory = join(benchDirectory(), `etcd-3.6-${gib}gib-sparse-${DATA_VERSION}`);
-  if (existsSync(directory)) return directory;
-  const full = await prepareFilledData(2);
-  const staging = `${directory}.making`;
-  rmSync(staging, { recursive: true, force: true });
-  await run('cp', ['--archive', '--reflink=auto', full, staging], { timeoutMs: 600_000 });
-  raiseHighWaterMark(join(staging, 'member/snap/db'), gib * GIB);
-  renameSync(staging, directory);
-  return directory;
-}
-
-/**
- * Extends a bbolt file to `bytes` by raising its high-water mark, so that everything after the last used page is free.
- * etcd stores no freelist and rebuilds it when it opens the file. Layout: bbolt internal/common/meta.go and page.go,
- * version 2, little-endian.
- */
-export function raiseHighWaterMark(file: string, bytes: number): void {
-  const handle = openSync(file, 'r+');
-  const header = Buffer.alloc(16 + 64);
-  readSync(handle, header, 0, header.length, 0);
-  const pageSize = header.readUInt32LE(16 + 8);
-  ftruncateSync(handle, bytes);
-  for (const page of [0, 1]) {
-    readSync(handle, header, 0, header.length, page * pageSize);
-    const meta = header.subarray(16);
-    if (meta.readUInt32LE(0) !== 0xed0cdaed || meta.readUInt32LE(4) !== 2)
-      throw new Error(`${file}: page ${page} is not a bbolt meta page`);
-    meta.writeBigUInt64LE(BigInt(bytes / pageSize), 40);
-    meta.writeBigUInt64LE(fnv1a(meta.subarray(0, 56)), 56);
-    writeSync(handle, header, 0, header.length, page * pageSize);
-  }
-  closeSync(handle);
-}
-
-/** Computes the 64-bit FNV-1a checksum that bbolt stores at the end of a meta page. */
-function fnv1a(data: Buffer): bigint {
-  let hash = 0xcbf29ce484222325n;
-  for (const byte of data) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
-  return hash;
 }
 
 /** Returns the total size of all files under a directory. */

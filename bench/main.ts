@@ -3,15 +3,13 @@ import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
 import { benchPointInTime } from './point-in-time.ts';
 import { benchCompaction } from './compaction.ts';
-import { type Kind, KINDS } from './databases.ts';
+import { type Database, DATABASE_NAMES, prepareDatabase } from './databases.ts';
 import { benchDefrag } from './defrag.ts';
 import { benchFleet } from './fleet.ts';
 import { benchGet } from './get.ts';
 import { benchIdle } from './idle.ts';
-import { benchIndex } from './key-index.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
-import { benchProof } from './proof.ts';
 import { benchRecording } from './recording.ts';
 import { benchRestore } from './restore.ts';
 import { benchRss } from './rss.ts';
@@ -23,9 +21,20 @@ import { buildWarden } from './warden.ts';
 
 const USAGE = `npm run bench -- NAME
 
-  backup [--rounds 5] [--gib 2]      time of a backup to disk and to S3 against the manual commands
-    [--only disk|s3]                   only to disk, or only to S3
-  rss [--sizes 0.1,0.5,2]            peak memory of a backup for each size, and for a sparse 8 GiB database
+  backup                             time and memory of a backup against \`etcdctl snapshot save\`
+    [--with no-index,no-proof,unchecked,drain]   also measure these variants
+  restore                            the same for a restore, against \`etcdutl snapshot restore\`
+    [--with etcdutl,defragmented,only]
+  verify                             the same for a verification, against \`etcdutl snapshot status\`
+    [--with again]
+  For these three:
+    [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\` and \`prepare\`
+    [--rounds 5]
+    [--s3]                             back up to a bucket, or restore from one, against the manual commands
+    [--keep]                           keep a backup and a snapshot of each database for later runs, and reuse kept ones
+
+  prepare                            only create the databases and build the executable
+  rss                                peak memory of a backup for each store and encryption
   idle [--gib 0.1]                   memory and CPU of a daemon that waits for its next backup
   page [--gib 0.5]                   response time and size of the status page, also while a backup runs
     [--clusters 20] [--backups 500]    how many clusters it shows, and how many backups each has
@@ -33,12 +42,6 @@ const USAGE = `npm run bench -- NAME
     [--recorded 10]                    how many of them also record a change log
   watch [--clusters 300]             duration and requests of one poll of all clusters in one bucket
     [--backups 20]                     how many backups each has
-  verify [--rounds 5]                time of a verification at \`proved\` against \`etcdutl snapshot status\`, for three databases
-    [--kinds 'large values,churned']   only these databases, also for \`restore\` and \`proof\`: large values, small values, churned
-  restore [--rounds 5]               time of a restore against \`etcdutl snapshot restore\`, for the same databases, and from S3
-    [--only disk|s3]                   only from a directory, or only from S3
-    [--keep]                           keep the backups for the next run and reuse kept ones, 2 to 3 GiB per database
-  proof [--rounds 5]                 time of a backup with proof against \`etcdctl snapshot save\`, for the same databases
   stall [--rounds 5] [--gib 0.6]     longest gap in writes and lease renewals during a proof, against \`etcdctl endpoint hashkv --cluster\`
   get [--rounds 5] [--gib 2]         time to read one key from a backup in S3
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
@@ -47,9 +50,9 @@ const USAGE = `npm run bench -- NAME
   sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
   changes [--rounds 5] [--seconds 180]     revisions per second of point-in-time recovery; cost of change log recording
     [--only building|recording]        only one of the two parts
-  index [--rounds 5]                 time and memory of the key index against a backup without it
 
-The databases are created once and kept in the cache directory. A benchmark exits with code 1 if it misses a limit.`;
+The databases are created once and kept in the cache directory. With --skip-build, a benchmark uses the executable of
+the last run. A benchmark exits with code 1 if it misses a limit.`;
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -62,49 +65,48 @@ const { positionals, values } = parseArgs({
     seconds: { type: 'string', default: '180' },
     clusters: { type: 'string' },
     backups: { type: 'string' },
-    kinds: { type: 'string', default: KINDS.join(',') },
+    databases: { type: 'string', default: '170MiB,2GiB' },
+    with: { type: 'string' },
+    s3: { type: 'boolean', default: false },
+    'skip-build': { type: 'boolean', default: false },
     only: { type: 'string' },
     keep: { type: 'boolean', default: false },
   },
 });
 const gib = (fallback: number): number => Number(values.gib ?? fallback);
 const sizes = (fallback: string): number[] => (values.sizes ?? fallback).split(',').map(Number);
+const databases = values.databases.split(',').map(parseDatabase);
+const comparison = { rounds: Number(values.rounds), databases, variants: values.with?.split(',') ?? [], s3: values.s3, keep: values.keep };
 const benches: Record<string, () => Promise<boolean>> = {
-  backup: () => benchBackup({ rounds: Number(values.rounds), gib: gib(2), only: parseOnly(values.only) }),
-  rss: () => benchRss({ sizes: sizes('0.1,0.5,2') }),
+  backup: () => benchBackup(comparison),
+  prepare: async () => {
+    for (const database of databases) await prepareDatabase(database);
+    return true;
+  },
+  rss: () => benchRss({ databases }),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
-  index: () => benchIndex({ rounds: Number(values.rounds) }),
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
   idle: () => benchIdle({ gib: gib(0.1) }),
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),
   page: () => benchPage({ gib: gib(0.5), clusters: Number(values.clusters ?? 20), backups: Number(values.backups ?? 500) }),
   watch: () => benchWatch({ clusters: Number(values.clusters ?? 300), backups: Number(values.backups ?? 20) }),
-  verify: () => benchVerify({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds) }),
+  verify: () => benchVerify(comparison),
   stall: () => benchStall({ rounds: Number(values.rounds), gib: gib(0.6) }),
   defrag: () => benchDefrag({ rounds: Number(values.rounds), gib: gib(0.6) }),
   compaction: () => benchCompaction({ rounds: Number(values.rounds), millions: Number(values.millions) }),
   sampling: () => benchSampling({ rounds: Number(values.rounds), seconds: Number(values.seconds) }),
-  restore: () =>
-    benchRestore({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds), only: parseOnly(values.only), keep: values.keep }),
+  restore: () => benchRestore(comparison),
   changes: async () => {
     const rounds = Number(values.rounds);
     const built = values.only === 'recording' || (await benchPointInTime({ rounds }));
     return (values.only === 'building' || (await benchRecording({ rounds, seconds: Number(values.seconds) }))) && built;
   },
-  proof: () => benchProof({ rounds: Number(values.rounds), kinds: parseKinds(values.kinds) }),
 };
 
-function parseKinds(text: string): Kind[] {
-  return text.split(',').map((name) => {
-    const kind = KINDS.find((one) => one === name.trim());
-    if (kind === undefined) throw new Error(`--kinds: ${name} is not one of ${KINDS.join(', ')}`);
-    return kind;
-  });
-}
-
-function parseOnly(text: string | undefined): 'disk' | 's3' | undefined {
-  if (text === undefined || text === 'disk' || text === 's3') return text;
-  throw new Error(`--only: ${text} is neither disk nor s3`);
+function parseDatabase(name: string): Database {
+  const database = DATABASE_NAMES.find((one) => one === name.trim());
+  if (database === undefined) throw new Error(`--databases: ${name} is not one of ${DATABASE_NAMES.join(', ')}`);
+  return database;
 }
 
 const bench = benches[positionals[0] ?? ''];
@@ -112,6 +114,6 @@ if (bench === undefined || positionals.length > 1) {
   console.error(USAGE);
   process.exitCode = 2;
 } else {
-  await buildWarden();
+  if (!values['skip-build']) await buildWarden();
   process.exitCode = (await bench()) ? 0 : 1;
 }

@@ -36,7 +36,7 @@ export async function benchPreview({ rounds }: { readonly rounds: number }): Pro
     console.log(rows.at(-1)!.join('  '));
   }
 
-  await measureBackup({ endpoint, to: store, index: true });
+  await measureBackup({ endpoint, to: store });
   await cluster.fill({ keys: CHANGED_KEYS, valueBytes: 700, prefix: '/registry/pods/team-1/web-', seed: Date.now() % 1_000_000 });
   await report('running cluster');
   await member.stop();

@@ -9,6 +9,9 @@ import { measure, type Run } from './measure.ts';
 /** The executable that the Debian package installs. */
 export const EXECUTABLE = join(benchDirectory(), 'etcd-warden');
 
+/** The limit for the peak memory of a backup, for databases of up to 8 GiB. */
+export const BACKUP_RSS_MIB = 220;
+
 export async function buildWarden(): Promise<void> {
   const work = temporaryDirectory('bench-executable', benchDirectory());
   await makeExecutable({ bundle: await bundle(), node: process.execPath, runs: true, work, file: EXECUTABLE });
@@ -22,25 +25,28 @@ export interface BackupOptions {
   readonly gateway?: Gateway;
   /** An age recipient. */
   readonly recipient?: string;
-  /** Also builds the key index after the backup. */
-  readonly index?: boolean;
+  readonly flags?: readonly string[];
 }
 
-/** Measures one `etcd-warden backup`, from process start to exit. */
-export async function measureBackup({ endpoint, to, gateway, recipient, index = false }: BackupOptions): Promise<Run> {
+/** Measures one `etcd-warden backup`, which exits with code 0 only if the backup is complete. */
+export function measureBackup({ endpoint, to, gateway, recipient, flags = [] }: BackupOptions): Promise<Run> {
+  const args = ['backup', '--endpoints', endpoint, '--to', to, ...flags];
+  if (gateway !== undefined) args.push(...s3Flags(gateway));
+  if (recipient !== undefined) args.push('--recipients', recipient);
+  return measureWarden(args, gateway === undefined ? {} : awsEnvironment(gateway));
+}
+
+/** Measures the executable from process start to exit. */
+export async function measureWarden(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Run> {
   // Use a fresh state directory. An older one may list backups that have since been deleted from the store.
   const state = temporaryDirectory('bench-state', benchDirectory());
-  const flags = ['--endpoints', endpoint, '--to', to, '--state-dir', state, '--json', '--quiet'];
-  if (gateway !== undefined) flags.push('--s3-endpoint', gateway.endpoint, '--s3-region', gateway.region);
-  if (recipient !== undefined) flags.push('--recipients', recipient);
-  if (!index) flags.push('--no-index');
-  // On a slow host, the proof would otherwise be skipped for a member with 2 million records.
-  flags.push('--proof-max-stall', '1m');
-  const run = await measure(EXECUTABLE, ['backup', ...flags], gateway === undefined ? {} : awsEnvironment(gateway));
+  const run = await measure(EXECUTABLE, args, { STATE_DIRECTORY: state, ...env });
   removeDirectory(state);
-  const { outcome } = JSON.parse(run.stdout) as { outcome: string };
-  if (outcome !== 'complete') throw new Error(`the backup outcome is ${outcome}:\n${run.stdout}`);
   return run;
+}
+
+export function s3Flags({ endpoint, region }: Pick<Gateway, 'endpoint' | 'region'>): string[] {
+  return ['--s3-endpoint', endpoint, '--s3-region', region];
 }
 
 export function awsEnvironment(gateway: Gateway): Record<string, string> {

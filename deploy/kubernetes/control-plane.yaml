@@ -110,7 +110,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # The daemon needs 100 MiB, and a backup at most 200 MiB more. The CPU request is low, because etcd matters more.
+          # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
           resources:
             limits:
               memory: 512Mi

@@ -108,7 +108,7 @@ spec:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
-              # A run needs at most 200 MiB, regardless of the database size.
+              # The limit is enough for a database of 8 GiB (docs/benchmarks.md).
               resources:
                 limits:
                   memory: 512Mi

@@ -228,7 +228,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # The daemon needs 100 MiB, and a backup at most 200 MiB more. Beyond the limit, the container restarts.
+          # The limit is enough for the daemon and a backup (docs/benchmarks.md). Beyond the limit, the container restarts.
           resources:
             limits:
               memory: 1Gi

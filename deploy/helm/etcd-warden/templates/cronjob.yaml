@@ -74,7 +74,7 @@ spec:
               terminationMessagePolicy: FallbackToLogsOnError
               {{- include "etcd-warden.env" $ | nindent 14 }}
               securityContext: {{ include "etcd-warden.containerSecurity" $ | nindent 16 }}
-              # A run needs at most 200 MiB, regardless of the database size.
+              # The limit is enough for a database of 8 GiB (docs/benchmarks.md).
               resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "memory" "512Mi")) | toYaml | nindent 16 }}
               volumeMounts: {{ include "etcd-warden.volumeMounts" $ | nindent 16 }}
           volumes: {{ include "etcd-warden.volumes" $ | nindent 12 }}

@@ -72,7 +72,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           securityContext: {{ include "etcd-warden.containerSecurity" . | nindent 12 }}
-          # The daemon needs 100 MiB, and a backup at most 200 MiB more. The CPU request is low, because etcd matters more.
+          # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
           resources: {{ include "etcd-warden.resources" (list . "192Mi" "512Mi") | nindent 12 }}
           volumeMounts: {{ include "etcd-warden.volumeMounts" . | nindent 12 }}
             {{- if $onNode }}

@@ -1,0 +1,69 @@
+/** Runs the compared commands in turns, so that background load slows all of them, and prints their ratios. */
+import { removeDirectory } from '../test/support/watchdog.ts';
+import type { Database } from './databases.ts';
+import { summarize, syncDisks, table, verdict, type Run } from './measure.ts';
+
+export interface ComparisonOptions {
+  readonly rounds: number;
+  readonly databases: readonly Database[];
+  /** The names of the variants to measure besides the default command. */
+  readonly variants: readonly string[];
+  /** Uses a bucket instead of a directory. */
+  readonly s3: boolean;
+  /** Keeps a backup and a snapshot of each database for later runs, and reuses kept ones. */
+  readonly keep: boolean;
+}
+
+export interface Candidate {
+  readonly name: string;
+  readonly run: () => Promise<Run>;
+  /** These paths are removed before each run. */
+  readonly outputs?: readonly string[];
+  /** `ratio` compares the median with that of the baseline. */
+  readonly limits?: { readonly ratio?: number; readonly rssMiB?: number };
+}
+
+/** @returns whether all limits were met */
+export async function compare(title: string, baseline: Candidate, others: readonly Candidate[], rounds: number): Promise<boolean> {
+  const results = [baseline, ...others].map((candidate) => ({ ...candidate, runs: [] as Run[] }));
+  for (let round = 1; round <= rounds; round++) {
+    for (const { name, run, outputs = [], runs } of results) {
+      for (const output of outputs) removeDirectory(output);
+      await syncDisks();
+      runs.push(await run());
+      console.log(`${title}, round ${round} of ${rounds}  ${name}: ${runs.at(-1)!.seconds.toFixed(2)} s`);
+    }
+  }
+  const baselineSeconds = summarize(results[0]!.runs.map(({ seconds }) => seconds)).median;
+  let withinLimits = true;
+  const rows = results.map(({ name, limits, runs }) => {
+    const { median, min, max } = summarize(runs.map(({ seconds }) => seconds));
+    const cpu = summarize(runs.map(({ cpuSeconds }) => cpuSeconds)).median;
+    const rss = Math.max(...runs.map(({ peakRssMiB }) => peakRssMiB));
+    const ratio = median / baselineSeconds;
+    withinLimits &&= ratio <= (limits?.ratio ?? Infinity) && rss <= (limits?.rssMiB ?? Infinity);
+    return [name, ...[median, min, max, cpu].map((value) => value.toFixed(2)), verdict(ratio, limits?.ratio), verdict(rss, limits?.rssMiB)];
+  });
+  console.log(`\n${table([title, 'median s', 'min s', 'max s', 'CPU s', 'ratio of medians', 'peak RSS MiB'], rows)}\n`);
+  return withinLimits;
+}
+
+/** @throws Error for an unknown name */
+export function selectVariants(variants: Readonly<Record<string, Candidate>>, names: readonly string[]): Candidate[] {
+  return names.map((name) => {
+    const variant = variants[name];
+    if (variant === undefined) throw new Error(`--with: ${name} is not one of ${Object.keys(variants).join(', ')}`);
+    return variant;
+  });
+}
+
+/** Combines commands that ran one after the other. */
+export function inSequence(steps: readonly Run[]): Run {
+  const sum = (of: (step: Run) => number): number => steps.reduce((total, step) => total + of(step), 0);
+  return {
+    seconds: sum((step) => step.seconds),
+    cpuSeconds: sum((step) => step.cpuSeconds),
+    peakRssMiB: Math.max(...steps.map((step) => step.peakRssMiB)),
+    stdout: '',
+  };
+}
