@@ -38,3 +38,27 @@ function fieldsOf(lines: readonly string[]): Documented[] {
     return meaning.includes('`null`') ? [{ ...object, optional: true }] : [];
   });
 }
+
+/** Returns paths such as `backups[].copies[].store`. An empty list is its own path. */
+export function pathsOf(value: unknown, path = ''): string[] {
+  if (Array.isArray(value)) return value.length === 0 ? [`${path}[]`] : value.flatMap((item: unknown) => pathsOf(item, `${path}[]`));
+  if (typeof value !== 'object' || value === null) return [path];
+  return Object.entries(value).flatMap(([key, item]) => pathsOf(item, path === '' ? key : `${path}.${key}`));
+}
+
+/** `a.*` matches everything below `a`. The page documents the fields of an error only once. */
+export function covers(documentedPath: string, seen: string): boolean {
+  if (!documentedPath.endsWith('.*')) return documentedPath === seen;
+  const parent = documentedPath.slice(0, -2);
+  if (/(?:^|\.)error$/.test(parent)) return ['code', 'message', 'hint'].some((field) => seen === `${parent}.${field}`);
+  return seen === parent || seen.startsWith(`${parent}.`) || seen.startsWith(`${parent}[]`);
+}
+
+/** An empty list shows none of its fields. */
+function isEmptyListOf(seen: string, documentedPath: string): boolean {
+  return seen.endsWith('[]') && documentedPath.startsWith(`${seen}.`);
+}
+
+export function isUndocumented(path: string, fields: readonly Documented[]): boolean {
+  return !fields.some((field) => covers(field.path, path) || isEmptyListOf(path, field.path));
+}

@@ -10,7 +10,7 @@ import { seedBackup } from '../../support/backups/backups.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { LINEAGE_TWO } from '../../support/backups/manifests.ts';
-import { type Documented, documentedFields } from '../../support/json-docs.ts';
+import { covers, type Documented, documentedFields, isUndocumented, pathsOf } from '../../support/json-docs.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
@@ -23,26 +23,6 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 function documented(): Map<string, Documented[]> {
   return documentedFields(readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8'));
-}
-
-/** Returns paths such as `backups[].copies[].store`. An empty list is its own path. */
-function pathsOf(value: unknown, path = ''): string[] {
-  if (Array.isArray(value)) return value.length === 0 ? [`${path}[]`] : value.flatMap((item: unknown) => pathsOf(item, `${path}[]`));
-  if (typeof value !== 'object' || value === null) return [path];
-  return Object.entries(value).flatMap(([key, item]) => pathsOf(item, path === '' ? key : `${path}.${key}`));
-}
-
-/** `a.*` matches everything below `a`. The page documents the fields of an error only once. */
-function covers(documentedPath: string, seen: string): boolean {
-  if (!documentedPath.endsWith('.*')) return documentedPath === seen;
-  const parent = documentedPath.slice(0, -2);
-  if (/(?:^|\.)error$/.test(parent)) return ['code', 'message', 'hint'].some((field) => seen === `${parent}.${field}`);
-  return seen === parent || seen.startsWith(`${parent}.`) || seen.startsWith(`${parent}[]`);
-}
-
-/** An empty list shows none of its fields. */
-function isEmptyListOf(seen: string, documentedPath: string): boolean {
-  return seen.endsWith('[]') && documentedPath.startsWith(`${seen}.`);
 }
 
 const seen = new Map<string, Set<string>>();
@@ -369,9 +349,7 @@ describe('what --json prints', () => {
   test('no undocumented field was printed', () => {
     for (const [heading, paths] of seen) {
       const fields = documented().get(heading === 'error' ? 'Errors' : heading) ?? [];
-      const undocumented = [...paths].filter(
-        (path) => !fields.some((field) => covers(field.path, path) || isEmptyListOf(path, field.path)),
-      );
+      const undocumented = [...paths].filter((path) => isUndocumented(path, fields));
       expect({ heading, strange: undocumented }).toEqual({ heading, strange: [] });
     }
   });

@@ -1,0 +1,100 @@
+// @programs debian-root etcd-3.6 ip
+/** Recovers hosts with systemd that are not set up as Debian does it, and members that have lost their data. */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { documentedFields, isUndocumented, pathsOf } from '../support/json-docs.ts';
+import { recover } from '../support/nodes/recovery.ts';
+import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { untilSucceeds } from '../support/nodes/systemd/service.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+
+let site: Site;
+beforeAll(async () => void (site = await startSite()));
+afterAll(() => site.stop());
+
+const fields = documentedFields(readFileSync(new URL('../../docs/json.md', import.meta.url), 'utf8')).get('recover')!;
+
+/** Also checks the output against docs/json.md. */
+async function recoverJson(...[host, args, options]: Parameters<typeof recover>) {
+  const document = JSON.parse(await recover(host, [...args, '--json'], options));
+  expect(pathsOf(document).filter((path) => isUndocumented(path, fields))).toEqual([]);
+  return document;
+}
+
+describe('a unit with flags, a mounted data directory, a separate WAL, a password and a dependent unit', () => {
+  const UNIT = '/etc/systemd/system/store.service';
+  const login = ['--user', 'root', '--password-file', '/run/password'];
+  let host: SystemdHost;
+  let unit: string;
+  const etcdctl = (args: string): Promise<string> => host.sh(`etcdctl --user root:secret ${args}`);
+
+  beforeAll(async () => {
+    host = await addHostWithProduct(site, 'single');
+    unit = `[Service]
+User=etcd
+Type=notify
+ExecStart=/usr/bin/etcd --name single --data-dir /var/data --wal-dir /var/wal/log \\
+  --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://${host.address}:2379 \\
+  --listen-peer-urls http://${host.address}:2380 --initial-advertise-peer-urls http://${host.address}:2380 \\
+  --initial-cluster single=http://${host.address}:2380 --initial-cluster-state new
+`;
+    await host.write(UNIT, unit);
+    await host.write('/etc/systemd/system/client.service', '[Unit]\nRequires=store.service\n[Service]\nExecStart=/bin/sleep infinity\n');
+    await host.write('/run/password', 'secret', '600');
+    await host.sh(`
+      mkdir /var/data /var/wal; mount -t tmpfs -o mode=700 data /var/data; chown etcd: /var/data /var/wal
+      systemctl daemon-reload; systemctl start store client
+      etcdctl user add root:secret; etcdctl user grant-role root root; etcdctl auth enable`);
+    await etcdctl('put key saved');
+    await etcdctl('snapshot save /var/tmp/saved.db');
+    await etcdctl('put key later');
+  });
+  afterAll(() => host.powerOff());
+
+  test('is not touched without the password, which the verification needs', async () => {
+    expect(await recover(host, ['/var/tmp/saved.db'], { code: 14 })).toContain('add --user root');
+    expect(await host.property('store', 'ActiveState')).toBe('active');
+  });
+
+  test('goes back to a snapshot file, also if it is killed between the moves', async () => {
+    const args = ['/var/tmp/saved.db', ...login];
+    for (const crashAt of ['restore-wal-blocked', 'restore-old-wal-aside', 'restore-old-data-aside', 'restore-data-put', 'restore-wal-put'])
+      await recover(host, args, { crashAt });
+    expect(await recoverJson(host, args, { code: 3 })).toMatchObject({ action: 'rebuild', outcome: 'done', source: { kind: 'file' } });
+    expect(await etcdctl('get key')).toBe('key\nsaved\n');
+    expect(await host.read(UNIT)).toContain('--listen-client-urls http://0.0.0.0:2379');
+    expect(await host.property('client', 'ActiveState')).toBe('active');
+  });
+
+  test('--undo puts the database, the WAL and the unit back', async () => {
+    await etcdctl('put new x');
+    expect(await recoverJson(host, ['--undo', ...login], { code: 3 })).toMatchObject({
+      written: { keys: { written: 1, examples: ['new'] } },
+    });
+    await untilSucceeds(host, 'systemctl is-active store');
+    expect(await etcdctl('get key')).toBe('key\nlater\n');
+    expect(await host.read(UNIT)).toBe(unit);
+  });
+});
+
+describe('two members that lost their data', () => {
+  let victim: Victim;
+
+  beforeAll(async () => void (victim = await startVictim(site, ['e1', 'e2', 'e3'], '3.6')));
+
+  test('form an empty cluster with the old IDs, and recover does not replace the only good member with that', async () => {
+    const [a, b, c] = victim.hosts;
+    for (const value of ['1', '2', 'precious']) await victim.etcd.etcdctl(a, 'put', 'key', value);
+    await Promise.all([a, b, c].map((host) => host.sh('systemctl stop etcd')));
+    await Promise.all([b, c].map((host) => host.sh('rm -r /var/lib/etcd/default/member')));
+    await Promise.all([b, c].map((host) => host.sh('systemctl start etcd')));
+    expect(await recover(a, [], { code: 14 })).toContain('--from-data-dir /var/lib/etcd/default');
+    const source = ['--from-data-dir', '/var/lib/etcd/default'];
+    expect(await recoverJson(a, [...source, '--dry-run'])).toMatchObject({ outcome: 'planned', quorum: true });
+    const recovered = recoverJson(a, source, { code: 3 });
+    await untilSucceeds(a, 'ls /var/lib/etcd-warden-recover/*.json');
+    await Promise.all([recovered, ...[b, c].map((host) => recoverJson(host, ['--join', 'e1']))]);
+    expect(await victim.read(c, 'key')).toBe('precious');
+  });
+});
