@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Cluster } from '../test/support/nodes/cluster.ts';
 import { SHARED, startNetwork } from '../test/support/nodes/network.ts';
 import type { KubeNode } from '../test/support/nodes/node.ts';
-import { recover } from '../test/support/nodes/recovery.ts';
+import { recover, untilWaiting } from '../test/support/nodes/recovery.ts';
 import { keptNetwork, WORKSTATION_S3 } from '../test/support/nodes/shared.ts';
 import { until } from '../test/support/processes.ts';
 import { program } from '../tools/programs.ts';
@@ -86,7 +86,7 @@ const THREE_VOTERS = `[ "$(${ETCDCTL} member list | grep -c ' started, .*false$'
 /** The clock starts at the question, after which the command writes its journal. */
 async function withRecover({ nodes: [first, ...others] }: Cluster): Promise<Times> {
   const recovered = recover(first, ['--lost', 'n2,n3', '--from', STORE], { env });
-  await Promise.race([recovered, first.sh('until compgen -G "/var/lib/etcd-warden-recover/*.json"; do sleep 0.1; done')]);
+  await Promise.race([recovered, untilWaiting(first)]);
   const startedMs = performance.now();
   const readySeconds = await secondsUntil(startedMs, first, readyOn(first));
   await recovered;

@@ -43,6 +43,8 @@ export interface Journal {
   /** The ID of the new cluster, in hex. */
   successor?: string;
   restoreRecord?: RestoreRecord;
+  /** How many of its keys are etcd-warden's own. */
+  ownKeyCount?: number;
   /** What the old data of a joining member has that the new cluster lacks. */
   newer?: string | undefined;
   /** The `--survivor` value of that data. */

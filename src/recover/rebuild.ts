@@ -24,6 +24,7 @@ import { readySteps, type RecoveryStep, startClientsSteps, startEtcdStep, stopSt
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
 import type { Rebuild } from './types.ts';
 import { waitForOthers } from './waiting.ts';
+import { countOwnKeys } from './writes.ts';
 
 export interface RebuildRequest extends SourceRequest {
   /** The flags that a command on another host needs. */
@@ -122,6 +123,7 @@ async function check(journal: Journal, context: RecoverContext): Promise<StepNot
   await startAndWait(member, access.endpoints[0]!, signal);
   const compareRecord = journal.restoreRecord!;
   const { outcome, reasons } = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
+  if (outcome !== 'waiting') journal.ownKeyCount = await countOwnKeys(access, context);
   await service.stop(signal);
   await leavePrivateAddress(journal, signal);
   if (outcome === 'restored') return [`verified the data: HashKV ${compareRecord.hash}`];

@@ -59,7 +59,7 @@ export function findUndeclared(needed: readonly OldMember[], declared: readonly 
   const names = needed.map(({ name }) => name);
   return refused(
     `${names.join(', ')} cannot be reached, but could have a quorum without this host${missing.length < needed.length ? `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost` : ''}`,
-    `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}`,
+    `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}${needed.some(({ state }) => state === 'stopped') ? '. For a member that `recover --join` has stopped, add its --survivor value instead' : ''}`,
   );
 }
 

@@ -1,15 +1,11 @@
 /** Takes a recovery or a join back on this host. The new data is kept too. */
 import { asError, WardenError } from '../errors.ts';
-import { withMember } from '../etcd/client/member-client.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
-import { ownKeys } from '../etcd/kv/own-keys.ts';
 import type { Succession } from '../format/succession.ts';
-import { displayKey } from '../inspect/display/text.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
-import { parseKeyValue } from '../mvcc/key-value.ts';
 import { refused } from '../restore/errors.ts';
 import { inspectDataDir } from '../restore/from-data/inspect.ts';
 import { hostOf } from '../restore/plan/shell.ts';
@@ -26,12 +22,13 @@ import { mustBeDeclared } from './rules.ts';
 import { listedFrom } from './situation.ts';
 import { type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
 import type { OldCluster, OldMember } from './types.ts';
+import { countWrites, type WrittenKeys } from './writes.ts';
 
 /** What clients have written to the new cluster. */
 export interface WrittenSince {
   readonly revisions: bigint;
   /** Undefined if the member does not respond. */
-  readonly keys: { readonly written: number; readonly deleted: number; readonly examples: readonly string[] } | undefined;
+  readonly keys: WrittenKeys | undefined;
 }
 
 export interface UndoProposal {
@@ -42,8 +39,6 @@ export interface UndoProposal {
   readonly undeclared: readonly OldMember[];
 }
 
-const PAGE_KEYS = 5_000;
-const EXAMPLES = 10;
 export const WITHDRAW_STEP = 'undo-withdraw';
 
 /** @throws WardenError `refused` while another member of a cluster that this host has built is running */
@@ -67,26 +62,6 @@ export async function proposeUndo(journal: Journal, context: RecoverContext): Pr
   context.signal.throwIfAborted();
   const revision = own?.status?.revision ?? disk?.summary.head.revision ?? start;
   return { written: { revisions: revision - start, keys }, cluster, undeclared: mustBeDeclared([cluster]) };
-}
-
-async function countWrites({ member, restoreRecord }: Journal, context: RecoverContext): Promise<WrittenSince['keys']> {
-  const start = BigInt(restoreRecord!.revision);
-  const isOwn = ownKeys(context.cluster.keyPrefix);
-  const all = Buffer.from([0]);
-  const examples: string[] = [];
-  let [written, kept] = [0, 0];
-  await withMember(accessAt(context, member.localUrl), member.localUrl, async (client) => {
-    for (let key: Buffer | undefined = all; key !== undefined;) {
-      const page = await client.page({ key, rangeEnd: all, keysOnly: true, serializable: true, limit: BigInt(PAGE_KEYS) }, context.signal);
-      const found = page.records.map(parseKeyValue);
-      for (const each of found) {
-        if (each.createRevision <= start) kept++;
-        if (each.modRevision > start && !isOwn(each.key) && written++ < EXAMPLES) examples.push(displayKey(each.key));
-      }
-      key = page.more && found.length > 0 ? Buffer.concat([found.at(-1)!.key, all]) : undefined;
-    }
-  });
-  return { written, deleted: Math.max(0, restoreRecord!.keyCount - kept), examples };
 }
 
 export function undoSteps(journal: Journal): RecoveryStep[] {

@@ -4,7 +4,7 @@ import type { Cluster } from '../support/nodes/cluster.ts';
 import { partition } from '../support/nodes/host.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
-import { recover, startWriter, warden } from '../support/nodes/recovery.ts';
+import { recover, startWriter, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { until } from '../support/processes.ts';
 
@@ -94,7 +94,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
       for (const step of steps.split(' ')) await recover(n2, [id, ...FROM], { env, crashAt: `recover-${step}` });
       await recover(n2, [id, ...FROM], { env });
     };
-    await Promise.all([recovering(), joinAll([n1, n3], n2)]);
+    await Promise.all([recovering(), untilWaiting(n2).then(() => joinAll([n1, n3], n2))]);
     expect(await configMapsOn(n1)).toContain('saved');
     expect(await configMapsOn(n3)).not.toContain('mistake');
   });
@@ -121,7 +121,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     const flags = ['--lost', 'n3,n4,n5'];
     expect(await recover(n1, flags, { code: 14 })).toContain(`recover\` on n2 (${n2.address})`);
     const recovered = recover(n2, [...flags, '--json'], { code: 3 });
-    await until(() => n2.succeeds('grep -q \'"state": "running"\' /var/lib/etcd-warden-recover/*.json'), 'n2 did not start to wait', WAIT);
+    await untilWaiting(n2);
     await Promise.all([recovered, joinAll([n1], n2)]);
     expect(await configMapsOn(n1)).toContain('only-on-n2');
   });

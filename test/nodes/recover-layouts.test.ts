@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { documentedFields, isUndocumented, pathsOf } from '../support/json-docs.ts';
-import { recover } from '../support/nodes/recovery.ts';
+import { recover, untilWaiting } from '../support/nodes/recovery.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -93,7 +93,7 @@ describe('two members that lost their data', () => {
     const source = ['--from-data-dir', '/var/lib/etcd/default'];
     expect(await recoverJson(a, [...source, '--dry-run'])).toMatchObject({ outcome: 'planned', quorum: true });
     const recovered = recoverJson(a, source, { code: 3 });
-    await untilSucceeds(a, 'ls /var/lib/etcd-warden-recover/*.json');
+    await untilWaiting(a);
     await Promise.all([recovered, ...[b, c].map((host) => recoverJson(host, ['--join', 'e1']))]);
     expect(await victim.read(c, 'key')).toBe('precious');
   });

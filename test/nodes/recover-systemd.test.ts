@@ -2,7 +2,7 @@
 /** Each group has its own cluster, and each of its tests continues the one before. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Host, partition } from '../support/nodes/host.ts';
-import { recover, warden } from '../support/nodes/recovery.ts';
+import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -132,7 +132,7 @@ describe('going back in time on healthy hosts', () => {
     expect(await recover(a, ['--undo'], { ...options, code: 14 })).toMatch(/on m2 .* then on m3 .* last on this host/);
     await recover(b, ['--undo'], options);
     expect(await recover(c, ['--undo'], { ...options, code: 3 })).toContain('stays stopped');
-    expect(await recover(a, ['--undo', ...from()], options)).toMatch(/clients have written 1 key .* later/);
+    expect(await recover(a, ['--undo', ...from()], options)).toMatch(/clients have written 1 key and deleted 0 .* later/);
     await recover(c, ['--undo'], options);
     for (const host of [a, b, c]) await untilSucceeds(host, 'systemctl is-active etcd');
     expect([await victim.read(c, 'key'), await victim.read(a, 'later')]).toEqual(['accident', '']);
@@ -143,10 +143,9 @@ describe('going back in time on healthy hosts', () => {
   test('after an undo the old cluster is backed up again, and the next recovery makes another cluster', async () => {
     const id = await backUp(a);
     const options = { ...bucket, transcript: 'systemd-back-in-time' };
-    const [output] = await Promise.all([
-      recover(a, [id, ...from()], options),
-      ...[b, c].map((host) => recover(host, ['--join', a.address])),
-    ]);
+    const recovered = recover(a, [id, ...from()], options);
+    await untilWaiting(a);
+    const [output] = await Promise.all([recovered, ...[b, c].map((host) => recover(host, ['--join', a.address]))]);
     expect(/RECOVERED: cluster (\w+)/.exec(output)?.[1]).not.toBeOneOf([undefined, firstId]);
     expect(await victim.read(b, 'key')).toBe('accident');
   });

@@ -39,6 +39,12 @@ export async function recover(host: Host, args: readonly string[], options: Reco
   throw new Error(`recover ${args.join(' ')} on ${host.name} exited with ${code}, not ${expected}:\n${stderr}${stdout}`);
 }
 
+/** Waits until `recover` has passed its question on this host. An operator would wait for the `--join` commands. */
+export function untilWaiting(host: Host): Promise<void> {
+  const script = `grep -q '^  "state": "running"' /var/lib/etcd-warden-recover/*.json`;
+  return until(() => host.succeeds(script), `recover did not start on ${host.name}`, { timeoutMs: 240_000, everyMs: 100 });
+}
+
 export interface Writer {
   /** Waits until this many more writes were acknowledged. */
   waitFor(count: number): Promise<void>;

@@ -1,0 +1,59 @@
+/** Counts what clients have written to the new cluster. etcd-warden's own keys do not count. */
+import { withMember } from '../etcd/client/member-client.ts';
+import { ownKeys } from '../etcd/kv/own-keys.ts';
+import type { ClusterAccess } from '../etcd/types.ts';
+import { displayKey } from '../inspect/display/text.ts';
+import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
+import { accessAt, type RecoverContext } from './context.ts';
+import type { Journal } from './journal.ts';
+
+export interface WrittenKeys {
+  readonly written: number;
+  /** Includes keys whose lease has expired. */
+  readonly deleted: number;
+  readonly examples: readonly string[];
+}
+
+const PAGE_KEYS = 5_000n;
+const EXAMPLES = 10;
+const ZERO = Buffer.from([0]);
+
+async function scanKeys(
+  access: ClusterAccess,
+  [start, end]: readonly [Buffer, Buffer],
+  visit: (record: KeyValue) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  await withMember(access, access.endpoints[0]!, async (client) => {
+    for (let key: Buffer | undefined = start; key !== undefined;) {
+      const page = await client.page({ key, rangeEnd: end, keysOnly: true, serializable: true, limit: PAGE_KEYS }, signal);
+      const found = page.records.map(parseKeyValue);
+      found.forEach(visit);
+      key = page.more && found.length > 0 ? Buffer.concat([found.at(-1)!.key, ZERO]) : undefined;
+    }
+  });
+}
+
+/** A backup contains the lock under which it was taken, which expires in the new cluster. */
+export async function countOwnKeys(access: ClusterAccess, { cluster: { keyPrefix }, signal }: RecoverContext): Promise<number> {
+  const prefix = keyPrefix.replace(/\/+$/, '');
+  const isOwn = ownKeys(keyPrefix);
+  let count = 0;
+  // `0` follows the slash.
+  await scanKeys(access, [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)], ({ key }) => void (count += Number(isOwn(key))), signal);
+  return count;
+}
+
+export async function countWrites({ member, restoreRecord, ownKeyCount = 0 }: Journal, context: RecoverContext): Promise<WrittenKeys> {
+  const start = BigInt(restoreRecord!.revision);
+  const isOwn = ownKeys(context.cluster.keyPrefix);
+  const examples: string[] = [];
+  let [written, kept] = [0, 0];
+  const visit = ({ key, createRevision, modRevision }: KeyValue): void => {
+    if (isOwn(key)) return;
+    if (createRevision <= start) kept++;
+    if (modRevision > start && written++ < EXAMPLES) examples.push(displayKey(key));
+  };
+  await scanKeys(accessAt(context, member.localUrl), [ZERO, ZERO], visit, context.signal);
+  return { written, deleted: Math.max(0, restoreRecord!.keyCount - ownKeyCount - kept), examples };
+}
