@@ -11,6 +11,7 @@ import { benchIdle } from './idle.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
 import { benchRecording } from './recording.ts';
+import { benchRecover } from './recover.ts';
 import { benchRestore } from './restore.ts';
 import { benchRss } from './rss.ts';
 import { benchSampling } from './sampling.ts';
@@ -45,6 +46,7 @@ const USAGE = `npm run bench -- NAME
   stall [--rounds 5] [--gib 0.6]     longest gap in writes and lease renewals during a proof, against \`etcdctl endpoint hashkv --cluster\`
   get [--rounds 5] [--gib 2]         time to read one key from a backup in S3
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
+  recover [--rounds 5]               time from the question to a ready API server and to three voters on test nodes, against the manual steps
   defrag [--rounds 5] [--gib 0.6]    longest gap in writes and lease renewals while all members are defragmented, against \`etcdctl defrag --cluster\`
   compaction [--rounds 5] [--millions 1]   the slowest write while a million revisions are compacted, against \`etcdctl compact --physical\`
   sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
@@ -86,6 +88,7 @@ const benches: Record<string, () => Promise<boolean>> = {
   rss: () => benchRss({ databases }),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
+  recover: () => benchRecover({ rounds: Number(values.rounds) }),
   idle: () => benchIdle({ gib: gib(0.1) }),
   fleet: () => benchFleet({ sizes: sizes('10,50,100'), recorded: Number(values.recorded) }),
   page: () => benchPage({ gib: gib(0.5), clusters: Number(values.clusters ?? 20), backups: Number(values.backups ?? 500) }),
@@ -114,6 +117,7 @@ if (bench === undefined || positionals.length > 1) {
   console.error(USAGE);
   process.exitCode = 2;
 } else {
-  if (!values['skip-build']) await buildWarden();
+  // Test nodes install their own build.
+  if (!values['skip-build'] && positionals[0] !== 'recover') await buildWarden();
   process.exitCode = (await bench()) ? 0 : 1;
 }
