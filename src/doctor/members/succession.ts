@@ -153,11 +153,15 @@ function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {
 
 function joinSteps({ sides, records }: SuccessionState, side: Side, winner: string): Step[] {
   const [member] = sides.find(({ clusterId }) => clusterId === winner)?.members ?? [];
-  const host = member === undefined ? (records.findLast(({ successor }) => successor === winner)?.host ?? 'HOST') : hostOf(member.endpoint);
+  const targetFor = (endpoint: string): string => {
+    if (member === undefined) return records.findLast(({ successor }) => successor === winner)?.host ?? 'HOST';
+    // With only a host, `--join` assumes the port of the old member.
+    return URL.parse(member.endpoint)?.port === URL.parse(endpoint)?.port ? hostOf(member.endpoint) : member.endpoint;
+  };
   return side.members.map(({ name, endpoint }) => ({
     title: `join ${name} to cluster ${winner}`,
     where: memberLocation(name, hostOf(endpoint)),
-    commands: [command('etcd-warden', 'recover', '--join', host)],
+    commands: [command('etcd-warden', 'recover', '--join', targetFor(endpoint))],
   }));
 }
 

@@ -86,7 +86,7 @@ test.concurrent('old members that return are told to join, on both sides, and th
 
   await bringBack([m2, m3]);
   const save = expect.stringMatching(`^etcd-warden backup --endpoints ${m2.endpoint},${m3.endpoint} `);
-  const commands = [save, 'etcd-warden recover --join 127.0.0.1', 'etcd-warden recover --join 127.0.0.1'];
+  const commands = [save, `etcd-warden recover --join ${m1.endpoint}`, `etcd-warden recover --join ${m1.endpoint}`];
   expect(await status(m1)).toMatchObject({ code: 1, codes: ['superseded-running'], commands });
   expect(await status(m2)).toMatchObject({ code: 1, codes: ['cluster-superseded'], commands });
   expect(await joinRefusal()).toBeUndefined();

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest';
+import { sampleSuccession } from '../../../test/support/backups/successions.ts';
+import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import type { Side, SuccessionState } from '../../succession/types.ts';
+import type { Finding } from '../types.ts';
+import { deferToSuccession, evaluateSuccession } from './succession.ts';
+
+const urlOf = (n: number): string => `https://10.0.0.${n}:2379`;
+const nothing: SuccessionState = { clusterId: 'a', records: [], uncertain: [], sides: [], uninformed: [], unrelated: [] };
+
+function side(clusterId: string, ...members: readonly number[]): Side {
+  return { clusterId, members: members.map((n) => ({ name: `m${n}`, endpoint: urlOf(n) })), quorum: true, revision: 107n };
+}
+
+test("each old member is told to join the successor's host, after a backup of the old cluster", () => {
+  const [finding] = evaluateSuccession({ ...nothing, records: [sampleSuccession()], sides: [side('a', 2, 3), side('b', 1)] }, true);
+  expect(finding?.steps?.map(({ where, commands }) => [where, ...commands])).toEqual([
+    [undefined, `etcd-warden backup --endpoints ${urlOf(2)},${urlOf(3)}`],
+    ['m2 (10.0.0.2)', 'etcd-warden recover --join 10.0.0.1'],
+    ['m3 (10.0.0.3)', 'etcd-warden recover --join 10.0.0.1'],
+  ]);
+});
+
+test('a different cluster is replaced only if its key shows that it is no successor', () => {
+  const stray = { endpoint: urlOf(1), clusterId: 0xbn, memberId: 1n, version: '', advertisedBy: 'm1', removed: false };
+  const view = clusterViewOf([], { clusterId: 0xan, strays: [stray] });
+  const foreign: Finding = { code: 'foreign-member', subject: 'm1', measured: 'a member of cluster b responds' };
+  expect(deferToSuccession([foreign], view, { ...nothing, unrelated: [urlOf(1)] })).toEqual([foreign]);
+  expect(deferToSuccession([foreign], view, nothing)).toMatchObject([{ isFinal: true, steps: [{ commands: ['etcd-warden doctor'] }] }]);
+});
