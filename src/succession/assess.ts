@@ -23,6 +23,8 @@ export interface AssessOptions {
   readonly stored: readonly Succession[];
   /** The number of voters before a restore, according to the backups. */
   readonly votersBefore?: number | undefined;
+  /** How long to wait for a member. The default suits a command. */
+  readonly contactMs?: number;
 }
 
 const READ_TIMEOUT_MS = 3_000;
@@ -34,12 +36,12 @@ const READ_TIMEOUT_MS = 3_000;
 export async function assessSuccession(
   access: ClusterAccess,
   view: ClusterView,
-  { keyPrefix, stored, votersBefore }: AssessOptions,
+  { keyPrefix, stored, votersBefore, contactMs }: AssessOptions,
   context: Pick<JobContext, 'signal' | 'now'>,
 ): Promise<SuccessionState> {
   const { signal } = context;
   const clusterId = hex(view.clusterId);
-  const limited = (): KeyOptions => ({ keyPrefix, signal: AbortSignal.any([signal, AbortSignal.timeout(READ_TIMEOUT_MS)]) });
+  const limited = (): KeyOptions => ({ keyPrefix, signal: AbortSignal.any([signal, AbortSignal.timeout(contactMs ?? READ_TIMEOUT_MS)]) });
   const statuses = statusesOf(view).toSorted((a, b) => Number(b.raftAppliedIndex - a.raftAppliedIndex));
   const endpoint = statuses[0]?.endpoint;
   const served = endpoint === undefined ? undefined : await readSuccession(access, endpoint, limited()).catch(() => undefined);
@@ -47,7 +49,7 @@ export async function assessSuccession(
     return { endpoint: status.endpoint, clusterId, memberId: hex(status.memberId), status, records: served?.records };
   });
   const known = successionsAround(mergeSuccessions([...stored, ...(served?.records ?? [])]), clusterId);
-  const others = await sightMembers(access, addressesToAsk(access, view, known), { keyPrefix, signal });
+  const others = await sightMembers(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs });
   const foreign = others.filter((each) => each.clusterId !== clusterId);
   const sightings = [...own, ...foreign];
   const merged = successionsAround(mergeSuccessions([...stored, ...sightings.flatMap(({ records = [] }) => records)]), clusterId);

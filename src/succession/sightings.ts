@@ -22,10 +22,17 @@ export interface Sighting {
 }
 
 /** Lost hosts never respond, and every check waits for them. */
-const CALL_TIMEOUT_MS = 2_000;
+const CONTACT_TIMEOUT_MS = 2_000;
+/** For a member that has responded. A missing response would turn a clear case into a contested one. */
+const RESPONSE_TIMEOUT_MS = 10_000;
+
+export interface SightOptions extends KeyOptions {
+  /** How long to wait for the first response of an address. The default suits a command. */
+  readonly contactMs?: number | undefined;
+}
 
 /** Omits addresses that do not respond, or must not be dialed. */
-export async function sightMembers(access: ClusterAccess, urls: readonly string[], options: KeyOptions): Promise<Sighting[]> {
+export async function sightMembers(access: ClusterAccess, urls: readonly string[], options: SightOptions): Promise<Sighting[]> {
   const endpoints = [...new Set(urls.flatMap((url) => dialable(access, url) ?? []))];
   const sightings = await Promise.all(endpoints.map((endpoint) => sight(access, endpoint, options)));
   options.signal.throwIfAborted();
@@ -43,15 +50,16 @@ export function dialable(access: ClusterAccess, url: string): string | undefined
   }
 }
 
-async function sight(access: ClusterAccess, endpoint: string, { keyPrefix, signal }: KeyOptions): Promise<Sighting | undefined> {
-  const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
+async function sight(access: ClusterAccess, endpoint: string, options: SightOptions): Promise<Sighting | undefined> {
+  const { keyPrefix, signal, contactMs = CONTACT_TIMEOUT_MS } = options;
+  const limited = (ms = RESPONSE_TIMEOUT_MS): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
   // A token of this cluster is not valid in another, so the first calls go without one.
   const anonymous = { ...access, user: undefined, password: undefined };
-  const read = (through: ClusterAccess): Promise<ServedSuccessions | undefined> =>
-    readSuccession(through, endpoint, { keyPrefix, signal: limited() }).catch(() => undefined);
+  const read = (through: ClusterAccess, ms?: number): Promise<ServedSuccessions | undefined> =>
+    readSuccession(through, endpoint, { keyPrefix, signal: limited(ms) }).catch(() => undefined);
   const found = await withMember(anonymous, endpoint, async (client) => {
     try {
-      const status = await client.status(limited());
+      const status = await client.status(limited(contactMs));
       return { ...status, status };
     } catch (error) {
       if (!(error instanceof WardenError) || ['unreachable', 'timeout', 'interrupted', 'tls-failed'].includes(error.code)) throw error;
@@ -60,8 +68,8 @@ async function sight(access: ClusterAccess, endpoint: string, { keyPrefix, signa
   }).catch(() => undefined);
   if (found === undefined) return undefined;
   const [served, status] = await Promise.all([
-    read(anonymous).then((result) => result ?? (access.user === undefined ? undefined : read(access))),
-    found.status ?? withMember(access, endpoint, (client) => client.status(limited())).catch(() => undefined),
+    read(anonymous).then((result) => result ?? (access.user === undefined ? undefined : read(access, contactMs))),
+    found.status ?? withMember(access, endpoint, (client) => client.status(limited(contactMs))).catch(() => undefined),
   ]);
   return { endpoint, clusterId: hex(found.clusterId), memberId: hex(found.memberId), status, records: served?.records };
 }
@@ -82,7 +90,7 @@ export async function fetchMemberClock(access: ClusterAccess, endpoint: string, 
   });
   try {
     const { metrics = {} } = access;
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]);
     const { content, date } = await fetchMetricsPage(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), parser, limited);
     const nowMs = Date.parse(date ?? '');
     return Number.isNaN(nowMs) ? undefined : { nowMs, uptimeMs: nowMs - content * 1000 };

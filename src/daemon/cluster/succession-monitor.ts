@@ -26,6 +26,9 @@ export type Assess = (
   signal: AbortSignal,
 ) => Promise<SuccessionState>;
 
+/** No operator is waiting, and a slow member that is missed would resolve an alert until the next probe. */
+const CONTACT_TIMEOUT_MS = 10_000;
+
 /** Loads the etcd client on first use, as the probe does. */
 export const assessWithClient: Assess = async (cluster, view, options, signal) => {
   const [{ assessSuccession, informSides }, { accessOf }] = await Promise.all([
@@ -33,7 +36,12 @@ export const assessWithClient: Assess = async (cluster, view, options, signal) =
     import('../../etcd/client/access.ts'),
   ]);
   const { keyPrefix, coordinate } = cluster;
-  const state = await assessSuccession(accessOf(cluster), view, { ...options, keyPrefix }, { signal, now: () => new Date() });
+  const state = await assessSuccession(
+    accessOf(cluster),
+    view,
+    { ...options, keyPrefix, contactMs: CONTACT_TIMEOUT_MS },
+    { signal, now: () => new Date() },
+  );
   // Without coordination, the daemon writes no keys. A write that fails is repeated after the next probe.
   if (coordinate) void informSides(accessOf(cluster), state, { keyPrefix, signal }).catch(() => undefined);
   return state;
