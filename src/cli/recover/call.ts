@@ -54,7 +54,10 @@ export function refuseUnfinished(journal: Journal | undefined): void {
     throw refused('an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
   }
   if (successor === undefined || done.includes(rebuild === undefined ? 'join' : SERVING_STEP)) return;
-  const same = `etcd-warden recover ${joining === undefined ? rebuild!.named : command('--join', joining.host)}`.trim();
+  // The named source is quoted already.
+  const same = [command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])), rebuild?.named]
+    .join(' ')
+    .trim();
   throw refused(
     'a different recovery on this host has not finished',
     `continue it with \`${same}\`, or run \`etcd-warden recover --undo\``,
