@@ -1,0 +1,165 @@
+/** Lets kubeadm generate the files of a control plane in a scratch directory. It changes nothing else, and contacts no cluster. */
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join, relative } from 'node:path';
+import { stringify } from 'yaml';
+import { asError } from '../../errors.ts';
+import { textOf } from '../../kubernetes/manifest-draft.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
+import { MANIFESTS } from '../../platform/static-pods.ts';
+import { refused } from '../../restore/errors.ts';
+import { KUBERNETES_DIRECTORY } from './client.ts';
+import type { FileContent } from './file-sets.ts';
+import { PODS } from './manifests.ts';
+
+export const KUBELET_DIRECTORY = '/var/lib/kubelet';
+const TIMEOUT_MS = 180_000;
+/** The version skew policy of Kubernetes. */
+const MAX_KUBELET_MINORS_BEHIND = 3;
+/** The control plane cannot start after these preflight errors. A cluster may always have run with the others. */
+const FATAL_CHECK = /^(?:CRI|IsPrivilegedUser|Port-(?!10250))/;
+/** The recovery deals with these itself. */
+const IGNORED_CHECK = /^(?:DirAvailable|FileAvailable|Port-10250)/;
+
+export interface RenderRequest {
+  /** The ClusterConfiguration. */
+  readonly cluster: JsonObject;
+  /** The KubeletConfiguration, as YAML. Undefined if the kubelet keeps its files. */
+  readonly kubelet: string | undefined;
+  readonly certificatesDir: string;
+  /** By path within the certificates directory. kubeadm creates the keys that are missing. */
+  readonly keys: ReadonlyMap<string, FileContent>;
+  readonly name: string;
+  /** By default, that of the default route. */
+  readonly address: string | undefined;
+  readonly port: number;
+  /** False where a control plane may still hold its ports. */
+  readonly preflight: boolean;
+  readonly scratchDirectory: string;
+}
+
+export interface Rendered {
+  /** By their final path. */
+  readonly files: Map<string, FileContent>;
+  readonly warnings: readonly string[];
+}
+
+/** kubeadm generates flags for its own minor version, and reads only the configuration formats of that time. */
+export async function checkVersions(version: string, signal: AbortSignal): Promise<void> {
+  const minorOf = (text: string): number => Number(/\bv?1\.(\d+)\./.exec(text)?.[1]);
+  const hint = `install kubeadm and the kubelet ${version}`;
+  const read = async (binary: string, ...args: string[]): Promise<string> => {
+    const { stdout, failure } = await execute(binary, args, {}, signal);
+    if (failure !== undefined) throw refused(`${binary} cannot be run: ${failure}`, hint);
+    return stdout.trim().replace(/^Kubernetes /, '');
+  };
+  const kubeadm = await read('kubeadm', 'version', '--output=short');
+  if (minorOf(kubeadm) !== minorOf(version))
+    throw refused(`the data is of Kubernetes ${version}, but kubeadm ${kubeadm} builds control planes of another minor version`, hint);
+  const kubelet = await read('kubelet', '--version');
+  const behind = minorOf(version) - minorOf(kubelet);
+  if (!(behind >= 0 && behind <= MAX_KUBELET_MINORS_BEHIND))
+    throw refused(`the data is of Kubernetes ${version}, which does not support the kubelet ${kubelet}`, hint);
+}
+
+export async function render(request: RenderRequest, signal: AbortSignal): Promise<Rendered> {
+  const stage = await mkdtemp(join(request.scratchDirectory, 'etcd-warden-kubeadm-'));
+  try {
+    return await renderIn(stage, request, signal);
+  } finally {
+    await rm(stage, { recursive: true, force: true });
+  }
+}
+
+async function renderIn(stage: string, request: RenderRequest, signal: AbortSignal): Promise<Rendered> {
+  const { cluster, kubelet, certificatesDir, name, address, port } = request;
+  const [pki, kubeconfigs, dryRun, config] = [join(stage, 'pki'), join(stage, 'conf'), join(stage, 'dry-run'), join(stage, 'kubeadm.yaml')];
+  for (const directory of [pki, kubeconfigs, dryRun]) await mkdir(directory);
+  for (const [path, { content, mode }] of request.keys) {
+    await mkdir(dirname(join(pki, path)), { recursive: true });
+    await writeFile(join(pki, path), content, { mode });
+  }
+  // These fields are the same in v1beta3 and v1beta4.
+  const init = {
+    apiVersion: textOf(cluster['apiVersion']),
+    kind: 'InitConfiguration',
+    localAPIEndpoint: { advertiseAddress: address, bindPort: port },
+    nodeRegistration: { name },
+  };
+  const documents = [init, { ...cluster, certificatesDir: pki }].map((document) => stringify(document, { version: '1.1' }));
+  await writeFile(config, [...documents, ...(kubelet === undefined ? [] : [kubelet])].join('---\n'));
+  const attempt = (...args: string[]): Promise<Outcome> =>
+    execute('kubeadm', ['init', 'phase', ...args, `--config=${config}`], { KUBEADM_INIT_DRYRUN_DIR: dryRun }, signal);
+  const phase = async (...args: string[]): Promise<void> => {
+    const { failure } = await attempt(...args);
+    if (failure !== undefined)
+      throw refused(
+        `kubeadm init phase ${args[0]} fails with the cluster's configuration: ${failure.replaceAll(pki, certificatesDir)}`,
+        address === undefined
+          ? 'on a host without a default route, give its address in --initial-advertise-peer-urls'
+          : 'install the release of kubeadm that last upgraded the cluster',
+      );
+  };
+  await phase('certs', 'all');
+  await phase('kubeconfig', 'all', `--kubeconfig-dir=${kubeconfigs}`);
+  const files = new Map([...(await readTree(pki, certificatesDir)), ...(await readTree(kubeconfigs, KUBERNETES_DIRECTORY))]);
+  // Only a dry run lets these phases write elsewhere.
+  await phase('etcd', 'local', '--dry-run');
+  await phase('control-plane', 'all', '--dry-run');
+  if (kubelet !== undefined) await phase('kubelet-start', '--dry-run');
+  // Older releases create a subdirectory for each run.
+  for (const [path, { content, mode }] of await readTree(dryRun, '/')) {
+    const directory = PODS.some((pod) => basename(path) === `${pod}.yaml`) ? MANIFESTS : KUBELET_DIRECTORY;
+    files.set(join(directory, basename(path)), { content: Buffer.from(content.toString().replaceAll(pki, certificatesDir)), mode });
+  }
+  return { files, warnings: request.preflight ? evaluatePreflight((await attempt('preflight', '--dry-run')).stderr) : [] };
+}
+
+/** @returns the errors that do not stop the recovery */
+export function evaluatePreflight(output: string): string[] {
+  const errors = [...output.matchAll(/\[ERROR ([^\]]+)\]: (.*)/g)].filter(([, check]) => !IGNORED_CHECK.test(check!));
+  const fatal = errors.find(([, check]) => FATAL_CHECK.test(check!));
+  if (fatal !== undefined)
+    throw refused(`kubeadm's preflight check ${fatal[1]} fails: ${fatal[2]}`, 'prepare this host as for `kubeadm init`');
+  return errors.map(([, check, message]) => `kubeadm's preflight check ${check} fails: ${message}`);
+}
+
+async function readTree(directory: string, target: string): Promise<[string, FileContent][]> {
+  const entries = (await readdir(directory, { recursive: true, withFileTypes: true })).filter((entry) => entry.isFile());
+  return Promise.all(
+    entries.map(async ({ parentPath, name }): Promise<[string, FileContent]> => {
+      const path = join(parentPath, name);
+      return [
+        join(target, relative(directory, path)),
+        { content: await readFile(path), mode: /\.(?:crt|pub)$/.test(name) ? 0o644 : 0o600 },
+      ];
+    }),
+  );
+}
+
+interface Outcome {
+  readonly stdout: string;
+  readonly stderr: string;
+  readonly failure: string | undefined;
+}
+
+function execute(binary: string, args: readonly string[], variables: Record<string, string>, signal: AbortSignal): Promise<Outcome> {
+  return new Promise((resolve, reject) => {
+    execFile(binary, [...args], { signal, timeout: TIMEOUT_MS, env: { ...process.env, ...variables } }, (error, stdout, stderr) => {
+      if (signal.aborted) return reject(asError(signal.reason));
+      if (error === null) return resolve({ stdout, stderr, failure: undefined });
+      // klog's lines are warnings.
+      const lines = stderr.split('\n').filter((line) => !/^(?:[IW]\d{4} |To see the stack trace|$)/.test(line));
+      const unexplained = error.code === 'ENOENT' ? 'it is not in the PATH' : error.message.split('\n')[0];
+      resolve({
+        stdout,
+        stderr,
+        failure:
+          lines
+            .slice(-3)
+            .join('; ')
+            .replace(/^error: /, '') || unexplained,
+      });
+    });
+  });
+}

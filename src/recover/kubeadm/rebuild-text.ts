@@ -1,0 +1,61 @@
+/** What the operator reads about a rebuilt control plane: before the question, and at the end. */
+import { memberLocation, type Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
+import { ADMIN_KUBECONFIG } from './client.ts';
+import { costsOf } from './keys.ts';
+import { KUBELET_KUBECONFIG } from './kubelet.ts';
+import type { RebuildFacts } from './rebuild.ts';
+
+/** Returns sentences without a period. */
+export function describeRebuild({ name, address, server, version, endpoint, oldServer, filesFrom, createdKeys }: RebuildFacts): string[] {
+  const sources = filesFrom.length === 0 ? '' : `, and the keys and files of ${filesFrom.join(' and ')}`;
+  return [
+    `builds a control plane of Kubernetes ${version} on ${memberLocation(name, address)}, with new certificates${sources}`,
+    ...(createdKeys.length === 0
+      ? []
+      : [`creates ${createdKeys.map((key) => `${key}.key`).join(', ')}: ${costsOf(createdKeys).join('; ')}`]),
+    ...(endpoint === undefined ? [] : [`the cluster's endpoint ${endpoint} must point to ${server}`]),
+    ...(oldServer === undefined ? [] : [`changes ${oldServer} to ${server} in the ConfigMaps kube-proxy and cluster-info`]),
+  ];
+}
+
+export function stepsAfterRebuild({ name, address, server, oldServer, createdKeys }: RebuildFacts): Step[] {
+  const here = memberLocation(name, address);
+  const kubectl = (...args: string[]): string => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, ...args);
+  const isNewCa = createdKeys.includes('ca');
+  const steps: (Step | false)[] = [
+    oldServer !== undefined &&
+      !isNewCa && {
+        title: 'Point the kubelet to the new address',
+        where: 'each worker',
+        commands: [command('sed', '-i.before-recover', `s|server: .*|server: ${server}|`, KUBELET_KUBECONFIG), 'systemctl restart kubelet'],
+      },
+    isNewCa && {
+      title: 'Print a join command, and run it on each worker after `kubeadm reset`',
+      why: 'The workers do not trust the new CA.',
+      where: here,
+      commands: ['kubeadm token create --print-join-command'],
+    },
+    oldServer !== undefined && {
+      title: 'Restart kube-proxy, if the cluster has it',
+      why: 'It reads the address only when it starts. So does a network plugin that has the address in its own settings, such as Cilium.',
+      where: here,
+      commands: [kubectl('-n', 'kube-system', 'delete', 'pods', '--selector=k8s-app=kube-proxy', '--wait=false')],
+    },
+    createdKeys.includes('sa') && {
+      title: 'Restart all pods, and create the Secrets of long-lived service account tokens again',
+      why: 'The old key signed their tokens.',
+      where: here,
+      commands: [kubectl('get', 'secrets', '--all-namespaces', '--field-selector=type=kubernetes.io/service-account-token')],
+      decision: true,
+    },
+    (isNewCa || oldServer !== undefined) && {
+      title: isNewCa
+        ? `Replace all other kubeconfigs, such as ~/.kube/config, starting from ${ADMIN_KUBECONFIG}`
+        : `Change the server to ${server} in all other kubeconfigs, such as ~/.kube/config`,
+      commands: [],
+      decision: true,
+    },
+  ];
+  return steps.filter((step) => step !== false);
+}
