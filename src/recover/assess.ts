@@ -12,6 +12,7 @@ import type { Preview } from '../restore/preview/preview.ts';
 import { watchStoredWrites } from '../succession/stored-writes.ts';
 import { command } from '../util/quote.ts';
 import type { RecoverContext } from './context.ts';
+import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
 import { checkHost } from './host/local-member.ts';
 import { readPrivateChanges } from './host/private-address.ts';
 import { alone, checkEdits, readMembershipChanges } from './host/service.ts';
@@ -23,6 +24,8 @@ import type { OldCluster, OldMember, Rebuild } from './types.ts';
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, 'lost'>;
+  /** Set if this host needs a new control plane. */
+  readonly planned: PlannedControlPlane | undefined;
   readonly hasQuorum: boolean;
   /** The members that the operator has to declare off. */
   readonly undeclared: readonly OldMember[];
@@ -85,17 +88,33 @@ export function refuseEmptied({ member, disk, quorum, stored, current }: Situati
   );
 }
 
-/** @throws WardenError the first reason why the recovery could not finish, or must not start */
-export async function proposeRebuild(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<Proposal> {
-  const { member, quorum } = situation;
-  const { signal, cluster } = context;
-  await checkHost(member, context.now(), signal);
+/** @returns the files with settings that will change */
+async function checkSettings({ member }: Situation, { signal, now }: RecoverContext): Promise<string[]> {
+  await checkHost(member, now(), signal);
   const changes = await readMembershipChanges(member, alone(member), signal);
   await checkEdits(member, [...changes, ...(await readPrivateChanges(member, signal))], signal);
-  const edits = await checkEdits(member, changes, signal);
+  return checkEdits(member, changes, signal);
+}
+
+/** @throws WardenError the first reason why the recovery could not finish, or must not start */
+export async function proposeRebuild(
+  situation: Situation,
+  request: SourceRequest & { readonly controlPlane?: ControlPlaneOptions | undefined },
+  context: RecoverContext,
+): Promise<Proposal> {
+  const { member, quorum } = situation;
+  const { signal, cluster } = context;
+  const planner = request.controlPlane && new ControlPlanePlanner(context);
+  const edits = planner === undefined ? await checkSettings(situation, context) : [];
   await refuseWritingCluster(situation, context);
-  const { prepared, source, ranked, skipped } = await chooseSource(situation, request, context);
+  const { prepared, source, ranked, skipped } = await chooseSource(situation, { ...request, sink: planner?.sink }, context).catch(
+    async (error: unknown) => {
+      await planner?.close();
+      throw error;
+    },
+  );
   try {
+    const planned = await planner?.plan(member, source, request.controlPlane!);
     const { summary, request: built, survivor } = prepared;
     if (summary?.auth === true && cluster.user === undefined && cluster.tls?.certFile === undefined)
       throw refused('the data has authentication enabled, so the new member could not be verified', 'add --user root and --password-file');
@@ -116,7 +135,9 @@ export async function proposeRebuild(situation: Situation, request: SourceReques
         clusters,
         running: othersOf(clusters).flatMap((other) => (isRunning(other) ? [other.name] : [])),
         kubernetes: built.source.kubernetes === true,
+        controlPlane: planned?.controlPlane,
       },
+      planned,
       hasQuorum: quorum !== undefined,
       undeclared: mustBeDeclared(
         clusters,
@@ -136,9 +157,10 @@ export async function proposeRebuild(situation: Situation, request: SourceReques
       dropped: entries === 0 ? undefined : { entries, reason: survivor!.noEtcd!.reason },
       edits,
       notes: prepared.notes,
-      warnings: [...skipped, ...(await describeLackingKeys(built.source.backup, cluster, signal))],
+      warnings: [...skipped, ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal)))],
     };
   } finally {
+    await planner?.close();
     await prepared.close();
   }
 }

@@ -8,6 +8,7 @@ import type { LocalMember } from './host/types.ts';
 import { copiesDirectoryOf, type Journal } from './journal.ts';
 import type { EndpointCheck } from './kubeadm/api-server.ts';
 import { newHostCommands } from './kubeadm/new-hosts.ts';
+import { stepsAfterNewControlPlane } from './kubeadm/rebuild-text.ts';
 import { othersOf } from './old-cluster.ts';
 import type { OldMember } from './types.ts';
 
@@ -41,12 +42,13 @@ export interface Aftermath {
 
 export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: Aftermath): { next: Step[]; later: Step[] } {
   const { member } = journal;
-  const { clusters, running } = journal.rebuild!;
+  const { clusters, running, controlPlane } = journal.rebuild!;
   const others = othersOf(clusters);
   const absent = others.filter(({ name }) => !running.includes(name));
   const later = [...(absent.length === 0 ? [] : newHostSteps(member, absent, endpoint, flags)), ...cleanUpSteps(journal, kept)];
   const next = [
     ...endpointSteps(endpoint, absent, member),
+    ...(controlPlane === undefined ? [] : stepsAfterNewControlPlane(controlPlane)),
     ...restartSteps(journal, 'recovered'),
     ...absent.map((other) => ({
       title: 'join each old host as soon as it returns',
@@ -105,7 +107,8 @@ function newHostSteps(
   check: EndpointCheck | undefined,
   flags: readonly string[],
 ): Step[] {
-  const lost = absent.map(({ name }) => name);
+  // A new host can have the name of a lost one.
+  const lost = absent.map(({ name }) => name).filter((name) => name !== member.name);
   if (member.platform === 'kubeadm' && member.pods.length > 0)
     return newHostCommands({ here: 'this host', lost, hasEndpoint: check?.source === 'controlPlaneEndpoint' });
   const { secure, port } = parseEndpoint(member.peerUrls[0]!, false);

@@ -13,6 +13,7 @@ import { newCluster, parseInitialCluster } from '../restore/identity.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare.ts';
 import type { RecoverContext } from './context.ts';
+import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control-plane.ts';
 import { listOldData, putOldDataBack } from './host/old-data.ts';
 import { enterPrivateAddress, leavePrivateAddress } from './host/private-address.ts';
 import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
@@ -29,6 +30,8 @@ import { countOwnKeys } from './writes.ts';
 export interface RebuildRequest extends SourceRequest {
   /** The flags that a command on another host needs. */
   readonly flags: readonly string[];
+  /** Set if this host needs a new control plane. */
+  readonly controlPlane?: ControlPlaneOptions | undefined;
 }
 
 /** From this step on, clients may write, so nothing is ever built again. */
@@ -36,7 +39,7 @@ export const SERVING_STEP = 'start-etcd';
 export const STORE_STEPS: readonly string[] = ['publish', 'backup'];
 
 export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>, request: RebuildRequest): RecoveryStep[] {
-  const { running, clusters } = rebuild;
+  const { running, clusters, controlPlane } = rebuild;
   const others: RecoveryStep = {
     name: 'stop-others',
     title:
@@ -50,7 +53,8 @@ export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>
   };
   return [
     ...(othersOf(clusters).length > 0 ? [others] : []),
-    ...stopSteps(member),
+    ...(controlPlane?.isNewHost === true ? [] : stopSteps(member)),
+    ...(controlPlane === undefined ? [] : [INSTALL_STEP]),
     {
       name: 'restore',
       title: `build a cluster of one member in ${member.dataDir}${member.hasData ? ', and keep the old data next to it' : ''}`,
@@ -69,6 +73,7 @@ export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>
     ...startClientsSteps(member),
     { name: 'record', title: 'record in etcd that the new cluster supersedes the old one', run: recordSuccession },
     ...readySteps(member),
+    ...(controlPlane === undefined ? [] : [REGISTER_STEP]),
     { name: 'publish', title: 'record that in the stores too', run: publishSuccessions },
     { name: 'backup', title: 'take a backup', run: backUpSuccessor },
   ];

@@ -101,8 +101,8 @@ async function readMembersOf({ id }: Backup, context: RecoverContext): Promise<L
 
 /** `initial-cluster` can be out of date, and has no IDs. Without other data, it is the only trace of the other members. */
 async function readConfiguredPeers(member: LocalMember, signal: AbortSignal): Promise<ListedMember[]> {
-  const text = valueOf(await serviceOf(member).readLaunch(signal), 'initial-cluster');
   try {
+    const text = valueOf(await serviceOf(member).readLaunch(signal), 'initial-cluster');
     return [...parseInitialCluster(text ?? '')].map(([name, peerUrls]) => ({ id: 0n, name, peerUrls, clientUrls: [], learner: false }));
   } catch {
     return [];

@@ -12,6 +12,7 @@ import { withFallbackHint } from '../restore/fallback-hint.ts';
 import { lastPoint } from '../restore/from-data/inspect.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare.ts';
+import type { DatabaseSink } from '../restore/types.ts';
 import { command } from '../util/quote.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { RecoverContext } from './context.ts';
@@ -29,6 +30,8 @@ export interface SourceRequest {
   readonly applier: LogApplier;
   /** From `--survivor`. */
   readonly elsewhere: readonly DataSource[];
+  /** Receives the database of the chosen source. */
+  readonly sink?: DatabaseSink | undefined;
 }
 
 export interface ChosenSource {
@@ -73,7 +76,7 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
       reference === undefined || catalog === undefined ? reference : chooseBackup(catalog, { reference }, context.now()).backup.id;
     const { source: given } = options;
     const source = 'member' in given ? { ...given, member: { ...given.member, onto: idOf(given.member.onto), planned: true } } : given;
-    return { ...(await openAndRead(source, situation, options, context)), ranked: undefined, skipped: [] };
+    return { ...(await openAndRead(source, situation, request, context)), ranked: undefined, skipped: [] };
   }
   const ranked = await rank(situation, request, context);
   const skipped: string[] = [];
@@ -86,7 +89,7 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
     if (candidate.unfit !== true || newestBackup !== undefined) refuseNewerElsewhere(candidate, situation);
     for (const source of sourcesOf(candidate, newestBackup, applier))
       try {
-        return { ...(await openAndRead(source, situation, options, context)), ranked, skipped };
+        return { ...(await openAndRead(source, situation, request, context)), ranked, skipped };
       } catch (error) {
         const isOnto = 'member' in source && source.member.onto !== undefined;
         if (!(error instanceof WardenError) || !(provesDamage(error.code) || (isOnto && error.code === 'refused'))) throw error;
@@ -166,7 +169,7 @@ function refuseNewerElsewhere(candidate: DataSource | undefined, { disk, sightin
 async function openAndRead(
   source: Source,
   { member, quorum, sightings }: Situation,
-  options: RestoreOptions,
+  { options, sink }: SourceRequest,
   context: RecoverContext,
 ): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
   const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst: true as const } } : source;
@@ -176,9 +179,10 @@ async function openAndRead(
   try {
     const [refusal] = prepared.refusals;
     if (refusal !== undefined) throw refusal;
+    await sink?.restart();
     // A member with a quorum keeps writing to its database.
-    if (quorum === undefined || prepared.survivor?.usedBy === undefined)
-      await prepared.request.source.readInto({ write: () => undefined, restart: () => Promise.resolve() }, context.signal);
+    if (quorum === undefined || prepared.survivor?.usedBy === undefined || sink !== undefined)
+      await prepared.request.source.readInto(sink ?? { write: () => undefined, restart: () => Promise.resolve() }, context.signal);
     return { prepared, source: fix(source, prepared) };
   } catch (error) {
     await prepared.close();

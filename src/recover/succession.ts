@@ -89,7 +89,14 @@ export async function backUpSuccessor(journal: Journal, context: RecoverContext)
     recipients = await Promise.all(identities.map(identityToRecipient));
   }
   const { cluster } = context;
-  const own = { ...cluster, endpoints: [journal.member.localUrl], encryption: { ...cluster.encryption, recipients } };
+  // A new host has no configuration yet, and may hold the only copy of new keys. Files with stores of their own stay out of these.
+  const earlier = catalog?.backups.findLast(({ manifest }) => manifest.files !== undefined)?.manifest.files;
+  const isInherited = journal.rebuild!.controlPlane !== undefined && context.config.file === undefined && recipients.length > 0;
+  const backup =
+    isInherited && earlier !== undefined && earlier.stores === undefined
+      ? { ...cluster.backup, files: earlier.paths, filesStores: cluster.backup.stores }
+      : cluster.backup;
+  const own = { ...cluster, backup, endpoints: [journal.member.localUrl], encryption: { ...cluster.encryption, recipients } };
   const request = { cluster: cluster.name, label: 'after recover', onNewGeneration: 'refuse', manual: true } as const;
   const acceptCluster = journal.successions?.length === 0;
   const taken = await backUpTo(stores, { ...request, acceptCluster }, { prune: false }, withCluster(context, own)).catch(asError);

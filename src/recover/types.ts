@@ -1,4 +1,6 @@
 /** What a recovery decides at its question. It goes into the journal, so IDs are in hex and large numbers are strings. */
+import type { Pod } from './kubeadm/manifests.ts';
+import type { RebuildFacts } from './kubeadm/rebuild.ts';
 
 export interface OldMember {
   readonly id: string;
@@ -45,6 +47,14 @@ export interface Rebuild {
   /** The names of the members that have to be stopped first. */
   readonly running: readonly string[];
   readonly kubernetes: boolean;
+  /** Set if the recovery also builds the kubeadm control plane of this host. */
+  readonly controlPlane?: NewControlPlane | undefined;
+}
+
+export interface NewControlPlane extends RebuildFacts {
+  readonly manifests: Readonly<Record<Pod, string>>;
+  /** The host had no etcd manifest, so there is nothing to stop, or to start again after an undo. */
+  readonly isNewHost: boolean;
 }
 
 export interface Joining {

@@ -12,6 +12,7 @@ import { hostOf } from '../restore/plan/shell.ts';
 import { publishSuccessions } from '../succession/in-stores.ts';
 import { command } from '../util/quote.ts';
 import { accessAt, type RecoverContext } from './context.ts';
+import { uninstallControlPlane } from './control-plane.ts';
 import { putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf } from './host/service.ts';
@@ -71,6 +72,12 @@ export function undoSteps(journal: Journal): RecoveryStep[] {
   const leave: RecoveryStep = { name: 'undo-leave', title: `remove ${member.name} from the new cluster`, run: leaveSuccessor };
   const stops = stopSteps(member, 'undo-');
   const withdraw: RecoveryStep = { name: WITHDRAW_STEP, title: 'withdraw the succession in the stores', run: withdrawSuccessions };
+  const start: RecoveryStep = {
+    name: 'undo-start-etcd',
+    title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
+    run: startOld,
+  };
+  const starts = [start, ...(member.hasData ? startClientsSteps(member, 'undo-') : [])];
   return [
     ...stops.slice(0, -1),
     ...(joining !== undefined && successor !== undefined ? [leave] : []),
@@ -78,12 +85,7 @@ export function undoSteps(journal: Journal): RecoveryStep[] {
     { name: 'undo-restore', title: 'put the old data and settings back, and keep the new data next to them', run: putBack },
     // The daemons must not take the old cluster for a superseded one when it starts.
     ...(successions.length > 0 ? [withdraw] : []),
-    {
-      name: 'undo-start-etcd',
-      title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
-      run: startOld,
-    },
-    ...(member.hasData ? startClientsSteps(member, 'undo-') : []),
+    ...(journal.rebuild?.controlPlane?.isNewHost === true ? [] : starts),
   ];
 }
 
@@ -109,6 +111,7 @@ async function putBack(journal: Journal, { signal }: RecoverContext): Promise<St
   await leavePrivateAddress(journal, signal);
   const kept = await putOldDataBack(journal);
   await putFilesBack(journal, signal);
+  await uninstallControlPlane(journal, signal);
   await reloadUnits(journal.member, signal);
   if (kept.length + journal.files.length === 0) return [];
   return ['put the old data and settings back', ...(kept.length === 0 ? [] : [`the new data is in ${kept.join(' and ')}`])];

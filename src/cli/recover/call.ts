@@ -23,6 +23,8 @@ export interface Call {
   readonly context: RecoverContext;
   /** As it is now. */
   readonly member: LocalMember;
+  /** This host has no kubeadm control plane that could start. */
+  readonly needsControlPlane?: boolean;
   /** Of the last recovery or join on this host. */
   readonly journal: Journal | undefined;
 }

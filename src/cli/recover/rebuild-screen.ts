@@ -1,9 +1,10 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
 import type { Proposal } from '../../recover/assess.ts';
 import type { Journal } from '../../recover/journal.ts';
+import { describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
 import { othersOf } from '../../recover/old-cluster.ts';
 import type { RecoveryStep } from '../../recover/steps.ts';
-import type { FixedSource } from '../../recover/types.ts';
+import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
@@ -14,6 +15,7 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
   const { invocation, context, member } = call;
   const { rebuild, hasQuorum, ranked, revisions, dropped, edits, undeclared } = proposal;
   const preview = proposal.preview && previewResult('summary', invocation, proposal.preview, context.inputs);
+  const { controlPlane } = rebuild;
   const [own, ...more] = rebuild.clusters;
   const unlisted = (context.inputs.catalog?.unreachable ?? []).map(
     ({ store, error }) => `store ${store} may hold newer data: ${error.message}`,
@@ -29,6 +31,7 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
       ]),
       ['data', [sourceText(rebuild.source, revisions.source), ranked !== undefined && ranked.sources.length > 1 && ranked.why]],
       ['lost', lossText(proposal, context.now())],
+      ['kubeadm', controlPlane && describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
     ],
@@ -44,6 +47,7 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
       revisionsGoBack: goesBack(proposal),
       edits,
       notes: proposal.notes,
+      ...(controlPlane && { controlPlane: controlPlaneJson(controlPlane) }),
       ...(ranked && { newest: candidatesJson(ranked) }),
       ...(preview && { preview: preview.json }),
     },
@@ -61,6 +65,18 @@ export function continuingScreen({ member, stamp, rebuild, restoreRecord }: Jour
     steps,
     json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
   };
+}
+
+function controlPlaneJson({
+  name,
+  server,
+  version,
+  endpoint,
+  oldServer,
+  filesFrom,
+  createdKeys,
+}: NewControlPlane): Record<string, unknown> {
+  return { nodeName: name, server, version, endpoint: endpoint ?? null, oldServer: oldServer ?? null, filesFrom, createdKeys };
 }
 
 function sourceText(source: FixedSource, revision: bigint | string | undefined): string {

@@ -5,6 +5,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { proposeRebuild, refuseEmptied, refuseSuperseded } from '../../recover/assess.ts';
+import { refuseRunningMembers, saveControlPlane, withControlPlane } from '../../recover/control-plane.ts';
 import { checkHost } from '../../recover/host/local-member.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
 import { type Journal, newJournal } from '../../recover/journal.ts';
@@ -48,17 +49,35 @@ export async function rebuildOrRepair(call: Call): Promise<CommandResult> {
     }
   }
   await refuseSuperseded(situation, request.named !== '');
-  if (quorum !== undefined && request.named === '') return repair(call, situation);
-  const proposal = await proposeRebuild(situation, request, context);
+  if (request.controlPlane !== undefined) await refuseRunningMembers(situation);
+  // An only member keeps its quorum when its host loses its address.
+  const isStranded = request.controlPlane !== undefined && current.members.length === 1;
+  if (quorum !== undefined && request.named === '' && !isStranded) return repair(call, situation);
+  return propose(call, situation, request);
+}
+
+async function propose(given: Call, situation: Situation, request: RebuildRequest): Promise<CommandResult> {
+  const proposal = await proposeRebuild(situation, request, given.context);
+  const call = { ...given, member: proposal.planned?.member ?? given.member };
+  const { context, member } = call;
   const screen = rebuildScreen(call, proposal, rebuildSteps(member, proposal.rebuild, request));
   const { undeclared, rebuild } = proposal;
   const lost = await ask(call, screen, { what: `recover the cluster on ${member.name}`, undeclared, clusters: rebuild.clusters });
   if (!Array.isArray(lost)) return lost;
   const decided = { rebuild: { ...rebuild, lost: lost.map(({ name }) => name) }, earlier: situation.successions };
-  return finish(call, await newJournal(member, decided, context.now()), screen, request);
+  const journal = await newJournal(member, decided, context.now());
+  if (proposal.planned !== undefined) await saveControlPlane(journal, proposal.planned);
+  return finish(call, journal, screen, request);
 }
 
-function requestOf({ invocation, context, member }: Call): RebuildRequest {
+function requestOf({ invocation, context, member, needsControlPlane }: Call): RebuildRequest {
+  const controlPlane = {
+    newCa: invocation.options['newCa'] === true,
+    name: textOption(invocation, 'nodeName')?.trim().toLowerCase(),
+    address: textOption(invocation, 'apiserverAdvertiseAddress')
+      ?.replaceAll(/[[\]\s]/g, '')
+      .toLowerCase(),
+  };
   const { stateDir } = context.config;
   const fromDataDir = textOption(invocation, 'fromDataDir');
   const own = fromDataDir !== undefined && resolve(fromDataDir) === member.dataDir ? { fromWalDir: member.walDir } : {};
@@ -71,6 +90,7 @@ function requestOf({ invocation, context, member }: Call): RebuildRequest {
     applier: etcdFor(textOption(invocation, 'etcd'), context.cluster, stateDir),
     elsewhere: searchOptionsOf(invocation).elsewhere,
     flags: remoteFlagsOf(invocation),
+    controlPlane: needsControlPlane === true ? controlPlane : undefined,
   };
 }
 
@@ -92,7 +112,11 @@ async function resume(call: Call, journal: Journal, request: RebuildRequest): Pr
 async function finish(call: Call, journal: Journal, screen: Screen, request: RebuildRequest): Promise<CommandResult> {
   const { member } = journal;
   const { signal, progress } = call.context;
-  const outcome = await perform(call, journal, rebuildSteps(member, journal.rebuild!, request));
+  const outcome = await perform(
+    { ...call, context: withControlPlane(call.context, journal) },
+    journal,
+    rebuildSteps(member, journal.rebuild!, request),
+  );
   progress({ step: 'endpoint', message: "checking the cluster's endpoint" });
   const checked = member.pods.includes('kube-apiserver') ? await checkEndpoint({ signal }).catch(asError) : undefined;
   const endpoint = checked instanceof Error ? undefined : checked;

@@ -6,6 +6,7 @@ import { ERRORS, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
+import { connectionIn, hasKubeadm, isControlPlaneUnusable, readNewHostMember } from '../../recover/control-plane.ts';
 import { chooseInstance, findConnection, isManaged, readLocalMember } from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
 import { refused } from '../../restore/errors.ts';
@@ -83,13 +84,19 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     },
     signal,
   );
-  if (instance === undefined) return printPlan(invocation, 'this host has no etcd unit or static pod');
-  if (!isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
-  if (process.geteuid?.() !== 0) throw refused(`only root can stop ${instance.label} and replace its data`, 'run the command with sudo');
-  const { connection, obstacle } = await findConnection(instance);
+  const mayRebuild = options['join'] === undefined && textOption(invocation, 'platform')?.toLowerCase() !== 'systemd';
+  const newHost = instance === undefined && mayRebuild && (await hasKubeadm()) ? await readNewHostMember() : undefined;
+  if (instance !== undefined && !isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
+  const own = instance ?? newHost;
+  if (own === undefined) return printPlan(invocation, 'this host has no etcd unit or static pod');
+  if (process.geteuid?.() !== 0) throw refused(`only root can stop ${own.label} and replace its data`, 'run the command with sudo');
+  const needsControlPlane =
+    mayRebuild && own.platform === 'kubeadm' && own.unit === 'etcd' && (own === newHost || (await isControlPlaneUnusable()));
+  const { connection = needsControlPlane ? connectionIn() : undefined, obstacle } =
+    instance === undefined ? {} : await findConnection(instance);
   const hasTls = settings.tls?.caFile !== undefined || settings.tls?.certFile !== undefined;
   if (connection === undefined && !loaded.hasConnection)
-    throw refused(`cannot connect to ${instance.label}, because ${obstacle}`, 'add --endpoints, --cacert, --cert and --key');
+    throw refused(`cannot connect to ${own.label}, because ${obstacle}`, 'add --endpoints, --cacert, --cert and --key');
   const { endpoints, ...tls } = connection ?? {};
   // Flags may name only the user, or only the other members.
   const isDefault =
@@ -108,15 +115,15 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
   };
   const run = async (): Promise<CommandResult> => {
-    const journal = await readJournal(instance);
-    const found = await readLocalMember(instance, { all, connection }, signal);
+    const journal = await readJournal(own);
+    const found = instance === undefined ? newHost! : await readLocalMember(instance, { all, connection }, signal);
     // Units that stopped together with etcd are no longer active.
     const isStopped = journal?.state === 'running' || journal?.state === 'undoing';
     const member = isStopped && found.dependents.length === 0 ? { ...found, dependents: journal.member.dependents } : found;
-    const call: Call = { invocation, context: recovering, member, journal };
+    const call: Call = { invocation, context: recovering, member, journal, needsControlPlane };
     return options['undo'] === true ? undo(call) : options['join'] === undefined ? rebuildOrRepair(call) : join(call);
   };
-  return options['dryRun'] === true ? run() : withHostLock(instance, run);
+  return options['dryRun'] === true ? run() : withHostLock(own, run);
 }
 
 /** Other platforms keep their plans. */

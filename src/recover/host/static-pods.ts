@@ -56,8 +56,8 @@ async function readManifest(pod: string): Promise<{ readonly path: string; reado
 
 export async function findPodsObstacle(pods: readonly string[], signal: AbortSignal): Promise<string | undefined> {
   for (const pod of pods) {
-    const isParked = (await locateManifest(pod)) === join(PARKED, `${pod}.yaml`);
-    const obstacle = isParked ? undefined : await staticPodManager(manifestOf(pod)).findObstacle(signal);
+    const isAway = [undefined, join(PARKED, `${pod}.yaml`)].includes(await locateManifest(pod));
+    const obstacle = isAway ? undefined : await staticPodManager(manifestOf(pod)).findObstacle(signal);
     if (obstacle !== undefined) return obstacle;
   }
   if (pods.length === 0) return undefined;

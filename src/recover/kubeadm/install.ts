@@ -74,7 +74,11 @@ function copy(from: string, to: string): Promise<void> {
     if ((await lstat(from)).isSymbolicLink()) return symlink(await readlink(from), temporary);
     await copyFile(from, temporary);
     const handle = await open(temporary);
-    await handle.sync().finally(() => handle.close());
+    try {
+      await handle.sync();
+    } finally {
+      await handle.close();
+    }
   });
 }
 

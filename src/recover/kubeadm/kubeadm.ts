@@ -96,7 +96,7 @@ async function renderIn(stage: string, request: RenderRequest, signal: AbortSign
       throw refused(
         `kubeadm init phase ${args[0]} fails with the cluster's configuration: ${failure.replaceAll(pki, certificatesDir)}`,
         address === undefined
-          ? 'on a host without a default route, give its address in --initial-advertise-peer-urls'
+          ? 'on a host without a default route, give its address in --apiserver-advertise-address'
           : 'install the release of kubeadm that last upgraded the cluster',
       );
   };

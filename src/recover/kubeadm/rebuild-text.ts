@@ -19,7 +19,7 @@ export function describeRebuild({ name, address, server, version, endpoint, oldS
   ];
 }
 
-export function stepsAfterRebuild({ name, address, server, oldServer, createdKeys }: RebuildFacts): Step[] {
+export function stepsAfterNewControlPlane({ name, address, server, oldServer, createdKeys }: RebuildFacts): Step[] {
   const here = memberLocation(name, address);
   const kubectl = (...args: string[]): string => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, ...args);
   const isNewCa = createdKeys.includes('ca');

@@ -16,7 +16,7 @@ import { type FileSet, readArchive } from './file-sets.ts';
 import { evaluatePreflight, type Rendered, type RenderRequest } from './kubeadm.ts';
 import { describePod, PODS, withAddress, withEncryption, withFlags } from './manifests.ts';
 import { planRebuild, type Rebuild } from './rebuild.ts';
-import { stepsAfterRebuild } from './rebuild-text.ts';
+import { stepsAfterNewControlPlane } from './rebuild-text.ts';
 
 type Files = Record<string, string>;
 
@@ -123,7 +123,7 @@ describe('a new host', () => {
     expect((await describePod(rebuild.manifests.etcd)).flags.get('initial-cluster')).toBe(`new=https://${NEW}:2380`);
     expect(rebuild.facts).toMatchObject({ oldServer: issuer, endpoint: undefined, filesFrom: ['backup-0'], createdKeys: [] });
     expect(rebuild.facts.warnings).toEqual([expect.stringContaining('kube-vip.yaml is not started')]);
-    expect(stepsAfterRebuild(rebuild.facts)[0]?.commands[0]).toContain(`s|server: .*|server: https://${NEW}:6443|`);
+    expect(stepsAfterNewControlPlane(rebuild.facts)[0]?.commands[0]).toContain(`s|server: .*|server: https://${NEW}:6443|`);
   });
 
   test('keeps the controlPlaneEndpoint, even if that was the address of the lost host', async () => {

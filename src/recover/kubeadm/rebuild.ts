@@ -42,6 +42,7 @@ export interface RebuildFacts {
   /** The URL of this host's API server. */
   readonly server: string;
   readonly version: string;
+  readonly certificatesDir: string;
   /** The URL that nodes and clients use. Undefined if that is the address of a control-plane host. */
   readonly endpoint: string | undefined;
   /** The URL that they used instead, if it is not `server`. */
@@ -62,7 +63,7 @@ export interface Rebuild {
   readonly manifests: Readonly<Record<Pod, string>>;
 }
 
-const PKI = `${KUBERNETES_DIRECTORY}/pki`;
+export const PKI = `${KUBERNETES_DIRECTORY}/pki`;
 const manifestPath = (pod: Pod): string => `${MANIFESTS}/${pod}.yaml`;
 
 /** Whether an etcd manifest listens on an address that this host does not have, so that etcd cannot start. */
@@ -101,7 +102,7 @@ export async function planRebuild(request: RebuildRequest, signal: AbortSignal, 
   if (joined === undefined && !data.texts.kubelet)
     throw refused('the data has no readable ConfigMap kube-system/kubelet-config', 'recover on a host that was a node of the cluster');
   if (joined !== undefined && (request.name ?? joined) !== joined)
-    throw refused(`this host is the node ${joined}, so it cannot be named ${request.name}`, 'omit --name');
+    throw refused(`this host is the node ${joined}, so it cannot be named ${request.name}`, 'omit --node-name');
   const name = request.name ?? joined ?? hostname().toLowerCase();
   const chosenAddress = chooseAddress(request.address, oldAddresses);
   const { files, warnings } = await kubeadm.render(
@@ -159,6 +160,7 @@ export async function planRebuild(request: RebuildRequest, signal: AbortSignal, 
     address,
     server,
     version,
+    certificatesDir,
     endpoint: configured === '' ? hostEndpoint : endpointUrlOf(configured, port),
     oldServer: direct === server ? undefined : direct,
     filesFrom: [...new Set([...keys.from, ...(encryption ? [encryption.from] : []), ...(isOldUsable ? [old.name] : []), ...mountedFrom])],

@@ -35,6 +35,12 @@ export const definition: CommandDefinition = {
     ['--survivor <output>', 'what `recover --join` printed on another host, whose data may be newer', 'repeatable'],
     ['--member <name>', 'the member to work on, if this host has several'],
     ['--data-dir <path>', 'its data directory, for the same purpose'],
+    ['--new-ca', 'on a new kubeadm host: create the CAs and the service account key that no backup has'],
+    ['--node-name <name>', 'on a new kubeadm host: the name of its node (default: the host name)'],
+    [
+      '--apiserver-advertise-address <ip>',
+      'on a new or renumbered kubeadm host: its address (default: one in the old subnet, else that of the default route)',
+    ],
     ['--timeout <duration>', 'how long to wait for other hosts (default: 30m)'],
     ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision, for Kubernetes)'],
     ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],

@@ -1,0 +1,231 @@
+/** Extends a recovery to a kubeadm host that is new, or whose control plane no longer fits it. */
+import { access, chmod, constants, mkdir, readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { hostname, networkInterfaces } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { createScratch } from '../archive/scratch.ts';
+import { openBolt } from '../boltdb/bolt.ts';
+import { scratchDirectory } from '../config/scratch-directory.ts';
+import { hasData } from '../local-data/data-dir.ts';
+import { exists } from '../local-data/files.ts';
+import { runCommand } from '../member/replace/local/run-command.ts';
+import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
+import type { LocalConnection } from '../platform/instances/connection.ts';
+import { readIdentity } from '../platform/instances/list.ts';
+import { readPodLaunches } from '../platform/instances/pods.ts';
+import { MANIFESTS } from '../platform/static-pods.ts';
+import { refused } from '../restore/errors.ts';
+import type { DatabaseSink } from '../restore/types.ts';
+import { type RecoverContext, withCluster } from './context.ts';
+import { START_TIMEOUT_MS } from './host/service.ts';
+import { CONTROL_PLANE, controlKubelet, findPodsObstacle, heldPathOf, locateManifest, manifestOf } from './host/static-pods.ts';
+import type { LocalMember } from './host/types.ts';
+import { copiesDirectoryOf, type Journal, keepOriginal, writeEdit } from './journal.ts';
+import { urlOf } from './kubeadm/client.ts';
+import { dataReaderOf } from './kubeadm/cluster-data.ts';
+import { storedFileSets } from './kubeadm/file-sets.ts';
+import { installFiles, type PlannedFile, saveFiles, uninstallFiles } from './kubeadm/install.ts';
+import { KUBELET_CONFIG } from './kubeadm/kubelet.ts';
+import { describePod, PODS } from './kubeadm/manifests.ts';
+import { hasLostAddress, PKI, planRebuild } from './kubeadm/rebuild.ts';
+import { registerControlPlane } from './kubeadm/register.ts';
+import { locationOf } from './next-steps.ts';
+import { isRunning } from './old-cluster.ts';
+import type { Situation } from './situation.ts';
+import type { RecoveryStep } from './steps.ts';
+import type { FixedSource, NewControlPlane } from './types.ts';
+
+export interface ControlPlaneOptions {
+  readonly newCa: boolean;
+  readonly name: string | undefined;
+  readonly address: string | undefined;
+}
+
+export interface PlannedControlPlane {
+  readonly controlPlane: NewControlPlane;
+  /** The member as its new manifest describes it. */
+  readonly member: LocalMember;
+  /** They include keys, so they stay out of the journal. */
+  readonly files: readonly PlannedFile[];
+}
+
+const DATA_DIR = '/var/lib/etcd';
+const LOCAL_URL = 'https://127.0.0.1:2379';
+
+/** Whether this host could become a control-plane node. */
+export async function hasKubeadm(): Promise<boolean> {
+  const directories = (process.env['PATH'] ?? '').split(delimiter).filter(Boolean);
+  const found = await Promise.allSettled(directories.map((directory) => access(join(directory, 'kubeadm'), constants.X_OK)));
+  return found.some(({ status }) => status === 'fulfilled');
+}
+
+/** Whether kubeadm's stacked etcd cannot start here: the host has another address, or lacks its certificates or its kubelet settings. */
+export async function isControlPlaneUnusable(): Promise<boolean> {
+  const [etcd, apiServer] = await Promise.all(['etcd', 'kube-apiserver'].map(locateManifest));
+  if (etcd === undefined || apiServer === undefined || !(await hasKubeadm())) return false;
+  const manifest = await readFile(etcd, 'utf8');
+  const needed = [KUBELET_CONFIG, (await describePod(manifest)).inputs.get('trusted-ca-file') ?? KUBELET_CONFIG];
+  return (await hasLostAddress(manifest)) || (await Promise.all(needed.map((path) => exists(path)))).includes(false);
+}
+
+/** The files may not exist yet. */
+export function connectionIn(certificatesDir: string = PKI): LocalConnection {
+  const [caFile, certFile, keyFile] = ['ca.crt', 'healthcheck-client.crt', 'healthcheck-client.key'].map(
+    (name) => `${certificatesDir}/etcd/${name}`,
+  );
+  return { endpoints: [LOCAL_URL], caFile: caFile!, certFile: certFile!, keyFile: keyFile! };
+}
+
+/** Stands for the member of a new host until the data shows its settings. An old member with one of its addresses is gone. */
+export async function readNewHostMember(): Promise<LocalMember> {
+  const addresses = Object.values(networkInterfaces()).flatMap((each = []) =>
+    each.filter(({ internal, scopeid }) => !internal && !scopeid),
+  );
+  const directories = { dataDir: DATA_DIR, walDir: undefined };
+  return {
+    platform: 'kubeadm',
+    label: `the static pod ${manifestOf('etcd')}`,
+    unit: 'etcd',
+    name: hostname().toLowerCase(),
+    ...directories,
+    peerUrls: addresses.map(({ address }) => urlOf(address, 2380)),
+    localUrl: LOCAL_URL,
+    clientUrl: LOCAL_URL,
+    hasData: await hasData(DATA_DIR),
+    owner: undefined,
+    identity: await readIdentity(directories),
+    pods: CONTROL_PLANE,
+    dependents: [],
+  };
+}
+
+/** A running member would have the newest data and all keys, and this host cannot even query it. */
+export async function refuseRunningMembers({ current, stored }: Situation): Promise<void> {
+  const running = [...current.members, ...(stored?.members ?? [])].find(isRunning);
+  if (running === undefined || (await locateManifest('etcd')) !== undefined) return;
+  throw refused(
+    `${locationOf(running)} is still running, so a new host must not rebuild its cluster`,
+    'run `etcd-warden recover` there, and add this host with `kubeadm join`. Or turn that host off',
+  );
+}
+
+/** Receives the database of the source in a scratch file, and plans the control plane from it. */
+export class ControlPlanePlanner {
+  readonly #context: RecoverContext;
+  readonly #scratch: Scratch;
+  #file: ScratchFile | undefined;
+
+  constructor(context: RecoverContext) {
+    this.#context = context;
+    this.#scratch = createScratch(scratchDirectory(context.config), { encrypted: true });
+  }
+
+  readonly sink: DatabaseSink = {
+    write: async (block) => (this.#file ??= await this.#scratch.create()).append(block),
+    restart: () => this.close(),
+  };
+
+  async close(): Promise<void> {
+    await this.#file?.close();
+    this.#file = undefined;
+  }
+
+  /** @throws WardenError `refused` */
+  async plan(member: LocalMember, source: FixedSource, options: ControlPlaneOptions): Promise<PlannedControlPlane> {
+    const [context, file] = [this.#context, this.#file!];
+    const { signal, inputs } = context;
+    context.progress({ step: 'look', message: 'planning the control plane' });
+    if (options.address !== undefined && isIP(options.address) === 0)
+      throw refused(
+        `${JSON.stringify(options.address)} is not an IP address`,
+        'give --apiserver-advertise-address an address of this host',
+      );
+    const obstacle = await findPodsObstacle(PODS, signal);
+    if (obstacle !== undefined) throw refused(obstacle, 'prepare this host as for `kubeadm init`');
+    const db = await openBolt({ size: file.size, read: (offset, length) => file.read(offset, length) }, signal);
+    const timeMs = 'time' in source ? Date.parse(source.time) : context.now().getTime();
+    const { facts, files, manifests } = await planRebuild(
+      {
+        ...options,
+        readData: dataReaderOf(db, this.#scratch, signal),
+        stored: storedFileSets(inputs.catalog?.backups ?? [], timeMs, inputs, context),
+        // This is in memory, so the keys reach no disk before the question.
+        scratchDirectory: '/run',
+      },
+      signal,
+    );
+    const [launch] = await readPodLaunches(manifests.etcd, '/');
+    if (launch?.dataDir === undefined)
+      throw refused('the manifest of etcd has no data directory on the host', 'follow `etcd-warden restore --latest --plan`');
+    const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
+    const isNewHost = (await locateManifest('etcd')) === undefined;
+    return {
+      controlPlane: { ...facts, manifests, isNewHost },
+      files,
+      member: {
+        ...member,
+        name: facts.name,
+        dataDir,
+        walDir,
+        peerUrls,
+        localUrl: listenClientUrls.find((url) => /\/\/(?:127\.|\[::1\])/.test(url)) ?? clientUrls[0]!,
+        clientUrl: clientUrls[0]!,
+        hasData: await hasData(dataDir),
+        pods: CONTROL_PLANE,
+      },
+    };
+  }
+}
+
+function savedFilesOf(journal: Journal): string {
+  return join(copiesDirectoryOf(journal), 'control-plane');
+}
+
+/** Call this before the journal is first saved, so that a rerun installs the same certificates. */
+export function saveControlPlane(journal: Journal, { files }: PlannedControlPlane): Promise<void> {
+  return saveFiles(files, savedFilesOf(journal));
+}
+
+/** Before the data was read, the connection was that of kubeadm's defaults. */
+export function withControlPlane(context: RecoverContext, { member, rebuild }: Journal): RecoverContext {
+  const { cluster } = context;
+  if (rebuild?.controlPlane === undefined) return context;
+  const { endpoints: _endpoints, ...tls } = connectionIn(rebuild.controlPlane.certificatesDir);
+  return withCluster(context, { ...cluster, endpoints: [member.localUrl], tls: { ...cluster.tls, ...tls } });
+}
+
+/** The manifests are written as those of stopped pods. That of etcd comes last, because it marks the host as set up. */
+export const INSTALL_STEP: RecoveryStep = {
+  name: 'control-plane',
+  title: 'write the certificates, kubeconfigs, manifests and kubelet settings, and restart the kubelet',
+  async run(journal, { signal }) {
+    const paths = await installFiles(savedFilesOf(journal));
+    await mkdir(MANIFESTS, { recursive: true, mode: 0o755 });
+    for (const pod of PODS.toReversed()) {
+      const path = heldPathOf(pod);
+      await keepOriginal(journal, path);
+      await writeEdit({ path, text: journal.rebuild!.controlPlane!.manifests[pod] }, signal);
+      await chmod(path, 0o600);
+    }
+    await runCommand('systemctl', ['enable', 'kubelet'], signal);
+    await controlKubelet('restart', signal);
+    return [`wrote ${paths.length + PODS.length} files of the control plane; copies are in ${copiesDirectoryOf(journal)}`];
+  },
+};
+
+export const REGISTER_STEP: RecoveryStep = {
+  name: 'register-node',
+  title: 'wait for the Node of this host, and mark it as a control-plane node',
+  async run({ rebuild }, { signal }) {
+    const { name, oldServer, server } = rebuild!.controlPlane!;
+    await registerControlPlane(rebuild!.controlPlane!, { timeoutMs: START_TIMEOUT_MS, signal });
+    return [`${name} is a control-plane node`, ...(oldServer === undefined ? [] : [`the cluster publishes ${server} as its address`])];
+  },
+};
+
+/** The pods must be stopped. */
+export async function uninstallControlPlane(journal: Journal, signal: AbortSignal): Promise<void> {
+  if (journal.rebuild?.controlPlane === undefined) return;
+  await uninstallFiles(savedFilesOf(journal));
+  await controlKubelet('restart', signal);
+}
