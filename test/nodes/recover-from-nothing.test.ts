@@ -1,5 +1,6 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { withEncryption } from '../../src/recover/kubeadm/manifests.ts';
+import type { Step } from '../../src/step.ts';
 import { configurationText, testKey } from '../support/kubernetes/encrypted-values.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
@@ -11,7 +12,8 @@ import { until } from '../support/processes.ts';
 interface Recovered {
   readonly controlPlane?: object;
   readonly endpoint: { readonly outcome: string };
-  readonly next: readonly { readonly title: string; readonly where: string | null; readonly commands: readonly string[] }[];
+  readonly next: readonly Step[];
+  readonly later: readonly Step[];
 }
 
 const { address, env } = WORKSTATION_S3;
@@ -30,8 +32,8 @@ async function recover(node: KubeNode, flags: string): Promise<Recovered> {
   return JSON.parse(stdout) as Recovered;
 }
 
-function commandsOf({ next }: Recovered, title: RegExp): string {
-  return next.find((step) => title.test(step.title))!.commands.join('\n');
+function commandsOf({ next, later }: Recovered, title: RegExp): string {
+  return [...next, ...later].find((step) => title.test(step.title))!.commands.join('\n');
 }
 
 /** A Job needs the controller manager, the scheduler, and the kubelet of that node. */

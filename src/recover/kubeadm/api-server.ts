@@ -23,7 +23,6 @@ export const DEFAULT_PORT = 6443;
 const POLL_INTERVAL_MS = 250;
 /** Round robin over up to seven API servers shows each of them. */
 const ENDPOINT_PROBES = 8;
-const ENDPOINT_TIMEOUT_MS = 4_000;
 
 export interface ApiServerManifest {
   /** `--advertise-address`, or empty. */
@@ -115,7 +114,7 @@ export async function checkEndpoint({ root, signal }: HostOptions): Promise<Endp
   const own = await identify({ ...local, server: endpoint }, signal);
   const { ca, cert, key } = local;
   const probes = await Promise.allSettled(
-    Array.from({ length: ENDPOINT_PROBES }, () => identify({ server: endpoint, ca, cert, key }, signal, ENDPOINT_TIMEOUT_MS)),
+    Array.from({ length: ENDPOINT_PROBES }, () => identify({ server: endpoint, ca, cert, key }, signal)),
   );
   signal.throwIfAborted();
   const reached = probes.flatMap((probe) => (probe.status === 'fulfilled' ? [probe.value] : []));
@@ -146,11 +145,7 @@ async function fetchControlPlaneEndpoint(connection: Connection, signal: AbortSi
  * kubeadm gives each API server its own certificate, but other installers copy one to all hosts. So this also reads the
  * advertised address, which each API server reports at /api.
  */
-async function identify(
-  connection: Connection,
-  signal: AbortSignal,
-  timeoutMs?: number,
-): Promise<{ fingerprint: string; address: string }> {
-  const { fingerprint, body } = await send(connection, { path: '/api', ...(timeoutMs !== undefined && { timeoutMs }) }, signal);
+async function identify(connection: Connection, signal: AbortSignal): Promise<{ fingerprint: string; address: string }> {
+  const { fingerprint, body } = await send(connection, { path: '/api' }, signal);
   return { fingerprint, address: /"serverAddress":\s*"([\w.:[\]-]+)"/.exec(body)?.[1] ?? '' };
 }

@@ -39,7 +39,6 @@ export interface ApiRequest {
   readonly path: string;
   /** Sent as a JSON merge patch. Without it, the request is a GET. */
   readonly patch?: object;
-  readonly timeoutMs?: number;
 }
 
 /** @returns undefined if the file is missing, or names no server */
@@ -68,10 +67,10 @@ export async function readKubeconfig(path: string, root: string): Promise<Kubeco
 }
 
 /** Each request opens its own connection, so a load balancer chooses a server each time. */
-export function send(connection: Connection, { path, patch, timeoutMs }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
+export function send(connection: Connection, { path, patch }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
   const { server, via, ca, cert, key } = connection;
   const name = hostOf(server);
-  const deadline = AbortSignal.timeout(timeoutMs ?? REQUEST_TIMEOUT_MS);
+  const deadline = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
   const options = {
     method: patch === undefined ? 'GET' : 'PATCH',
     headers: { accept: 'application/json, */*', ...(patch && { 'content-type': 'application/merge-patch+json' }) },
