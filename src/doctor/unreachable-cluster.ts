@@ -53,7 +53,7 @@ export function outageFinding({ endpoints }: Pick<ClusterConfig, 'endpoints'>, e
     summary,
     ...remedyWithNote(
       'List all members with `--endpoints` or in the configuration, and retry.',
-      'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/restore.md.',
+      'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/recovery.md.',
     ),
   };
 }

@@ -22,13 +22,11 @@ function rowsUnder(heading: string): string[][] {
 }
 
 test('every documented NOSPACE recovery command is one that the active daemon does not block', () => {
-  const [readme, restore] = ['../../README.md', '../../docs/restore.md'].map((path) =>
-    readFileSync(new URL(path, import.meta.url), 'utf8'),
+  const troubleshooting = readFileSync(new URL('../../docs/troubleshooting.md', import.meta.url), 'utf8');
+  const lines = [troubleshooting, page].flatMap((text) =>
+    text.split('\n').filter((line) => /NOSPACE.*defrag --all|defrag --all.*NOSPACE/.test(line)),
   );
-  const lines = [readme, restore, page].flatMap((text) =>
-    text!.split('\n').filter((line) => /NOSPACE.*defrag --all|defrag --all.*NOSPACE/.test(line)),
-  );
-  expect(lines.length).toBeGreaterThan(2);
+  expect(lines.length).toBeGreaterThan(1);
   for (const line of [...lines, FINDINGS['no-space'].act]) expect(line).toMatch(/defrag --all[a-z -]* --no-coordinate/);
 });
 

@@ -91,14 +91,8 @@ export function troubled(): PageModel {
         {
           code: 'too-old',
           measured: 'the newest complete backup is 19h old, but at most 8h is allowed',
-          evidence: ['the last 3 attempts failed: the leader sent no snapshot within 10m'],
-          remedy: 'Take the backup from a follower, and check the disk of the leader',
-          steps: [
-            {
-              title: 'take a backup from a follower',
-              commands: ['etcd-warden backup --cluster payments --member follower'],
-            },
-          ],
+          evidence: ['the last 3 attempts failed: no member sent a snapshot within 10m'],
+          steps: [{ title: 'take a backup', commands: ['etcd-warden backup --cluster payments'] }],
         },
       ],
       backups: {

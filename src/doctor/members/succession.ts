@@ -37,7 +37,7 @@ export function deferToSuccession(findings: readonly Finding[], view: ClusterVie
       return [
         {
           ...finding,
-          ...remedyWithNote('Leave the members as they are until only one cluster runs.', 'See docs/restore.md.'),
+          ...remedyWithNote('Leave the members as they are until only one cluster runs.', 'See docs/recovery.md.'),
           steps: [],
           isFinal: true,
         },

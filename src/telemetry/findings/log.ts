@@ -1,7 +1,7 @@
 import type { FindingText } from './types.ts';
 
 const REPLACEMENT_NOTE =
-  'The replacement gets its data from the other members. If there are none, or they have no quorum, run `etcd-warden recover` instead: docs/restore.md.';
+  'The replacement gets its data from the other members. If there are none, or they have no quorum, run `etcd-warden recover` instead: docs/recovery.md.';
 const REPLACE_REMEDY = `Replace the member: docs/replace.md. ${REPLACEMENT_NOTE}`;
 
 /** The findings that `doctor --log` detects in an etcd log. */

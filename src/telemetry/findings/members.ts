@@ -9,7 +9,7 @@ export const MEMBER_FINDINGS = {
     why: 'Without a majority of its members, etcd rejects writes.',
     ...actWithNote(
       'Start the stopped members.',
-      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden restore --latest --plan`: docs/restore.md.',
+      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden restore --latest --plan`: docs/recovery.md.',
     ),
   },
   'corrupt-alarm': {

@@ -4,7 +4,7 @@ import type { FindingText } from './types.ts';
 const TWO_CLUSTERS = 'Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.';
 const JOIN = actWithNote(
   'Save what was written to the superseded cluster, then run `etcd-warden recover --join HOST` on each of its members.',
-  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/restore.md.',
+  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/recovery.md.',
 );
 
 export const RECOVERY_FINDINGS = {
@@ -29,7 +29,7 @@ export const RECOVERY_FINDINGS = {
     why: 'The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.',
     ...actWithNote(
       'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
-      'Until then, both are backed up and nothing is pruned: docs/restore.md.',
+      'Until then, both are backed up and nothing is pruned: docs/recovery.md.',
     ),
   },
   'fewer-voters': {
@@ -37,7 +37,7 @@ export const RECOVERY_FINDINGS = {
     title: 'the cluster has fewer voters than before its restore',
     why: 'It tolerates fewer failures than it was built for.',
     ...actWithNote(
-      'Add the missing members: docs/restore.md.',
+      'Add the missing members: docs/recovery.md.',
       'If the smaller cluster is intended, run `etcd-warden accept-cluster --voters N`.',
     ),
   },

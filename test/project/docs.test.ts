@@ -1,0 +1,48 @@
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { terminalSvg, transcriptOf } from '../../tools/docs/terminal.ts';
+import { expectGenerated } from '../support/generated-page.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const PAGES = globSync(['*.md', '{docs,bench,deploy}/**/*.md'], { cwd: ROOT });
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+const prose = (path: string): string => read(path).replaceAll(/^```[^]*?^```/gm, '');
+const linksOf = (path: string): string[] => Array.from(prose(path).matchAll(/\]\((?!https?:)([^)]+)\)/g), ([, link]) => link!);
+
+/** Follows GitHub's rule. */
+function anchorsOf(path: string): string[] {
+  return Array.from(prose(path).matchAll(/^#+ (.*)$/gm), ([, heading]) =>
+    heading!
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+test('every link leads to a file and a heading that exist', () => {
+  const broken = PAGES.flatMap((page) =>
+    linksOf(page).flatMap((link) => {
+      const [file = '', anchor] = link.split('#');
+      const target = file === '' ? page : join(dirname(page), file);
+      return existsSync(join(ROOT, target)) && (anchor === undefined || anchorsOf(target).includes(anchor)) ? [] : `${page}: ${link}`;
+    }),
+  );
+  expect(broken).toEqual([]);
+});
+
+test.each(['README.md', 'README.zh-CN.md'])('%s links to every page of the manual', (readme) => {
+  const links = linksOf(readme);
+  expect(PAGES.filter((page) => dirname(page) === 'docs' && !links.includes(page))).toEqual([]);
+});
+
+test('both READMEs have the same commands and figures', () => {
+  const [english, chinese] = ['README.md', 'README.zh-CN.md'].map((path) =>
+    read(path).match(/^ {4}\S[^#\n]*[^#\s]|\d[\d.]* (?:s|[MG]iB)\b/gm),
+  );
+  expect(chinese?.toSorted()).toEqual(english?.toSorted());
+});
+
+test('the terminal picture shows the transcript of docs/recovery.md', () => {
+  expectGenerated('docs/images/recover.svg', terminalSvg(transcriptOf(read('docs/recovery.md'), 'Quorum is lost')));
+});
