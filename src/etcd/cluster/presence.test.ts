@@ -46,3 +46,9 @@ test('an election is still possible while an unreachable member is connected to 
   expect(isMajorityDown(clusterViewOf([...members, failing(3n, 'dropped')]))).toBe(true);
   expect(isMajorityDown(clusterViewOf([...members, { ...failing(3n, 'dropped'), presence: 'connected' }]))).toBe(false);
 });
+
+test('a login that failed for lack of quorum shows that a majority is down, although no member list could be read', () => {
+  const survivor = memberView(1n, { is: 'deaf' });
+  expect(isMajorityDown(clusterViewOf([survivor]))).toBe(false);
+  expect(isMajorityDown(clusterViewOf([{ ...survivor, error: { code: 'login-needs-quorum', message: 'no quorum' } }]))).toBe(true);
+});

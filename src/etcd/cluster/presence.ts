@@ -88,7 +88,9 @@ export function reachHint({ error, presence }: Pick<Member, 'error' | 'presence'
 export function isMajorityDown(view: Pick<ClusterView, 'members' | 'quorum' | 'strays'>): boolean {
   const voters = votersOf(view);
   const possible = voters.filter((member) => member.reachable || isUnknown(member, view));
-  return !view.quorum && voters.length > 0 && possible.length < majority(voters.length);
+  // Without authentication there is no member list. But a login that failed for lack of quorum has waited for an election.
+  const hasLoginFailed = voters.some(({ reachable, error }) => reachable && error?.code === 'login-needs-quorum');
+  return !view.quorum && voters.length > 0 && (hasLoginFailed || possible.length < majority(voters.length));
 }
 
 /** Whether the host did not even complete a TCP handshake. Another connection would wait for another timeout. */

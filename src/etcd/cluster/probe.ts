@@ -247,15 +247,25 @@ class ClusterProbe {
   }
 
   async #fetchStatus(url: string): Promise<MemberStatus | Error> {
-    const { dialTimeoutMs } = this.#access;
+    const { dialTimeoutMs, user } = this.#access;
     const settled = new AbortController();
     const signal = AbortSignal.any([settled.signal, this.#closed.signal]);
     const delayMs = Math.min(TCP_CHECK_DELAY_MS, Math.floor(dialTimeoutMs / 4));
-    const listens = sleep(delayMs, undefined, { signal })
-      .then(() => isListening(url, { signal, timeoutMs: dialTimeoutMs - delayMs }))
-      .catch(() => true);
-    let response = await this.#client(url).status(this.#options.signal).catch(asError);
-    if (response instanceof ConnectionError && response.failure === 'dial-timeout' && !(await listens))
+    const tcpCheck = sleep(delayMs, undefined, { signal })
+      .then(async () => {
+        const timeout = AbortSignal.timeout(dialTimeoutMs - delayMs);
+        const listens = await isListening(url, { signal: AbortSignal.any([signal, timeout]), timeoutMs: dialTimeoutMs });
+        return { listens, hasTimedOut: !listens && timeout.aborted };
+      })
+      .catch(() => ({ listens: true, hasTimedOut: false }));
+    const stop = AbortSignal.any([signal, ...(this.#options.signal === undefined ? [] : [this.#options.signal])]);
+    const status = this.#client(url).status(stop).catch(asError);
+    // Without quorum, the call waits for the authentication to fail, and would only then start to wait for a dead host.
+    const dropped = tcpCheck.then(({ hasTimedOut }) =>
+      hasTimedOut && user !== undefined ? new ConnectionError('dropped', `no connection to ${url} within ${dialTimeoutMs} ms`) : status,
+    );
+    let response = await Promise.race([status, dropped]);
+    if (response instanceof ConnectionError && response.failure === 'dial-timeout' && !(await tcpCheck).listens)
       response = new ConnectionError('dropped', response.message, { cause: response });
     settled.abort();
     this.#responses.set(url, response);

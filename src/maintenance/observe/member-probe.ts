@@ -78,7 +78,9 @@ export async function probeMember(target: ProbeTarget, context: MemberProbeConte
   // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
   const [metrics, unresponsive] = await Promise.all([fetchReadings(target, context, signal), isUnresponsive(target, signal)]);
   const last = metrics.readings.at(-1);
-  const compacting = status !== undefined && status.balanced !== true && (await isCompacting(context.access, status, last, signal));
+  // A second status would wait for the failed authentication again.
+  const canAsk = status !== undefined && status.balanced !== true && target.error?.code !== 'login-needs-quorum';
+  const compacting = canAsk && (await isCompacting(context.access, status, last, signal));
   signal.throwIfAborted();
   // The metric is -1 before the first compaction.
   const compacted = status === undefined ? undefined : last?.compactRevision;

@@ -87,11 +87,26 @@ async function probeRunningMembers(
   signal: AbortSignal,
 ): Promise<{ readonly view?: ClusterView; readonly unknown?: string }> {
   if (access === undefined) return {};
+  const unneeded = new AbortController();
+  const probe = async (): Promise<ClusterView | Error> => {
+    const { probeCluster } = await import('../../etcd/cluster/probe.ts');
+    const stop = AbortSignal.any([signal, unneeded.signal]);
+    return withTimeout(PROBE_TIMEOUT_MS, stop, (deadline) => probeCluster(access, { signal: deadline })).catch(asError);
+  };
+  let probing: Promise<ClusterView | Error> | undefined;
   const [responding, ports] = await Promise.all([
     probeEndpoints(access, { signal, timeoutMs: ENDPOINT_TIMEOUT_MS }),
-    Promise.all(access.endpoints.map((endpoint) => probePort(endpoint, signal))),
+    Promise.all(
+      access.endpoints.map(async (endpoint) => {
+        const state = await probePort(endpoint, signal);
+        // Both probes wait for dead hosts, so they run at the same time. Endpoints that were only assumed are identified first.
+        if (state === 'open' && isAssumed !== true) probing ??= probe();
+        return state;
+      }),
+    ),
   ]);
   if (responding.length === 0) {
+    unneeded.abort();
     const reasons = access.endpoints.flatMap((endpoint, index) =>
       ports[index] === 'silent'
         ? []
@@ -102,13 +117,9 @@ async function probeRunningMembers(
   const clusterIds = catalog === undefined ? [] : clusterIdsOf(catalog);
   if (isAssumed === true && clusterIds.length > 0 && !responding.some(({ clusterId }) => clusterIds.includes(hex(clusterId))))
     return { unknown: `${access.endpoints.join(', ')} belongs to a different cluster, and --endpoints names no other` };
-  const { probeCluster } = await import('../../etcd/cluster/probe.ts');
-  try {
-    return { view: await withTimeout(PROBE_TIMEOUT_MS, signal, (deadline) => probeCluster(access, { signal: deadline })) };
-  } catch (error) {
-    signal.throwIfAborted();
-    return { unknown: asError(error).message };
-  }
+  const view = await (probing ?? probe());
+  signal.throwIfAborted();
+  return view instanceof Error ? { unknown: view.message } : { view };
 }
 
 async function locateDisks(

@@ -5,6 +5,7 @@ import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../../errors.ts';
+import { accessThrough } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { identityKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import { withTimeout } from '../../util/timeouts.ts';
@@ -165,12 +166,14 @@ async function compareWithCurrent(
 }
 
 async function tryOpenCluster(
-  { responding }: PreparedRestore,
+  { responding, running }: PreparedRestore,
   { access }: PreviewInputs,
   signal: AbortSignal,
 ): Promise<RunningCluster | Error> {
   if (access === undefined || !responding) return new WardenError('unreachable', 'no member of the cluster responds');
-  return openRunningCluster(access, signal).catch((error: unknown) => {
+  // The other endpoints have just been waited for.
+  const found = running.found.endpoints.map(({ endpoint }) => endpoint);
+  return openRunningCluster(found.length === 0 ? access : accessThrough(access, found), signal).catch((error: unknown) => {
     signal.throwIfAborted();
     return asError(error);
   });

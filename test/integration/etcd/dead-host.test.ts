@@ -1,0 +1,74 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
+import type { ClusterAccess } from '../../../src/etcd/types.ts';
+import { findNewestData } from '../../../src/restore/candidates/find-newest.ts';
+import { type FakeMember, startFakeMember } from '../../support/etcd/fake-member.ts';
+import { freePorts } from '../../support/network/ports.ts';
+import { pauseProcess, type Running, startProcess, until } from '../../support/processes.ts';
+
+let port: number;
+let listener: Running;
+let queued: Socket[];
+let survivor: FakeMember;
+let access: ClusterAccess;
+/** The starts and ends of connection attempts to the dead host. */
+let events: ('start' | 'end')[];
+
+function onSocket(message: unknown): void {
+  const { socket } = message as { socket: Socket };
+  socket.on('connectionAttempt', (_, to) => {
+    if (to !== port) return;
+    const own = events;
+    own.push('start');
+    socket.once('close', () => own.push('end'));
+  });
+}
+
+// Linux drops the packets for a port whose queue of connections is full, so that the port looks like a host that is powered off.
+beforeAll(async () => {
+  [port] = (await freePorts(1)) as [number];
+  const script = `require('net').createServer().listen({ host: '127.0.0.1', port: ${port}, backlog: 1 }, () => console.log('listening'))`;
+  listener = startProcess(process.execPath, ['-e', script]);
+  await until(() => listener.output().includes('listening'), 'the listener did not start');
+  pauseProcess(listener.pid);
+  queued = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')];
+  await Promise.all(queued.map((socket) => once(socket, 'connect')));
+});
+
+afterAll(() => {
+  for (const socket of queued) socket.destroy();
+  listener.kill('SIGKILL');
+});
+
+beforeEach(async () => {
+  survivor = await startFakeMember({ status: { leader: 0n } });
+  const dead = `http://127.0.0.1:${port}`;
+  survivor.members.push({ id: 2n, name: 'dead', clientUrls: [dead] });
+  const timeouts = { requestTimeoutMs: 3_000, dialTimeoutMs: 1_500, streamIdleTimeoutMs: 3_000 };
+  access = { name: 'main', endpoints: [dead, survivor.endpoint], discover: true, ...timeouts };
+  events = [];
+  subscribe('net.client.socket', onSocket);
+});
+
+afterEach(async () => {
+  unsubscribe('net.client.socket', onSocket);
+  await survivor.close();
+});
+
+test('a probe waits for a dead host while the authentication waits for quorum, not afterwards', async () => {
+  survivor.handlers.set('etcdserverpb.Auth/Authenticate', () => new Promise(() => {}));
+  const { silent } = await probeCluster({ ...access, user: 'root', password: () => 'secret' });
+  expect(silent).toMatchObject([{ endpoint: access.endpoints[0], error: { connection: 'dropped' } }]);
+  // One is for the authentication, and one is the TCP check.
+  expect(events.filter((event) => event === 'start')).toHaveLength(2);
+});
+
+test('the search for the newest data waits for a dead host only once', async () => {
+  const search = { access, catalog: undefined, segments: async () => [], dataDir: '/nonexistent', walDir: undefined, instances: [] };
+  const ranked = await findNewestData(search, new AbortController().signal);
+  expect(ranked?.unknown).toBeUndefined();
+  expect(events.lastIndexOf('start')).toBeLessThan(events.indexOf('end'));
+});
