@@ -1,6 +1,8 @@
 /** Implements `npm run bench -- NAME`. See bench/README.md. */
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
+import { benchCatalog } from './catalog.ts';
+import { benchOutage } from './outage.ts';
 import { benchPointInTime } from './point-in-time.ts';
 import { benchCompaction } from './compaction.ts';
 import { type Database, DATABASE_NAMES, prepareDatabase } from './databases.ts';
@@ -45,6 +47,10 @@ const USAGE = `npm run bench -- NAME
     [--backups 20]                     how many backups each has
   stall [--rounds 5] [--gib 0.6]     longest gap in writes and lease renewals during a proof, against \`etcdctl endpoint hashkv --cluster\`
   get [--rounds 5] [--gib 2]         time to read one key from a backup in S3
+  catalog [--rounds 5]               CPU time and memory of commands with many backups in the store
+    [--backups 20000]                  how many backups the store has
+    [--s3]                             in S3 instead of a directory
+  outage                             time of commands while two of three hosts are powered off
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
   recover [--rounds 5]               time from the question to a ready API server and to three voters on test nodes, against the manual steps
   defrag [--rounds 5] [--gib 0.6]    longest gap in writes and lease renewals while all members are defragmented, against \`etcdctl defrag --cluster\`
@@ -87,6 +93,8 @@ const benches: Record<string, () => Promise<boolean>> = {
   },
   rss: () => benchRss({ databases }),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
+  catalog: () => benchCatalog({ rounds: Number(values.rounds), backups: Number(values.backups ?? 20_000), s3: values.s3 }),
+  outage: () => benchOutage(),
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
   recover: () => benchRecover({ rounds: Number(values.rounds) }),
   idle: () => benchIdle({ gib: gib(0.1) }),

@@ -19,8 +19,13 @@ const SAMPLE_INTERVAL_MS = 10;
 const TICKS_PER_SECOND = 100;
 const MIB = 1024 * 1024;
 
-/** @throws Error if the exit code is not 0 */
-export async function measure(command: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Run> {
+/** @throws Error if the exit code is not the expected one */
+export async function measure(
+  command: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+  exitCode = 0,
+): Promise<Run> {
   const started = performance.now();
   const child = spawn(command, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -42,7 +47,7 @@ export async function measure(command: string, args: readonly string[], env: Rea
   child.once('exit', () => (exitedAt = performance.now()));
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
   clearInterval(timer);
-  if (code !== 0) throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
+  if (code !== exitCode) throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
   return { seconds: (exitedAt - started) / 1000, cpuSeconds: usage.cpuSeconds, peakRssMiB: Math.max(usage.peakRssMiB, peakOfJobs), stdout };
 }
 

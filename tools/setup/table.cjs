@@ -194,7 +194,7 @@ const MODES = {
   test: TESTED,
   nodes: ['ip', 'busybox', 'containerd', 'etcd-3.6', 'etcd-3.7', 'versitygw', 'age', 'helm', 'kube-apiserver', 'kubeadm', 'coredns'],
   stores: ['seaweedfs'],
-  bench: ['etcd-3.6', 'versitygw', 'age', 'zstd', 'aws'],
+  bench: ['etcd-3.6', 'versitygw', 'age', 'zstd', 'aws', 'ip'],
 };
 
 function etcd(minor) {
