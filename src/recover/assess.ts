@@ -1,6 +1,7 @@
 /** Decides what `recover` would do on this host, and runs every check. Changes nothing. */
 import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
+import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { supersededBy } from '../format/succession.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { DEFAULT_REVISION_BUMP } from '../restore/database/revision-bump.ts';
@@ -15,18 +16,18 @@ import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
 import { checkHost } from './host/local-member.ts';
 import { readPrivateChanges } from './host/private-address.ts';
-import { alone, checkEdits, readMembershipChanges } from './host/service.ts';
+import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/service.ts';
 import { isRunning, othersOf } from './old-cluster.ts';
+import { checkScratchSpace, fillsQuota, quotaOf } from './room.ts';
 import { mustBeDeclared } from './rules.ts';
 import { listedFrom, type Situation } from './situation.ts';
-import { chooseSource, type SourceRequest } from './source.ts';
+import { chooseSource, revisionReached, type SourceRequest } from './source.ts';
 import type { OldCluster, OldMember, Rebuild } from './types.ts';
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, 'lost'>;
   /** Set if this host needs a new control plane. */
   readonly planned: PlannedControlPlane | undefined;
-  readonly hasQuorum: boolean;
   /** The members that the operator has to declare off. */
   readonly undeclared: readonly OldMember[];
   readonly ranked: RankedSources | undefined;
@@ -41,6 +42,8 @@ export interface Proposal {
   };
   /** The raft log entries that are lost because no etcd binary can apply them. */
   readonly dropped: { readonly entries: number; readonly reason: string } | undefined;
+  /** What is damaged or missing in the raft log. */
+  readonly flaws: readonly string[];
   /** The files with settings that will change. */
   readonly edits: readonly string[];
   readonly notes: readonly string[];
@@ -76,7 +79,7 @@ export function refuseEmptied({ member, disk, quorum, stored, current }: Situati
       `the cluster has a quorum, but only at revision ${reported}, and ${member.dataDir} is at revision ${own}: the other members may have started without their data`,
       `to recover from this host's data, add ${command('--from-data-dir', member.dataDir)}. If they are right, use \`${command('etcd-warden', 'member', 'replace', member.name)}\``,
     );
-  if (stored === undefined) return;
+  if (stored === undefined || stored.isRestored) return;
   const { id, manifest } = stored.backup;
   const difference = stored.clusterId === current.clusterId ? `is at revision ${manifest.revision}` : `is of cluster ${stored.clusterId}`;
   const running = stored.members.find(isRunning);
@@ -120,6 +123,13 @@ export async function proposeRebuild(
       throw refused('the data has authentication enabled, so the new member could not be verified', 'add --user root and --password-file');
     const clusters = await listSuperseded(situation, prepared);
     const entries = survivor?.lostEntries ?? 0;
+    const bytes = built.source.databaseBytes;
+    if (source.kind === 'disk' && survivor?.noEtcd === undefined)
+      await checkScratchSpace(member.dataDir, request.applier.directory, {
+        database: bytes,
+        scratch: source.onto === undefined ? bytes : 2 * bytes,
+      });
+    const obstacles = planner === undefined ? await findLaterObstacles(situation, clusters, bytes, signal) : [];
     const access = await situation.probe.accessTo(situation.current.clusterId);
     const previewOptions = { keyPrefix: cluster.keyPrefix, names: 0, timeoutMs: PREVIEW_TIMEOUT_MS, store: request.options.store };
     const revisions = revisionsOf(situation, prepared, context);
@@ -131,6 +141,11 @@ export async function proposeRebuild(
         // Every recovery makes a new cluster, also after an undo.
         token: request.options.token ?? `recover-${randomBytes(12).toString('hex')}`,
         bump: revisions.bump?.toString(),
+        only: built.content.only.map(String),
+        without: built.content.without.map(String),
+        defragmented: built.content.defragmented,
+        acceptSuspect: built.acceptSuspect,
+        hadQuorum: quorum !== undefined,
         etcdVersion: prepared.minor.minor,
         clusters,
         running: othersOf(clusters).flatMap((other) => (isRunning(other) ? [other.name] : [])),
@@ -138,7 +153,6 @@ export async function proposeRebuild(
         controlPlane: planned?.controlPlane,
       },
       planned,
-      hasQuorum: quorum !== undefined,
       undeclared: mustBeDeclared(
         clusters,
         request.elsewhere.flatMap(({ memberId }) => memberId ?? []),
@@ -155,14 +169,39 @@ export async function proposeRebuild(
             ),
       revisions,
       dropped: entries === 0 ? undefined : { entries, reason: survivor!.noEtcd!.reason },
+      flaws: survivor?.log?.warnings ?? [],
       edits,
       notes: prepared.notes,
-      warnings: [...skipped, ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal)))],
+      warnings: [
+        ...skipped,
+        ...obstacles,
+        ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),
+      ],
     };
   } finally {
     await planner?.close();
     await prepared.close();
   }
+}
+
+/**
+ * @returns warnings
+ * @throws WardenError `refused` if members would be stopped that cannot join
+ */
+async function findLaterObstacles(
+  { member }: Situation,
+  clusters: readonly OldCluster[],
+  bytes: number,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const launch = await serviceOf(member).readLaunch(signal);
+  const isLocal = (url: string): boolean => !/^https?:/.test(url) || isLoopback(parseEndpoint(url, false));
+  const cutOff = launch.listenClientUrls.every(isLocal) ? othersOf(clusters).filter(({ peerUrls }) => !peerUrls.every(isLocal)) : [];
+  const closed = `${member.label} listens for clients only on this host, so no other host can join it`;
+  if (cutOff.some(isRunning))
+    throw refused(closed, `add ${member.clientUrl} to listen-client-urls and advertise-client-urls on every host`);
+  const full = 'the database fills the quota, so it is defragmented, and its history is compacted if that is not enough';
+  return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(bytes, quotaOf(launch)) ? [full] : [])];
 }
 
 /** A store that shows nothing proves nothing, so this only ever adds a refusal. */
@@ -189,29 +228,22 @@ async function listSuperseded({ current, stored, probe }: Situation, { summary, 
   // Members without an ID are known only from `initial-cluster`.
   const isKnown = current.members.some(({ id }) => id !== '0') || fromSource.length === 0;
   const own = isKnown ? current : await probe.describe(current.clusterId ?? sourceId, fromSource);
-  if (stored === undefined || (sourceId !== undefined && sourceId !== stored.clusterId && sourceId === own.clusterId)) return [own];
+  if (stored === undefined) return [own];
   const { clusterId, members } = stored.members.length > 0 ? stored : await probe.describe(stored.clusterId, fromSource);
   const running = members.find(isRunning);
   if (running !== undefined && clusterId !== own.clusterId)
     throw refused(
       `the backups are of cluster ${clusterId}, whose member ${running.name} is running, and this host belongs to cluster ${own.clusterId}`,
-      'run `recover` on a host of that cluster. For a separate copy of it, such as for staging, use `etcd-warden restore --plan`',
+      'run `recover` on a host of that cluster, or without its stores. For a separate copy of it, such as for staging, use `etcd-warden restore --plan`',
     );
+  if (sourceId !== undefined && sourceId !== clusterId && sourceId === own.clusterId) return [own];
   return [own, { clusterId, members }];
 }
 
 /** The default bump starts from the highest known revision, because an earlier restore may have bumped beyond the source. */
-function revisionsOf(
-  { revision, stored, disk, member }: Situation,
-  prepared: PreparedRestore,
-  { inputs }: RecoverContext,
-): Proposal['revisions'] {
-  const { request, summary, chosen, survivor } = prepared;
-  const base = chosen?.recoveryPoint?.revision ?? request.content.revision ?? summary?.head.revision ?? 0n;
-  // Nearly every log entry creates one revision.
-  const isOwn = survivor?.lostEntries === 0 && request.source.clusterId === member.identity?.clusterId && disk !== undefined;
-  const source =
-    isOwn && request.content.revision === undefined ? disk.summary.head.revision + BigInt(disk.log?.entries.length ?? 0) : base;
+function revisionsOf({ revision, stored }: Situation, prepared: PreparedRestore, { inputs }: RecoverContext): Proposal['revisions'] {
+  const { request } = prepared;
+  const source = revisionReached(prepared);
   const newest = (stored?.backup ?? inputs.catalog?.backups.at(-1))?.manifest.revision ?? 0;
   const seen = [revision, BigInt(newest), source].reduce((most, each) => (each > most ? each : most));
   const { bump } = request.content;

@@ -36,6 +36,8 @@ export interface Journal {
   /** The finished steps, including those of an undo. */
   done: string[];
   state: 'running' | 'finished' | 'undoing' | 'undone';
+  /** An unfinished run before it had stopped the member or its clients. */
+  wasStopped?: boolean;
   /** Each file that was changed, with the copy of the original. A file that was created has none. */
   files: { readonly path: string; readonly copy: string | undefined }[];
   /** The edits that move etcd to its private address, until they are taken back. */
@@ -61,6 +63,18 @@ export async function newJournal(
 ): Promise<Journal> {
   const movedBefore = await listMovedData(member);
   return { schema: SCHEMA, stamp: stampOf(now), member, ...decided, movedBefore, done: [], state: 'running', files: [] };
+}
+
+/** Whether an unfinished run keeps etcd or its clients stopped. */
+export function hasStoppedHost(journal: Journal | undefined): boolean {
+  if (journal === undefined || journal.state === 'finished' || journal.state === 'undone') return false;
+  const { done, state, wasStopped = false } = journal;
+  if (state === 'undoing') return true;
+  return (
+    (wasStopped || done.includes('stop-clients') || done.includes('stop-etcd')) &&
+    !done.includes('start-clients') &&
+    !done.includes('record')
+  );
 }
 
 type Owner = Pick<LocalMember, 'platform' | 'unit'>;

@@ -6,7 +6,7 @@ import { decodeRestoreRecord } from '../format/restore-record.ts';
 import { hasData } from '../local-data/data-dir.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readIdentity } from '../platform/instances/list.ts';
-import { checkRestored } from '../restore/check/check.ts';
+import { checkRestored, type RestoredCheck } from '../restore/check/check.ts';
 import { resolveLocation } from '../restore/directory/location.ts';
 import { refused } from '../restore/errors.ts';
 import { newCluster, parseInitialCluster } from '../restore/identity.ts';
@@ -20,8 +20,9 @@ import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './h
 import type { LocalMember } from './host/types.ts';
 import { type Journal, saveJournal } from './journal.ts';
 import { othersOf } from './old-cluster.ts';
+import { makeRoom, quotaOf } from './room.ts';
 import { fixedOptionsOf, type SourceRequest } from './source.ts';
-import { readySteps, type RecoveryStep, startClientsSteps, startEtcdStep, stopSteps } from './steps.ts';
+import { readySteps, type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
 import type { Rebuild } from './types.ts';
 import { waitForOthers } from './waiting.ts';
@@ -34,8 +35,8 @@ export interface RebuildRequest extends SourceRequest {
   readonly controlPlane?: ControlPlaneOptions | undefined;
 }
 
-/** From this step on, clients may write, so nothing is ever built again. */
-export const SERVING_STEP = 'start-etcd';
+/** After this step, the new cluster has taken the place of the old one. */
+export const RECORD_STEP = 'record';
 export const STORE_STEPS: readonly string[] = ['publish', 'backup'];
 
 export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>, request: RebuildRequest): RecoveryStep[] {
@@ -47,7 +48,7 @@ export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>
         ? `print the commands that stop ${running.join(', ')}, and wait for that`
         : 'check that no other member has started',
     async run(journal, context) {
-      const names = await waitForOthers(journal, request.flags, context);
+      const names = await waitForOthers(journal, { flags: request.flags, running }, context);
       return names.length === 0 ? [] : [`${names.join(', ')} stopped`];
     },
   };
@@ -69,9 +70,19 @@ export function rebuildSteps(member: LocalMember, rebuild: Omit<Rebuild, 'lost'>
       },
     },
     { name: 'check', title: 'start etcd on a private client address, and verify its data', run: check },
-    startEtcdStep(member),
+    {
+      name: 'start-etcd',
+      title: `start ${member.label}`,
+      async run(journal, context) {
+        // A build takes minutes, and power may have returned to all hosts since an interruption.
+        if (!(await serviceOf(member).isStarted(context.signal)))
+          await waitForOthers(journal, { flags: request.flags, running: [] }, context);
+        await startAndWait(member, member.localUrl, context.signal);
+        return [`etcd listens at ${member.clientUrl}`];
+      },
+    },
     ...startClientsSteps(member),
-    { name: 'record', title: 'record in etcd that the new cluster supersedes the old one', run: recordSuccession },
+    { name: RECORD_STEP, title: 'record in etcd that the new cluster supersedes the old one', run: recordSuccession },
     ...readySteps(member),
     ...(controlPlane === undefined ? [] : [REGISTER_STEP]),
     { name: 'publish', title: 'record that in the stores too', run: publishSuccessions },
@@ -95,7 +106,7 @@ async function build(journal: Journal, request: SourceRequest, context: RecoverC
     try {
       const { source, dropsLog } = rebuild;
       const { survivor, request: built } = prepared;
-      if (source.kind === 'file' && built.source.identity !== source.identity)
+      if (source.kind === 'file' && source.identity !== undefined && built.source.identity !== source.identity)
         throw refused(`${source.path} has changed since the recovery started`, 'put that file back, or run `etcd-warden recover --undo`');
       if (survivor?.noEtcd !== undefined && survivor.lostEntries > 0 && !dropsLog)
         throw refused(
@@ -125,16 +136,25 @@ async function check(journal: Journal, context: RecoverContext): Promise<StepNot
   // After a kill, etcd may be running at an earlier private address.
   if (await service.isStarted(signal)) await service.stop(signal);
   const access = await enterPrivateAddress(journal, context);
-  await startAndWait(member, access.endpoints[0]!, signal);
   const compareRecord = journal.restoreRecord!;
-  const { outcome, reasons } = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
-  if (outcome !== 'waiting') journal.ownKeyCount = await countOwnKeys(access, context);
-  await service.stop(signal);
-  await leavePrivateAddress(journal, signal);
-  if (outcome === 'restored') return [`verified the data: HashKV ${compareRecord.hash}`];
+  let result: RestoredCheck;
+  let freed: readonly string[] = [];
+  try {
+    await startAndWait(member, access.endpoints[0]!, signal);
+    result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
+    if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
+      journal.ownKeyCount = await countOwnKeys(access, context);
+      freed = await makeRoom(access, quotaOf(await service.readLaunch(signal)), context);
+    }
+  } finally {
+    // After a signal, the next run does this.
+    if (!signal.aborted) await service.stop(signal).then(() => leavePrivateAddress(journal, signal));
+  }
+  const { outcome, reasons } = result;
+  if (outcome === 'restored') return [`verified the data: HashKV ${compareRecord.hash}`, ...freed];
   // Leases expire without any client, and some releases then cannot hash the earlier revision.
   if (outcome === 'agreed' || outcome === 'inconclusive')
-    return [{ warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` }];
+    return [{ warning: `etcd serves the data, but could not confirm its hash: ${reasons.join('; ')}` }, ...freed];
   throw new WardenError(
     outcome === 'differs' ? 'verification-failed' : 'timeout',
     `the new member was not verified: ${reasons.join('; ')}`,

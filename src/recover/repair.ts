@@ -1,5 +1,4 @@
 /** Replaces the member of this host in a cluster that has a quorum, as `member replace` does. */
-import type { ClusterAccess } from '../etcd/types.ts';
 import { openReplace, type ReplaceRequest, type ReplaceTask } from '../member/replace/replace.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import { managerOf } from './host/service.ts';
@@ -7,13 +6,16 @@ import type { Journal } from './journal.ts';
 
 const POLL_MS = 250;
 
-/**
- * @param endpoints those of the cluster that the member joins
- * @param isListed false if the cluster has no old member to remove first
- */
+interface LocalReplacement extends Partial<Pick<ReplaceRequest, 'healthy' | 'degraded'>> {
+  /** Those of the cluster that the member joins. */
+  readonly endpoints: readonly string[];
+  /** False if the cluster has no old member to remove first. */
+  readonly isListed: boolean;
+}
+
 export async function openLocalReplace(
   journal: Journal,
-  { endpoints, isListed }: Pick<ClusterAccess, 'endpoints'> & { readonly isListed: boolean },
+  { endpoints, isListed, healthy = false, degraded = false }: LocalReplacement,
   context: RecoverContext,
 ): Promise<{ readonly request: ReplaceRequest; readonly task: ReplaceTask }> {
   const { name, peerUrls, dataDir, walDir, platform } = journal.member;
@@ -24,8 +26,8 @@ export async function openLocalReplace(
     peerUrls: isListed ? undefined : peerUrls,
     dataPaths: { dataDir, walDir },
     managedBy: { manager: managerOf(journal) },
-    healthy: false,
-    degraded: false,
+    healthy,
+    degraded,
     dataMoved: false,
     waitMs,
     platform,

@@ -18,6 +18,12 @@ import type { LocalMember } from './host/types.ts';
 import { AddressProbe } from './old-cluster.ts';
 import type { OldCluster } from './types.ts';
 
+interface StoredCluster extends OldCluster {
+  readonly backup: Backup;
+  /** The current cluster was restored from these stores, in place of that cluster or as a clone beside it. */
+  readonly isRestored: boolean;
+}
+
 export interface Situation {
   readonly member: LocalMember;
   readonly probe: AddressProbe;
@@ -28,7 +34,7 @@ export interface Situation {
   readonly sightings: readonly Sighting[];
   readonly quorum: { readonly view: ClusterView; readonly access: ClusterAccess } | undefined;
   /** Set if the newest backup is not explained by `current`: it is of another cluster, or ahead of every member that is known. */
-  readonly stored: (OldCluster & { readonly backup: Backup }) | undefined;
+  readonly stored: StoredCluster | undefined;
   /** From the stores and from all clusters that respond. */
   readonly successions: readonly Succession[];
   /** The highest revision that this host's disk or a responding member has. */
@@ -66,24 +72,20 @@ export async function readSituation(member: LocalMember, withdrawn: readonly Suc
   const sightings = (await probe.sight([])).filter((each) => each.clusterId === clusterId);
   const own = clusterId === member.identity?.clusterId || member.identity === undefined ? diskRevision : 0n;
   const revision = sightings.reduce((most, { status }) => (status !== undefined && status.revision > most ? status.revision : most), own);
-  const isNewGeneration = clusterId !== undefined && backup !== undefined && follows(clusterId, backup, successions, context);
+  const isSuperseded =
+    backup !== undefined && clusterId !== undefined && supersededBy(successions, backup.manifest.clusterId) === clusterId;
+  const isRestored =
+    clusterId !== backup?.manifest.clusterId &&
+    (inputs.catalog?.everyRestore ?? inputs.catalog?.acceptances ?? []).some((each) => each.clusterId === clusterId);
   const stored =
-    backup === undefined || isNewGeneration || isExplained(clusterId, revision)
+    backup === undefined || isSuperseded || isExplained(clusterId, revision)
       ? undefined
-      : { ...(await probe.describe(backup.manifest.clusterId, inBackup)), backup };
+      : { ...(await probe.describe(backup.manifest.clusterId, inBackup)), backup, isRestored };
   return { member, probe, disk, current, sightings, quorum: await probe.findQuorum(current), stored, successions, revision };
 }
 
 export function listedFrom({ isLearner, ...member }: StoredMember): ListedMember {
   return { ...member, learner: isLearner };
-}
-
-/** Whether the cluster was recovered or restored after this backup, and has none of its own yet. */
-function follows(clusterId: string, { manifest }: Backup, successions: readonly Succession[], { inputs }: RecoverContext): boolean {
-  const { acceptances = [], everyRestore = acceptances, backups = [] } = inputs.catalog ?? {};
-  if (supersededBy(successions, manifest.clusterId) === clusterId) return true;
-  const isRestored = everyRestore.some((each) => each.clusterId === clusterId) && supersededBy(successions, clusterId) === undefined;
-  return isRestored && !backups.some((each) => each.manifest.clusterId === clusterId);
 }
 
 /** A survivor recovers without its backups, so an unreadable one lists no members. */

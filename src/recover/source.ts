@@ -1,8 +1,9 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { MemberStatus } from '../etcd/types.ts';
+import { isWithin } from '../local-data/mounts.ts';
 import { type LogApplier, rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
@@ -55,16 +56,21 @@ export function optionsFor(member: LocalMember, options: RestoreOptions, source:
 
 /** Returns the options that build what the question has fixed. */
 export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
-  const { source, token, bump, etcdVersion } = rebuild;
-  const revision = source.kind === 'disk' || source.revision === undefined ? undefined : BigInt(source.revision);
+  const { source, token, bump, etcdVersion, only, without, defragmented, acceptSuspect } = rebuild;
+  const revision = source.revision === undefined ? undefined : BigInt(source.revision);
   const from: Source =
     source.kind === 'disk'
       ? { member: { ...applier, path: source.path, walDir: source.walDir, onto: source.onto, planned: false }, revision }
       : source.kind === 'file'
         ? { file: source.path, revision }
         : { reference: source.id, revision };
-  const content = bump === undefined ? options.content : { ...options.content, bump: { by: BigInt(bump) } };
-  return { ...optionsFor(member, options, from), token, etcdVersion, content };
+  const content: RestoreOptions['content'] = {
+    only: only.map((prefix) => Buffer.from(prefix)),
+    without: without.map((prefix) => Buffer.from(prefix)),
+    defragmented,
+    bump: bump === undefined ? 'none' : { by: BigInt(bump) },
+  };
+  return { ...optionsFor(member, options, from), token, etcdVersion, content, acceptSuspect };
 }
 
 /** @throws WardenError `refused` if another host has newer data; the error of the last source if none can be read */
@@ -81,23 +87,25 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   const ranked = await rank(situation, request, context);
   const skipped: string[] = [];
   let failure: WardenError | undefined;
-  const newestBackup = ranked.sources.find(({ kind }) => kind === 'backup');
-  // If only its database is damaged, the raft log of this host is still the newest data.
-  const damaged = ranked.sources.filter(({ disk, unfit, clusterId }) => disk !== undefined && unfit === true && clusterId === undefined);
   const usable = ranked.sources.filter(({ unfit }) => unfit !== true);
-  for (const candidate of [...(usable[0]?.kind === 'disk' ? [] : damaged), ...usable]) {
-    if (candidate.unfit !== true || newestBackup !== undefined) refuseNewerElsewhere(candidate, situation);
-    for (const source of sourcesOf(candidate, newestBackup, applier))
-      try {
-        return { ...(await openAndRead(source, situation, request, context)), ranked, skipped };
-      } catch (error) {
-        const isOnto = 'member' in source && source.member.onto !== undefined;
-        if (!(error instanceof WardenError) || !(provesDamage(error.code) || (isOnto && error.code === 'refused'))) throw error;
-        // Older backups are used only if the operator names one.
-        if (candidate.kind !== 'disk') throw error;
-        skipped.push(`${isOnto ? 'the raft log of this host' : describeSource(candidate)} cannot be used: ${error.message}`);
-        failure = error;
-      }
+  const [stored] = usable.filter(({ kind }) => kind !== 'disk');
+  for (const { candidate, source, label } of attemptsOf(ranked, situation, applier)) {
+    refuseNewerElsewhere(candidate, situation);
+    try {
+      const opened = await openAndRead(source, situation, request, context);
+      const reached = revisionReached(opened.prepared);
+      const isBehind = stored !== undefined && stored.clusterId === situation.current.clusterId && BigInt(stored.revision ?? 0) > reached;
+      if (candidate.kind !== 'disk' || !isBehind) return { ...opened, ranked, skipped };
+      await opened.prepared.close();
+      skipped.push(`${label} reaches only revision ${reached}`);
+    } catch (error) {
+      const isOnto = 'member' in source && source.member.onto !== undefined;
+      if (!(error instanceof WardenError) || !(provesDamage(error.code) || (isOnto && error.code === 'refused'))) throw error;
+      // Older backups are used only if the operator names one.
+      if (candidate.kind !== 'disk') throw error;
+      skipped.push(`${label} cannot be used: ${error.message}`);
+      failure = error;
+    }
   }
   refuseNewerElsewhere(undefined, situation);
   const doubts = ranked.sources.flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
@@ -109,7 +117,16 @@ export async function chooseSource(situation: Situation, request: SourceRequest,
   });
 }
 
-async function rank({ member, current }: Situation, { elsewhere }: SourceRequest, context: RecoverContext): Promise<RankedSources> {
+async function rank(
+  { member, current, sightings }: Situation,
+  { elsewhere }: SourceRequest,
+  context: RecoverContext,
+): Promise<RankedSources> {
+  if (!member.hasData && sightings.some(({ endpoint, status }) => endpoint === member.localUrl && (status?.revision ?? 0n) > 1n))
+    throw refused(
+      `${member.name} is running, but ${member.dataDir} has no data: stopping it would lose what only its open files hold`,
+      'first save that with `etcd-warden backup --to DIRECTORY`, then add --latest --from DIRECTORY',
+    );
   const unqueried = current.members.find(({ state }) => state === 'listens');
   if (unqueried !== undefined)
     throw refused(
@@ -127,13 +144,39 @@ async function rank({ member, current }: Situation, { elsewhere }: SourceRequest
   return ranked;
 }
 
-function sourcesOf({ kind, name, revision, disk, unfit }: DataSource, backup: DataSource | undefined, applier: LogApplier): Source[] {
-  if (disk === undefined) return [{ reference: name, revision: kind === 'changes' ? BigInt(revision ?? 0) : undefined }];
-  const member = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
-  return [
-    ...(unfit === true ? [] : [{ member, revision: undefined }]),
-    ...(backup === undefined ? [] : [{ member: { ...member, onto: backup.name }, revision: undefined }]),
-  ];
+interface Attempt {
+  readonly candidate: DataSource;
+  readonly source: Source;
+  readonly label: string;
+}
+
+/** Lists the ways to get the data, newest first. If only one of this host's database and raft log is damaged, the other still counts. */
+function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation, applier: LogApplier): Attempt[] {
+  const backup = sources.find(({ kind }) => kind === 'backup');
+  const usable = sources.filter(({ unfit }) => unfit !== true);
+  const damaged = sources.filter(({ disk, unfit, clusterId }) => disk !== undefined && unfit === true && clusterId === undefined);
+  return [...(usable[0]?.kind === 'disk' ? [] : damaged), ...usable].flatMap((candidate): Attempt[] => {
+    const { kind, name, revision, disk, unfit } = candidate;
+    const label = describeSource(candidate);
+    if (disk === undefined)
+      return [{ candidate, label, source: { reference: name, revision: kind === 'changes' ? BigInt(revision ?? 0) : undefined } }];
+    // Without a log there is no cluster ID, so the database must at least list this member.
+    const isOwn = own?.log === undefined && own?.summary.members.some((each) => each.name === member.name) === true;
+    if (unfit === true && isOwn)
+      return [{ candidate, label: 'the database of this host', source: { file: own.database!, revision: undefined } }];
+    const whole = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
+    const onto = backup && { member: { ...whole, onto: backup.name }, revision: undefined };
+    return [
+      ...(unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }]),
+      ...(onto === undefined ? [] : [{ candidate, label: 'the raft log of this host', source: onto }]),
+    ];
+  });
+}
+
+/** Returns the revision of the source. For a raft log it is an estimate: nearly every entry creates one revision. */
+export function revisionReached({ request, summary, chosen, survivor }: PreparedRestore): bigint {
+  const applied = BigInt((survivor?.log?.unapplied ?? 0) - (survivor?.lostEntries ?? 0));
+  return chosen?.recoveryPoint?.revision ?? request.content.revision ?? (summary?.head.revision ?? 0n) + applied;
 }
 
 /** @param candidate undefined if this host has no data at all */
@@ -177,23 +220,34 @@ async function openAndRead(
   const etcdVersion = options.etcdVersion ?? running;
   const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
   try {
+    const corrupt = prepared.summary?.head.alarms.find(({ type }) => type === 'CORRUPT');
+    if ('member' in source && corrupt !== undefined && !options.acceptSuspect)
+      throw refused(
+        `the CORRUPT alarm is active in ${source.member.path}, for ${hex(corrupt.memberId) === member.identity?.memberId ? 'this member' : `member ${hex(corrupt.memberId)}`}`,
+        'if you know that this data is right, add --accept-suspect. Otherwise go back to a backup with --latest',
+      );
     const [refusal] = prepared.refusals;
     if (refusal !== undefined) throw refusal;
     await sink?.restart();
     // A member with a quorum keeps writing to its database.
     if (quorum === undefined || prepared.survivor?.usedBy === undefined || sink !== undefined)
       await prepared.request.source.readInto(sink ?? { write: () => undefined, restart: () => Promise.resolve() }, context.signal);
-    return { prepared, source: fix(source, prepared) };
+    return { prepared, source: fix(source, prepared, member) };
   } catch (error) {
     await prepared.close();
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   }
 }
 
-function fix(source: Source, { request, chosen }: PreparedRestore): FixedSource {
-  if ('member' in source) return { kind: 'disk', path: source.member.path, walDir: source.member.walDir, onto: source.member.onto };
+function fix(source: Source, { request, chosen }: PreparedRestore, { dataDir }: LocalMember): FixedSource {
   const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
-  if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision };
+  if ('member' in source)
+    return { kind: 'disk', path: source.member.path, walDir: source.member.walDir, onto: source.member.onto, revision };
+  if ('file' in source) {
+    const path = resolve(source.file);
+    // An etcd that keeps crashing writes to its own database at each start.
+    return { kind: 'file', path, identity: isWithin(path, join(dataDir, 'member')) ? undefined : request.source.identity, revision };
+  }
   const { id, asOfMs } = request.source.backup!;
   const time = new Date(chosen?.timeBracket?.before?.timeMs ?? asOfMs).toISOString();
   return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };

@@ -1,12 +1,12 @@
 /** Runs the steps that a journal has not recorded yet, with the runner of `member replace`. */
-import { WardenError } from '../errors.ts';
+import { errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
 import type { RecoverContext } from './context.ts';
 import { controlKubelet } from './host/static-pods.ts';
-import { serviceOf, START_TIMEOUT_MS, startAndWait, startClients, stopClients } from './host/service.ts';
+import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { type Journal, saveJournal } from './journal.ts';
+import { hasStoppedHost, type Journal, saveJournal } from './journal.ts';
 import { waitForApiServer } from './kubeadm/api-server.ts';
 
 export interface RecoveryStep {
@@ -43,10 +43,15 @@ export async function runSteps(steps: readonly RecoveryStep[], journal: Journal,
   return runProcedure({ name: journal.state === 'undoing' ? 'undo of the recovery' : 'recovery', next }, context);
 }
 
-function withResumeHint(error: unknown, { state }: Journal): unknown {
-  if (!(error instanceof Error) || (error instanceof WardenError && error.hint !== undefined)) return error;
-  const hint = `run the same command again to continue${state === 'running' ? '; `etcd-warden recover --undo` goes back' : ''}`;
-  return new WardenError(error instanceof WardenError ? error.code : 'failed', error.message, { hint, cause: error.cause });
+/** Exit code 14 promises that nothing was changed, and the operator must learn that etcd is down. */
+function withResumeHint(error: unknown, journal: Journal): unknown {
+  if (!(error instanceof Error)) return error;
+  const { code, hint } = errorDetails(error);
+  const isStopped = journal.state === 'running' && hasStoppedHost(journal);
+  if (hint !== undefined && (!isStopped || code === 'timeout')) return error;
+  const next = `${isStopped ? 'The recovery on this host is unfinished: run' : 'Run'} the same command again to continue${isStopped ? ', or `etcd-warden recover --undo`' : ''}`;
+  const changed = isStopped && ERRORS[code].exit === ERRORS.refused.exit ? 'surprise' : code;
+  return new WardenError(changed, error.message, { hint: hint === undefined ? next : `${hint}. ${next}`, cause: error.cause });
 }
 
 /** @param prefix distinguishes the steps of an undo, which are in the same journal */
@@ -69,17 +74,6 @@ export function stopSteps({ label, pods, dependents }: LocalMember, prefix = '')
     },
   };
   return pods.length > 0 ? [clients, etcd] : [etcd];
-}
-
-export function startEtcdStep({ label }: LocalMember, prefix = ''): RecoveryStep {
-  return {
-    name: `${prefix}start-etcd`,
-    title: `start ${label}`,
-    async run({ member }, { signal }) {
-      await startAndWait(member, member.localUrl, signal);
-      return [`etcd listens at ${member.clientUrl}`];
-    },
-  };
 }
 
 export function startClientsSteps({ pods, dependents }: LocalMember, prefix = ''): RecoveryStep[] {

@@ -27,9 +27,15 @@ export interface OldCluster {
 
 /** Names the same data in every run. */
 export type FixedSource =
-  | { readonly kind: 'disk'; readonly path: string; readonly walDir: string | undefined; readonly onto: string | undefined }
+  | {
+      readonly kind: 'disk';
+      readonly path: string;
+      readonly walDir: string | undefined;
+      readonly onto: string | undefined;
+      readonly revision: string | undefined;
+    }
   | { readonly kind: 'backup' | 'changes'; readonly id: string; readonly revision: string | undefined; readonly time: string }
-  | { readonly kind: 'file'; readonly path: string; readonly identity: string; readonly revision: string | undefined };
+  | { readonly kind: 'file'; readonly path: string; readonly identity: string | undefined; readonly revision: string | undefined };
 
 export interface Rebuild {
   /** The source as the operator named it. Empty if the recovery chose it. */
@@ -38,7 +44,14 @@ export interface Rebuild {
   /** The operator was told that the end of the raft log cannot be applied. */
   readonly dropsLog: boolean;
   readonly token: string;
+  /** Undefined for `--no-bump`, and for data without Kubernetes keys. */
   readonly bump: string | undefined;
+  /** The prefixes of `--only` and `--without`. */
+  readonly only: readonly string[];
+  readonly without: readonly string[];
+  readonly defragmented: boolean;
+  readonly acceptSuspect: boolean;
+  readonly hadQuorum: boolean;
   readonly etcdVersion: string;
   /** The cluster of this host comes first. */
   readonly clusters: readonly OldCluster[];

@@ -1,8 +1,9 @@
 /** Takes a recovery or a join back on this host. The new data is kept too. */
 import { asError, WardenError } from '../errors.ts';
+import { probePort } from '../etcd/cluster/port-state.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
-import type { Succession } from '../format/succession.ts';
+import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
@@ -19,9 +20,10 @@ import { reloadUnits, serviceOf } from './host/service.ts';
 import { type Journal, putFilesBack } from './journal.ts';
 import { locationOf } from './next-steps.ts';
 import { AddressProbe, isRunning, majorityOf } from './old-cluster.ts';
-import { mustBeDeclared } from './rules.ts';
+import { mustBeDeclared, resolveLost } from './rules.ts';
 import { listedFrom } from './situation.ts';
 import { type RecoveryStep, startClientsSteps, stopSteps } from './steps.ts';
+import { storedSuccessions } from './succession.ts';
 import type { OldCluster, OldMember } from './types.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
 
@@ -52,6 +54,12 @@ export async function proposeUndo(journal: Journal, context: RecoverContext): Pr
   const own = (await probe.sight([])).find(({ clusterId }) => clusterId === successor);
   const lists = [own === undefined ? [] : await probe.fetchMembers(own), (disk?.summary.members ?? []).map(listedFrom)];
   const cluster = await probe.describe(successor, lists.find(({ length }) => length > 0) ?? []);
+  const later = supersededBy(mergeSuccessions([...storedSuccessions(context), ...(await probe.successions())]), successor!);
+  if (later !== undefined && !journal.rebuild!.clusters.some(({ clusterId }) => clusterId === later))
+    throw refused(
+      `cluster ${later} has superseded the cluster of this recovery since`,
+      'undo that recovery first, or join it with `recover --join`',
+    );
   const running = cluster.members.filter(isRunning);
   if (running.length > 0)
     throw refused(
@@ -65,17 +73,19 @@ export async function proposeUndo(journal: Journal, context: RecoverContext): Pr
   return { written: { revisions: revision - start, keys }, cluster, undeclared: mustBeDeclared([cluster]) };
 }
 
-export function undoSteps(journal: Journal): RecoveryStep[] {
+/** @param lost from `--lost` */
+export function undoSteps(journal: Journal, lost: readonly string[]): RecoveryStep[] {
   const { member, joining, successor, successions = [], done } = journal;
   // A recovery that only waited for the other members has changed nothing.
-  if (joining === undefined && !done.includes('stop-others') && journal.rebuild!.running.length > 0) return [];
+  if (joining === undefined && !done.includes('stop-others') && journal.wasStopped !== true && journal.rebuild!.running.length > 0)
+    return [];
   const leave: RecoveryStep = { name: 'undo-leave', title: `remove ${member.name} from the new cluster`, run: leaveSuccessor };
   const stops = stopSteps(member, 'undo-');
   const withdraw: RecoveryStep = { name: WITHDRAW_STEP, title: 'withdraw the succession in the stores', run: withdrawSuccessions };
   const start: RecoveryStep = {
     name: 'undo-start-etcd',
     title: member.hasData ? 'start the old member' : 'leave etcd stopped, because it had no data',
-    run: startOld,
+    run: (_, context) => startOld(journal, lost, context),
   };
   const starts = [start, ...(member.hasData ? startClientsSteps(member, 'undo-') : [])];
   return [
@@ -131,33 +141,44 @@ async function withdrawSuccessions(journal: Journal, context: RecoverContext): P
   return [{ warning: `the stores may still have the succession (${why}): run \`recover --undo\` again, with the stores` }];
 }
 
-async function startOld(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
+async function startOld(journal: Journal, lost: readonly string[], context: RecoverContext): Promise<StepNote[]> {
   const { member, joining } = journal;
   const service = serviceOf(member);
   if (!member.hasData) {
     await service.release(context.signal);
     return [];
   }
-  if (joining !== undefined) await refuseSecondQuorum(journal, context);
+  if (joining !== undefined) await refuseSecondQuorum(journal, lost, context);
   // Without a quorum, etcd may not listen for clients.
   await service.start(context.signal);
   return [`started the old member ${member.name}`];
 }
 
 /** The old members must not regain their quorum while the new cluster runs. */
-async function refuseSecondQuorum({ member, joining }: Journal, context: RecoverContext): Promise<void> {
+async function refuseSecondQuorum(
+  { member, joining, successor }: Journal,
+  lost: readonly string[],
+  context: RecoverContext,
+): Promise<void> {
   const { endpoint } = joining!;
   const disk = await inspectDataDir(member.dataDir, member.walDir, context.signal).catch(() => undefined);
   const probe = new AddressProbe(member, context);
   const { members } = await probe.describe(member.identity?.clusterId, (disk?.summary.members ?? []).map(listedFrom));
   const sightings = await probe.sight([{ peerUrls: [], clientUrls: [endpoint] }]);
-  const isSuperseded = sightings.some(({ clusterId, records = [] }) =>
-    records.some((each) => each.successor === clusterId && each.predecessor === member.identity?.clusterId && !isOverruled(each)),
+  const own = member.identity?.clusterId;
+  // Without a login, a cluster shows only its ID.
+  const isRunningThere = sightings.some(({ clusterId, endpoint: at, records = [] }) => {
+    const claims = records.filter((each) => each.successor === clusterId && each.predecessor === own);
+    return claims.length > 0 ? !claims.every(isOverruled) : clusterId === successor || (at === endpoint && clusterId !== own);
+  });
+  const declared = resolveLost(lost, [{ clusterId: own, members }]).some(({ clientUrls }) =>
+    clientUrls.map(hostOf).includes(hostOf(endpoint)),
   );
+  const isUnknown = successor !== undefined && !declared && (await probePort(endpoint, context.signal)) === 'unknown';
   const voters = members.filter((each) => !each.learner && (each.state === 'self' || isRunning(each)));
-  if (isSuperseded && voters.length >= majorityOf(members))
+  if ((isRunningThere || isUnknown) && voters.length >= majorityOf(members))
     throw new WardenError('partial', `${member.name} has its old data again, but stays stopped: two clusters would have a quorum`, {
-      hint: `run \`${command('etcd-warden', 'recover', '--undo')}\` on ${hostOf(endpoint)}, then again on this host`,
+      hint: `run \`${command('etcd-warden', 'recover', '--undo')}\` on ${hostOf(endpoint)}, then again on this host${isUnknown ? `. If that host is off and stays off, add ${command('--lost', hostOf(endpoint))}` : ''}`,
     });
 }
 

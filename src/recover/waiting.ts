@@ -8,7 +8,7 @@ import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 import type { RecoverContext } from './context.ts';
-import { type Journal, retireJournal } from './journal.ts';
+import { hasStoppedHost, type Journal, retireJournal } from './journal.ts';
 import { joinCommandOf, locationOf } from './next-steps.ts';
 import { AddressProbe, isRunning, listedOf, othersOf } from './old-cluster.ts';
 import type { OldMember } from './types.ts';
@@ -19,13 +19,19 @@ const KEY_TIMEOUT_MS = 3_000;
 /**
  * Also probes the members that were off at the question, which may have been long ago.
  * @param flags those that a command on another host needs
+ * @param running the names of the members that must be seen to have stopped
  * @returns the names of the members that it waited for
  * @throws WardenError `timeout`; `refused` if the cluster has regained its quorum
  */
-export async function waitForOthers(journal: Journal, flags: readonly string[], context: RecoverContext): Promise<string[]> {
+export async function waitForOthers(
+  journal: Journal,
+  { flags, running }: { readonly flags: readonly string[]; readonly running: readonly string[] },
+  context: RecoverContext,
+): Promise<string[]> {
   const { member } = journal;
-  const { clusters, running, lost, named } = journal.rebuild!;
+  const { clusters, lost, named, hadQuorum } = journal.rebuild!;
   const { clusterId } = clusters[0]!;
+  if (othersOf(clusters).length === 0) return [];
   const awaited = new Set(running.filter((name) => !lost.includes(name)));
   const printed = new Set<string>();
   const deadlineMs = performance.now() + context.waitMs;
@@ -33,7 +39,12 @@ export async function waitForOthers(journal: Journal, flags: readonly string[], 
     const probe = new AddressProbe(member, context);
     const { members } = await probe.describe(clusterId, watched.map(listedOf));
     const hasLeader = (await probe.sight([])).some((each) => each.clusterId === clusterId && (each.status?.leader ?? 0n) !== 0n);
-    if (hasLeader && named === '') {
+    if (hasLeader && named === '' && !hadQuorum) {
+      if (hasStoppedHost(journal))
+        throw refused(
+          'the old cluster has a quorum again, and may have newer data',
+          'to keep that cluster, undo the recovery. To give it up, first stop its members with `recover --join`',
+        );
       await retireJournal(journal);
       throw refused(
         'the cluster has a quorum again, so nothing was changed',
@@ -53,7 +64,7 @@ export async function waitForOthers(journal: Journal, flags: readonly string[], 
     const names = watched.map(({ name }) => name);
     if (performance.now() > deadlineMs)
       throw new WardenError('timeout', `${names.join(', ')} did not stop within ${formatDurationShort(context.waitMs)}`, {
-        hint: `nothing was changed on this host. Run the same command again to keep waiting; if a host is off by now, add --lost ${names.join(',')}`,
+        hint: `${hasStoppedHost(journal) ? 'etcd stays stopped' : 'nothing was changed'} on this host. Run the same command again to keep waiting; if a host is off by now, add --lost ${names.join(',')}`,
       });
     context.progress({ step: 'stop-others', message: `waiting until ${names.join(', ')} ${names.length === 1 ? 'has' : 'have'} stopped` });
     await wait(POLL_MS, context.signal);

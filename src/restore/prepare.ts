@@ -340,7 +340,8 @@ async function openSource(options: RestoreOptions, inputs: RestoreInputs, contex
     const base = member.onto === undefined ? undefined : await openBase(member.onto, inputs, context);
     const source = await openDataDirSource(member, context, base);
     const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries } = source;
-    const survivor = { name: factsOf(directory).name, usedBy, noEtcd, etcdOrigin, lostEntries };
+    const log = { unapplied: directory.log?.entries.length ?? 0, warnings: directory.warnings };
+    const survivor = { name: factsOf(directory).name, usedBy, noEtcd, etcdOrigin, lostEntries, log };
     return {
       source,
       chosen: undefined,

@@ -98,3 +98,41 @@ describe('two members that lost their data', () => {
     expect(await victim.read(c, 'key')).toBe('precious');
   });
 });
+
+describe('a single member behind a symlink, with a small quota', () => {
+  let victim: Victim;
+  let host: SystemdHost;
+  const DATA = '/var/lib/etcd/default';
+
+  beforeAll(async () => {
+    victim = await startVictim(site, ['small'], '3.6');
+    [host] = victim.hosts;
+    await host.sh(`
+      systemctl stop etcd
+      mv ${DATA} /var/data; ln -s /var/data ${DATA}
+      echo ETCD_QUOTA_BACKEND_BYTES=2000000 >>/etc/default/etcd
+      systemctl start etcd`);
+    for (const value of ['wanted', 'unwanted']) await victim.etcd.etcdctl(host, 'put', 'key', value);
+  });
+
+  test('goes back to a revision of its own data, with the filter of the first run, after a kill between the renames', async () => {
+    await victim.etcd.etcdctl(host, 'put', 'secret', 'x');
+    await victim.etcd.etcdctl(host, 'put', 'key', 'accident');
+    const source = ['--from-data-dir', DATA, '--revision', '4'];
+    const screen = await recover(host, [...source, '--without', 'secret'], { crashAt: 'restore-old-data-aside' });
+    expect(screen).toMatch(/all writes after revision 4.*all keys under secret/);
+    await recover(host, source, { code: 3 });
+    expect([await victim.read(host, 'key'), await victim.read(host, 'secret')]).toEqual(['unwanted', '']);
+  });
+
+  test('that has lost its WAL is rebuilt from its database, and accepts writes although that filled the quota', async () => {
+    const value = 'x'.repeat(100_000);
+    await expect(async () => {
+      for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
+    }).rejects.toThrow('database space exceeded');
+    await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
+    expect(await recover(host, [], { code: 3 })).toMatch(/unreadable raft log.*compacted and defragmented/);
+    await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
+    expect(await victim.read(host, 'large')).toBe(value);
+  });
+});

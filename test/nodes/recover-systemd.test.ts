@@ -228,7 +228,12 @@ describe('a kill at each step', () => {
     expect(await recover(a, ['--latest', ...lost()], { ...bucket, code: 14 })).toContain(
       'a different recovery on this host has not finished',
     );
-    for (const point of ['recover-check', 'recover-start-etcd']) await crash(point);
+    await crash('recover-check');
+    await Promise.all([b.boot(), c.boot()]);
+    await untilSucceeds(b, 'systemctl is-active etcd');
+    expect(await recover(a, lost(), { ...bucket, code: 1 })).toContain('the old cluster has a quorum again');
+    await Promise.all([b.powerOff(), c.powerOff()]);
+    await crash('recover-start-etcd');
     await victim.etcd.etcdctl(a, 'put', 'new', 'written meanwhile');
     await reboot();
     for (const point of ['recover-record', 'recover-publish', 'recover-backup']) await crash(point);

@@ -3,8 +3,8 @@ import { ERRORS } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
-import { type Journal, retireJournal, saveJournal } from '../../recover/journal.ts';
-import { SERVING_STEP } from '../../recover/rebuild.ts';
+import { hasStoppedHost, type Journal, retireJournal, saveJournal } from '../../recover/journal.ts';
+import { RECORD_STEP } from '../../recover/rebuild.ts';
 import { findUndeclared, resolveLost } from '../../recover/rules.ts';
 import { type RecoveryStep, remainingOf, runSteps } from '../../recover/steps.ts';
 import type { OldCluster, OldMember } from '../../recover/types.ts';
@@ -47,7 +47,7 @@ export function remoteFlagsOf({ options }: Invocation): string[] {
   return [...givenFlags(options, 'call', selection, given), ...givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given)];
 }
 
-/** A run that has moved no data, or whose new member serves clients, does not block a different one. */
+/** A run that has moved no data, or whose new member has taken its place, does not block a different one. */
 export function refuseUnfinished(journal: Journal | undefined): void {
   if (journal === undefined || journal.state === 'finished' || journal.state === 'undone') return;
   const { state, done, successor, rebuild, joining } = journal;
@@ -55,7 +55,7 @@ export function refuseUnfinished(journal: Journal | undefined): void {
     if (done.includes('undo-restore')) return;
     throw refused('an undo on this host has not finished', 'run `etcd-warden recover --undo` again');
   }
-  if (successor === undefined || done.includes(rebuild === undefined ? 'join' : SERVING_STEP)) return;
+  if (successor === undefined || done.includes(rebuild === undefined ? 'join' : RECORD_STEP)) return;
   // The named source is quoted already.
   const same = [command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])), rebuild?.named]
     .join(' ')
@@ -140,7 +140,10 @@ export async function ask(
 export async function perform(call: Call, journal: Journal, steps: readonly RecoveryStep[]): Promise<ProcedureOutcome> {
   const { invocation, context } = call;
   const { output, options } = invocation;
-  if (call.journal !== undefined && call.journal !== journal) await retireJournal(call.journal);
+  if (call.journal !== undefined && call.journal !== journal) {
+    journal.wasStopped = hasStoppedHost(call.journal);
+    await retireJournal(call.journal);
+  }
   // A log shows each finished step at once too, because the command may wait for other hosts.
   const progress: RecoverContext['progress'] = (event) => {
     if (event.finished !== true || output.live || options['quiet'] === true) context.progress(event);

@@ -4,7 +4,8 @@ import type { Journal } from '../../recover/journal.ts';
 import { describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
 import { othersOf } from '../../recover/old-cluster.ts';
 import type { RecoveryStep } from '../../recover/steps.ts';
-import type { FixedSource, NewControlPlane } from '../../recover/types.ts';
+import type { FixedSource, NewControlPlane, Rebuild } from '../../recover/types.ts';
+import type { RankedSources } from '../../restore/candidates/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
@@ -13,9 +14,9 @@ import { type Call, clusterJson, membersText, type Screen } from './call.ts';
 
 export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly RecoveryStep[]): Screen {
   const { invocation, context, member } = call;
-  const { rebuild, hasQuorum, ranked, revisions, dropped, edits, undeclared } = proposal;
+  const { rebuild, ranked, revisions, dropped, edits, undeclared } = proposal;
   const preview = proposal.preview && previewResult('summary', invocation, proposal.preview, context.inputs);
-  const { controlPlane } = rebuild;
+  const { controlPlane, hadQuorum: hasQuorum } = rebuild;
   const [own, ...more] = rebuild.clusters;
   const unlisted = (context.inputs.catalog?.unreachable ?? []).map(
     ({ store, error }) => `store ${store} may hold newer data: ${error.message}`,
@@ -29,8 +30,14 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
         '',
         [`the newest backup is of cluster ${other.clusterId}, which is superseded too`, membersText(other)],
       ]),
-      ['data', [sourceText(rebuild.source, revisions.source), ranked !== undefined && ranked.sources.length > 1 && ranked.why]],
-      ['lost', lossText(proposal, context.now())],
+      [
+        'data',
+        [
+          sourceText(rebuild.source, revisions.source),
+          ranked !== undefined && ranked.sources.length > 1 && isBest(ranked, rebuild.source) && ranked.why,
+        ],
+      ],
+      ['lost', [lossText(proposal, member.dataDir, context.now()), filterText(rebuild)]],
       ['kubeadm', controlPlane && describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
@@ -55,12 +62,15 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
 }
 
 export function continuingScreen({ member, stamp, rebuild, restoreRecord }: Journal, steps: readonly RecoveryStep[]): Screen {
-  const { source, clusters } = rebuild!;
+  const { source, clusters, only, without } = rebuild!;
   const revision = restoreRecord?.raisedFrom ?? restoreRecord?.revision;
   return {
     action: 'rebuild',
     headline: `Continue the recovery on ${member.name} that started at ${stamp}.`,
-    facts: [['data', `${sourceText(source, revision)}, as confirmed then`]],
+    facts: [
+      ['data', `${sourceText(source, revision)}, as confirmed then`],
+      ['lost', only.length + without.length > 0 ? filterText(rebuild!) : undefined],
+    ],
     warnings: [],
     steps,
     json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
@@ -93,18 +103,33 @@ function sourceJson(source: FixedSource): Record<string, unknown> {
   return { kind: source.kind, name: 'id' in source ? source.id : source.path, time: 'id' in source ? source.time : null };
 }
 
-function lossText({ rebuild: { source, clusters }, dropped, preview }: Proposal, now: Date): Text {
+/** The reason for the ranking is misleading if its first source turned out to be unusable. */
+function isBest({ best }: RankedSources, source: FixedSource): boolean {
+  return best?.kind === source.kind && (source.kind !== 'disk' || source.onto === undefined);
+}
+
+function filterText({ only, without }: Pick<Rebuild, 'only' | 'without'>): Text {
+  return [only.length > 0 && `all keys outside ${only.join(', ')}`, without.length > 0 && `all keys under ${without.join(', ')}`];
+}
+
+function lossText({ rebuild: { source, clusters }, dropped, preview, flaws, revisions }: Proposal, dataDir: string, now: Date): Text {
+  if (source.kind === 'file' && source.identity === undefined) return 'the last writes, which were only in the unreadable raft log';
   if (source.kind === 'file') return `all writes since the file was saved${preview?.compared === undefined ? '' : '; see below'}`;
   if (source.kind !== 'disk') {
     const age = formatDurationShort(Math.max(0, now.getTime() - Date.parse(source.time)));
     return `all writes of the last ${age}${preview?.compared === undefined ? ', if there were any' : '; see below'}`;
   }
   const others = othersOf(clusters).flatMap(({ name, learner }) => (learner ? [] : [name]));
-  return [
+  const isOlder = source.path !== dataDir || source.revision !== undefined;
+  const losses = [
+    ...flaws,
     dropped !== undefined &&
       `the last ${dropped.entries === 1 ? 'raft log entry' : `${dropped.entries} raft log entries`}, because ${dropped.reason}. To keep them, add --etcd with an etcd binary of the same release`,
-    others.length > 0 ? `only writes that reached ${others.join(', ')} but not this member` : dropped === undefined && 'nothing',
-  ];
+    isOlder &&
+      `all writes after revision ${revisions.source}${revisions.seen > revisions.source ? `; the cluster has reached ${revisions.seen}` : ', if there were any'}`,
+    !isOlder && others.length > 0 && `writes that reached ${others.join(', ')} but not this member, if there were any`,
+  ].filter(Boolean);
+  return losses.length > 0 ? losses : 'no write';
 }
 
 function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean {

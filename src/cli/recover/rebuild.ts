@@ -1,59 +1,50 @@
 /** Implements `recover` without `--join` and `--undo`. */
 import { resolve } from 'node:path';
 import { asError } from '../../errors.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { isHealthy } from '../../etcd/cluster/voters.ts';
-import { hex } from '../../etcd/ids.ts';
-import { proposeRebuild, refuseEmptied, refuseSuperseded } from '../../recover/assess.ts';
+import { proposeRebuild, refuseSuperseded } from '../../recover/assess.ts';
 import { refuseRunningMembers, saveControlPlane, withControlPlane } from '../../recover/control-plane.ts';
-import { checkHost } from '../../recover/host/local-member.ts';
 import { listOldData } from '../../recover/host/old-data.ts';
 import { type Journal, newJournal } from '../../recover/journal.ts';
 import { checkEndpoint } from '../../recover/kubeadm/api-server.ts';
 import { stepsAfterRebuild } from '../../recover/next-steps.ts';
-import { type RebuildRequest, rebuildSteps, SERVING_STEP, STORE_STEPS } from '../../recover/rebuild.ts';
-import { openLocalReplace } from '../../recover/repair.ts';
+import { type RebuildRequest, rebuildSteps, RECORD_STEP, STORE_STEPS } from '../../recover/rebuild.ts';
 import { readSituation, type Situation } from '../../recover/situation.ts';
 import { remainingOf } from '../../recover/steps.ts';
 import { withdrawnOf } from '../../recover/undo.ts';
 import type { CommandResult } from '../command.ts';
-import { confirmAndReplace } from '../member/replace.ts';
 import { textOption } from '../options.ts';
 import { etcdFor, parseRestoreOptions, searchOptionsOf } from '../restore/options.ts';
-import { ask, type Call, healthyResult, namedSourceOf, perform, refuseUnfinished, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { ask, type Call, namedSourceOf, perform, refuseUnfinished, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
-
-/** After this, the same source means a new recovery, even if a store has missed the last one. */
-const STORE_RETRY_MS = 24 * 3_600_000;
+import { nothingBroken, repair } from './repair.ts';
 
 export async function rebuildOrRepair(call: Call): Promise<CommandResult> {
   const { context, member, journal } = call;
   const request = requestOf(call);
-  const isSame = journal?.rebuild?.named === request.named;
-  if (isSame && journal.state === 'running' && !journal.done.includes(SERVING_STEP)) return resume(call, journal, request);
+  const isUnfinished = journal?.rebuild?.named === request.named && journal.state === 'running';
+  if (isUnfinished && !journal.done.includes(RECORD_STEP)) return resume(call, journal, request);
   refuseUnfinished(journal);
   const situation = await readSituation(member, journal === undefined ? [] : withdrawnOf(journal), context);
   const { quorum, current } = situation;
-  if (isSame && current.clusterId === journal.successor) {
-    if (journal.state === 'running' && (quorum !== undefined || current.members.length === 1)) return resume(call, journal, request);
-    const isRecent = context.now().getTime() - Date.parse(journal.restoreRecord?.time ?? '') < STORE_RETRY_MS;
-    if (
-      journal.state === 'finished' &&
-      journal.owesStores === true &&
-      isRecent &&
-      quorum !== undefined &&
-      context.inputs.stores.length > 0
-    ) {
-      journal.done = journal.done.filter((name) => !STORE_STEPS.includes(name));
-      return resume(call, journal, request);
-    }
-  }
+  // Otherwise this is a new disaster of a cluster that was finished by hand.
+  if (isUnfinished && current.clusterId === journal.successor && (quorum !== undefined || current.members.length === 1))
+    return resume(call, journal, request);
   await refuseSuperseded(situation, request.named !== '');
   if (request.controlPlane !== undefined) await refuseRunningMembers(situation);
   // An only member keeps its quorum when its host loses its address.
   const isStranded = request.controlPlane !== undefined && current.members.length === 1;
-  if (quorum !== undefined && request.named === '' && !isStranded) return repair(call, situation);
-  return propose(call, situation, request);
+  const repaired = quorum !== undefined && request.named === '' && !isStranded ? await repair(call, situation) : 'alone';
+  if (repaired === 'alone') return propose(call, situation, request);
+  if (repaired !== 'healthy') return repaired;
+  const isOwing = journal?.rebuild !== undefined && journal.state === 'finished' && journal.owesStores === true;
+  if (!isOwing || journal.successor !== current.clusterId || !lacksBackup(call)) return nothingBroken(call, situation);
+  journal.done = journal.done.filter((name) => !STORE_STEPS.includes(name));
+  return resume(call, journal, request);
+}
+
+/** Whether the stores respond now, and the daemon has not caught up for the recovery. */
+function lacksBackup({ context: { inputs }, journal }: Call): boolean {
+  return inputs.catalog?.backups.every(({ manifest }) => manifest.clusterId !== journal?.successor) === true;
 }
 
 async function propose(given: Call, situation: Situation, request: RebuildRequest): Promise<CommandResult> {
@@ -139,32 +130,4 @@ async function finish(call: Call, journal: Journal, screen: Screen, request: Reb
       },
     },
   );
-}
-
-async function repair(call: Call, situation: Situation): Promise<CommandResult> {
-  const { invocation, context, member } = call;
-  const { view, access } = situation.quorum!;
-  refuseEmptied(situation);
-  const own = view.members.find((each) => situation.probe.isSelf(each));
-  const journal = await newJournal(member, { earlier: [] }, context.now());
-  // A member that is not listed, or not yet a voter, has no old entry to remove.
-  const { request, task } = await openLocalReplace(journal, { endpoints: access.endpoints, isListed: own?.started === true }, context);
-  const { symptoms, underWay, memberId } = task.preview;
-  if (own !== undefined && memberId !== undefined && symptoms.length === 0 && !underWay) {
-    await task.close();
-    const broken = view.members.filter((each) => each !== own && (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
-    return healthyResult(call, `nothing is broken on this host: ${member.name} works, and cluster ${hex(view.clusterId)} has a quorum`, [
-      ...(broken.length === 0 ? [] : [`${broken.join(', ')} does not work: run \`etcd-warden recover\` there`]),
-      ...(view.alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
-      'to go back in time, name the source: a backup ID, --latest or --at',
-    ]);
-  }
-  await checkHost(member, context.now(), context.signal).catch(async (error: unknown) => {
-    await task.close();
-    throw error;
-  });
-  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, task);
-  const { outcome, dryRun, cluster } = json as Readonly<Record<string, unknown>>;
-  const { name, platform, dataDir } = member;
-  return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, replacement: json } };
 }

@@ -7,6 +7,7 @@ import { proposeUndo, undoSteps, WITHDRAW_STEP, type WrittenSince } from '../../
 import { refused } from '../../restore/errors.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
+import { listOption } from '../options.ts';
 import { count, type Text } from '../output/text.ts';
 import { ask, type Call, healthyResult, perform, remoteFlagsOf, resultOf, type Screen } from './call.ts';
 
@@ -21,13 +22,19 @@ export async function undo(call: Call): Promise<CommandResult> {
   }
   const { member, joining, done } = journal;
   const isMoved = done.includes(joining === undefined ? 'restore' : 'join') && !done.includes('undo-stop-etcd');
+  const now = call.member.identity?.clusterId;
+  if (isMoved && now !== undefined && now !== journal.successor)
+    throw refused(
+      `${member.dataDir} holds cluster ${now} by now, not cluster ${journal.successor}`,
+      'go back with a backup instead: `etcd-warden list`',
+    );
   if (isMoved && member.hasData && (await listOldData(journal)).length === 0)
     throw refused(
       `the old data of ${member.name} is no longer next to ${member.dataDir}`,
       'go back with a backup instead: `etcd-warden list`',
     );
   const { written, cluster, undeclared } = await proposeUndo(journal, context);
-  const steps = undoSteps(journal);
+  const steps = undoSteps(journal, listOption(invocation, 'lost'));
   const screen: Screen = {
     action: 'undo',
     headline: `Undo the ${joining === undefined ? 'recovery' : 'join'} of ${member.name} that started at ${journal.stamp}.`,

@@ -17,6 +17,7 @@ import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { valueOf } from '../../platform/settings.ts';
 import { refused } from '../../restore/errors.ts';
 import { command } from '../../util/quote.ts';
+import { hasStoppedHost, readJournal } from '../journal.ts';
 import { serviceOf } from './service.ts';
 import { CONTROL_PLANE, findPodsObstacle, locateManifest } from './static-pods.ts';
 import { listDependents, readUnitUser } from './systemd.ts';
@@ -47,8 +48,16 @@ export async function chooseInstance(
   const named = all.filter((_, index) => flagged[index]);
   const matched = named.length > 1 ? (await matchInstances(named, wanted, signal)).filter(({ isForeign }) => !isForeign) : [];
   // A distribution package leaves a unit that was never used.
-  const used = named.filter(({ pid, identity, platform }) => pid !== undefined || identity !== undefined || platform !== 'systemd');
-  const [only, another] = [matched.map(({ instance }) => instance), used, named].find(({ length }) => length > 0) ?? [];
+  const isUsed = ({ pid, identity, platform }: EtcdInstance): boolean =>
+    pid !== undefined || identity !== undefined || platform !== 'systemd';
+  // Halfway through a recovery, the data shows no identity.
+  const journals = await Promise.all(
+    named.map(async (each) => (isManaged(each) && named.length > 1 ? readJournal(each).catch(() => undefined) : undefined)),
+  );
+  const unfinished = named.filter((_, index) => hasStoppedHost(journals[index]));
+  const own = matched.map(({ instance }) => instance);
+  const preferred = [own.filter((each) => unfinished.includes(each)), own.filter(isUsed), unfinished, own, named.filter(isUsed), named];
+  const [only, another] = preferred.find(({ length }) => length > 0) ?? [];
   if (all.length === 0 || (only !== undefined && another === undefined)) return only;
   throw refused(
     `${only === undefined ? 'no etcd on this host has that name and data directory' : 'several etcd instances on this host could be meant'}: ${all.map(describeInstance).join('; ')}`,

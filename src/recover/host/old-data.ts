@@ -1,6 +1,6 @@
 /** Finds the data that a recovery has moved aside, and puts it back. Nothing is deleted, and every move can be repeated. */
-import { mkdir, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { mkdir, readdir, readlink, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { basename, dirname, join, resolve as resolvePath } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists, readFileHead } from '../../local-data/files.ts';
@@ -11,6 +11,8 @@ import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
 import { BLOCKER } from '../../restore/directory/location.ts';
 
 const ROLLED_BACK = '.rolled-back-';
+/** As in Linux. */
+const MAX_LINKS = 40;
 
 export interface MovedData {
   readonly member: DataPaths & { readonly hasData: boolean };
@@ -119,9 +121,13 @@ async function listWalOf(directory: string, clusterId: string | undefined): Prom
   return found;
 }
 
-/** The directory itself may have been moved away. */
-function resolve(path: string): Promise<string> {
-  return realpath(path).catch(async () => join(await realpath(dirname(path)).catch(() => dirname(path)), basename(path)));
+/** The directory itself may have been moved away, which leaves a symlink to it dangling. */
+async function resolve(path: string, links = 0): Promise<string> {
+  const real = await realpath(path).catch(() => undefined);
+  if (real !== undefined) return real;
+  const parent = await realpath(dirname(path)).catch(() => dirname(path));
+  const target = links < MAX_LINKS ? await readlink(path).catch(() => undefined) : undefined;
+  return target === undefined ? join(parent, basename(path)) : resolve(resolvePath(parent, target), links + 1);
 }
 
 function list(directory: string): Promise<string[]> {

@@ -34,6 +34,8 @@ export interface Survivor {
   readonly etcdOrigin: string | undefined;
   /** How many raft log entries a restore omits for lack of a binary. A running member may still write more. */
   readonly lostEntries: number;
+  /** How many raft log entries are not in the database, and what is damaged or missing in the log. */
+  readonly log?: { readonly unapplied: number; readonly warnings: readonly string[] };
 }
 
 export interface PlannedSurvivor extends Survivor {

@@ -22,6 +22,7 @@ export const definition: CommandDefinition = {
     ['--lost <names>', 'declare that these members are off and stay off; required if they could form a quorum', 'repeatable'],
     ['--join <host>', "stop this host's old member, and join the cluster that is recovered on that host"],
     ['--undo', 'take back the last recovery or join on this host; the new data is kept too'],
+    ['--degraded', 'repair this member although another is broken too, as long as a majority remains'],
     ['--dry-run', 'run all checks and show the screen, without changing anything'],
     YES,
     ['--latest', 'go back to the newest verified backup, even if a member has newer data'],
