@@ -159,7 +159,7 @@ export async function proposeRebuild(
       ),
       ranked,
       preview:
-        source.kind === 'disk'
+        source.kind === 'disk' || (source.kind === 'file' && source.identity === undefined)
           ? undefined
           : await previewPrepared(
               { ...prepared, responding: access !== undefined },

@@ -13,8 +13,8 @@ import { formatBytes } from '../util/units.ts';
 import type { RecoverContext } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 
-/** Above this share of the quota, the first writes of the clients would raise NOSPACE again. */
-const FULL = 0.95;
+/** Above this share of the quota, the first writes of the clients could raise NOSPACE again. */
+const FULL = 0.8;
 
 /** A negative value turns the quota off. */
 export function quotaOf(used: UsedSettings): number {

@@ -60,6 +60,7 @@ function successionsFor({ rebuild, restoreRecord, successor }: Journal, { cluste
 
 export async function publishSuccessions(journal: Journal, context: RecoverContext): Promise<StepNote[]> {
   const { stores } = context.inputs;
+  if (journal.successions?.length === 0) return [];
   const later = 'the daemon records it there once it reaches both';
   journal.owesStores = stores.length === 0;
   if (stores.length === 0) return [{ warning: `no store has the succession yet; ${later}` }];

@@ -35,6 +35,7 @@ export type FixedSource =
       readonly revision: string | undefined;
     }
   | { readonly kind: 'backup' | 'changes'; readonly id: string; readonly revision: string | undefined; readonly time: string }
+  /** `identity` is undefined for this member's own database. */
   | { readonly kind: 'file'; readonly path: string; readonly identity: string | undefined; readonly revision: string | undefined };
 
 export interface Rebuild {
