@@ -7,6 +7,7 @@ import { openRecords } from '../records.ts';
 import { mainOf, subOf } from '../revision.ts';
 import type { Scratch } from '../scratch.ts';
 import { scanByTreeWalk } from './tree-walk-scan.ts';
+import { BranchCache } from './branch-cache.ts';
 import { foldChanges, type LiveRecords } from './changes.ts';
 import { sumLeaves } from './hash-leaves.ts';
 import { LeafReader } from './leaf-reader.ts';
@@ -54,7 +55,8 @@ export function createIntegrityScan(options: IntegrityScanOptions): Promise<Inte
   const { seed = 0 } = options;
   const records = new RecordTable(options.scratch, options.heldBytes);
   const reader = new LeafReader(seed);
-  const scan = new PageScanner(records, reader, options.onLeaf);
+  const branches = new BranchCache(options.scratch);
+  const scan = new PageScanner(records, branches, reader, options.onLeaf);
   return Promise.resolve({
     write: (bytes) => scan.write(bytes),
     keysSince: (revision) => (revision === 0n ? records.count : scan.leaves.creationsSince(Number(revision))),
@@ -63,9 +65,12 @@ export function createIntegrityScan(options: IntegrityScanOptions): Promise<Inte
         return await finish(withCachedBranches(file, scan, options.yieldToEventLoop), scan, reader, { ...options, seed, signal });
       } finally {
         scan.end();
+        await branches.close();
       }
     },
-    close: () => records.close(),
+    async close() {
+      await Promise.all([branches.close(), records.close()]);
+    },
   });
 }
 

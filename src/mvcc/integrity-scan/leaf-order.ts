@@ -117,7 +117,7 @@ function compareToKey(main: number, sub: number, tombstone: boolean, key: Buffer
 const YIELD_INTERVAL_BRANCHES = 16;
 
 /**
- * Reads branches from memory if the file-order pass has cached them. In a file with many changes, each branch may be in
+ * Reads branches from the cache of the file-order pass, if it has them. In a file with many changes, each branch may be in
  * a different frame.
  */
 export function withCachedBranches(file: RandomAccess, scan: PageScanner, yieldToEventLoop?: () => Promise<void>): RandomAccess {
@@ -127,7 +127,7 @@ export function withCachedBranches(file: RandomAccess, scan: PageScanner, yieldT
   return {
     size: file.size,
     async read(offset, length, signal) {
-      const kept = length === pageSize && offset % pageSize === 0 ? scan.branches.get(offset / pageSize) : undefined;
+      const kept = length === pageSize && offset % pageSize === 0 ? await scan.branches.read(offset / pageSize) : undefined;
       if (kept === undefined) return await file.read(offset, length, signal);
       fromMemory += 1;
       if (fromMemory % YIELD_INTERVAL_BRANCHES === 0) await yieldToEventLoop?.();

@@ -5,6 +5,7 @@
 import { BRANCH, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { parseMeta } from '../../boltdb/meta.ts';
 import { createCrc32cInstance, DATA_AT, type Crc32cInstance } from '../crc32c/program.ts';
+import type { BranchCache } from './branch-cache.ts';
 import type { LeafReader, LeafLocation } from './leaf-reader.ts';
 import { LeafTable } from './leaf-table.ts';
 import type { RecordTable } from './record-table.ts';
@@ -19,18 +20,13 @@ const STEP_BYTES = 2 ** 20;
 /** Longer runs are read again later. Four values of etcd's largest request (1.5 MiB) fit. */
 const MAX_RUN_BYTES = 8 * 2 ** 20;
 
-/** The memory limit for cached branches. It is enough for an 8 GiB database with 10 KiB values, or 3 GiB with small values. */
-const BRANCH_CACHE_BYTES = 8 * 2 ** 20;
-const SLAB_BYTES = 2 ** 18;
-
 /** Receives each intact leaf of records, which may be a free page. Must not throw, and must not retain the leaf. */
 export type LeafListener = (page: number, leaf: LeafLocation) => void;
 
 export class PageScanner {
   readonly leaves = new LeafTable();
   readonly records: RecordTable;
-  /** The used bytes of branches, by page. */
-  readonly branches = new Map<number, Uint8Array>();
+  readonly branches: BranchCache;
   /** The layout from the first meta page. If that page is invalid, nothing is scanned. */
   layout: { readonly pageSize: number; readonly littleEndian: boolean; readonly pages: number } | undefined;
   /** The number of leaves that this pass has summarized. They come first in `leaves`. */
@@ -46,15 +42,12 @@ export class PageScanner {
   #held = 0;
   #heldFrom = 0;
   #next = 0;
-  #branchBytes = 0;
-  /** A slab for branches. With one buffer per branch, the amount of external memory would trigger V8's garbage collector. */
-  #slab = new Uint8Array(0);
-  #slabUsed = 0;
   /** How many more bytes may be checksummed. Overlapping runs could otherwise take quadratic time. */
   #budget = 2 * MAX_RUN_BYTES;
 
-  constructor(records: RecordTable, reader: LeafReader, onLeaf?: LeafListener) {
+  constructor(records: RecordTable, branches: BranchCache, reader: LeafReader, onLeaf?: LeafListener) {
     this.records = records;
+    this.branches = branches;
     this.#onLeaf = onLeaf;
     this.#reader = reader;
     const { run } = this.#crc32c!;
@@ -69,7 +62,6 @@ export class PageScanner {
 
   /** Frees the memory of the pass, but keeps its results. */
   end(): void {
-    this.branches.clear();
     this.#crc32c = undefined;
     this.#memory = Buffer.alloc(0);
     this.#view = new DataView(this.#memory.buffer);
@@ -142,16 +134,7 @@ export class PageScanner {
     // Keys are in order, so the last one ends the used bytes.
     const last = table - ELEMENT_LENGTH;
     const used = last + this.#view.getUint32(start + last, littleEndian) + this.#view.getUint32(start + last + 4, littleEndian);
-    if (used > pageSize || this.#branchBytes + used > BRANCH_CACHE_BYTES) return;
-    this.#branchBytes += used;
-    if (this.#slabUsed + used > this.#slab.length) {
-      this.#slab = new Uint8Array(Math.max(SLAB_BYTES, used));
-      this.#slabUsed = 0;
-    }
-    const kept = this.#slab.subarray(this.#slabUsed, this.#slabUsed + used);
-    this.#slabUsed += used;
-    kept.set(this.#memory.subarray(start, start + used));
-    this.branches.set(this.#next, kept);
+    if (used <= pageSize) this.branches.add(this.#next, this.#memory.subarray(start, start + used));
   }
 
   #reserve(length: number): void {
