@@ -23,12 +23,13 @@ export const upgrade: Check = {
 const LAST_V2_MEMBERSHIP_MINOR = 5;
 
 async function checkRunningRelease(checkContext: CheckContext): Promise<CheckReport> {
-  const { view } = checkContext;
+  const { view, cluster } = checkContext;
   // Later releases have already corrected the list in their database at startup.
   const mayBeWrong = statusesOf(view).some(
     ({ version }) => releaseOf(version)?.minor === LAST_V2_MEMBERSHIP_MINOR && mustUpdateFirst(version),
   );
-  const lists = mayBeWrong ? await compareNewestBackup(checkContext) : undefined;
+  // Without backups, only `--upgrade` reads that list.
+  const lists = mayBeWrong && cluster.backup.enabled ? await compareNewestBackup(checkContext) : undefined;
   return reportOf('upgrade', {
     measured: versionsText(view),
     findings: [...evaluateRunningReleases(view), ...(lists === undefined ? [] : evaluateBackupLists(lists))],

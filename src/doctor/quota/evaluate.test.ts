@@ -203,3 +203,8 @@ test('the limits are those of the alerts', () => {
   expect(expr('EtcdQuotaNear')).toContain(`> ${LIMITS.near}`);
   expect(expr('EtcdQuotaSoonReached')).toContain(`< ${LIMITS.soonMs / 1000}`);
 });
+
+test('with backups off, the evidence does not mention a backup', () => {
+  const given = facts(2000, 1990);
+  expect(first({ ...given, state: { ...given.state, backupsOff: true } }).evidence).toContain('it is unknown which keys use the space');
+});

@@ -103,10 +103,11 @@ function evidenceOf(
 }
 
 /** The backup lacks keys that were written after it, so the sentence states its age. */
-export function contentsText({ contents, state: { live, nowMs } }: Pick<QuotaFacts, 'contents' | 'state'>): string {
+export function contentsText({ contents, state: { live, nowMs, backupsOff } }: Pick<QuotaFacts, 'contents' | 'state'>): string {
   if (live?.largest !== undefined && live.largest.length > 0)
     return `largest prefixes in the live data${live.whole ? '' : ', estimated'}: ${largestText(live.largest)}`;
-  if (contents === undefined) return 'it is unknown which keys use the space: no backup with a key index was read';
+  if (contents === undefined)
+    return `it is unknown which keys use the space${backupsOff === true ? '' : ': no backup with a key index was read'}`;
   return `largest prefixes in the backup from ${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago: ${largestText(contents.prefixes)}`;
 }
 

@@ -63,3 +63,9 @@ test('an unreadable backup and cached state of a different shape are gaps at mos
     gaps: [expect.stringContaining('the newest backup cannot be read')],
   });
 });
+
+test('with backups off, the check does not wait for a backup', async () => {
+  const cluster = clusterConfig({ backup: { enabled: false } });
+  const { checkContext } = checkContextWith('3.5.20', { cluster, newestBackup: undefined });
+  expect(await upgrade.run(checkContext)).toMatchObject({ gaps: [] });
+});
