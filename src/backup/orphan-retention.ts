@@ -1,7 +1,7 @@
 import { currentGeneration } from '../catalog/history/generations.ts';
 import { retentionView } from '../catalog/retention-view.ts';
 import type { Catalog } from '../catalog/types.ts';
-import type { RetentionConfig } from '../config/types.ts';
+import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
 import { timeOfId } from '../format/ids.ts';
 import { wouldKeep } from '../retention/apply.ts';
 import { policyOn } from '../retention/stores.ts';
@@ -22,4 +22,9 @@ export function keptByRetention(
   return (id) =>
     lineage === undefined ||
     inputs.some((input) => wouldKeep(input, { id, timeMs: timeOfId(id)!, lineage, verified: true, suspect: false }));
+}
+
+/** Whether the command leaves out a store of the cluster. That store may keep backups whose host files are in the others. */
+export function omitsStores(stores: readonly { readonly name: string }[], { backup }: ClusterConfig): boolean {
+  return [...backup.stores, ...(backup.skippedStores ?? [])].some((name) => stores.every((store) => store.name !== name));
 }

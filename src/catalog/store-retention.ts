@@ -5,11 +5,14 @@ import { sourcesOf } from './copies.ts';
 import { retentionBackup, retentionView } from './retention-view.ts';
 import type { Backup, Catalog } from './types.ts';
 
-/** Returns the IDs of the backups that the store's rules select from those that it has or can get. */
-export function wantedOn(catalog: Catalog, store: string, policy: ClusterPolicy): ReadonlySet<string> {
+/**
+ * Returns the IDs of the backups that the store's rules select from those that it has or can get.
+ * @param unintended also count the backups that were not meant for this store
+ */
+export function wantedOn(catalog: Catalog, store: string, policy: ClusterPolicy, { unintended = false } = {}): ReadonlySet<string> {
   const own = policyOn(policy, store);
   const obtainable = catalog.backups.filter(
-    (backup) => hasManifest(backup, store) || (backup.manifest.stores.includes(store) && sourcesOf(backup).length > 0),
+    (backup) => hasManifest(backup, store) || ((unintended || backup.manifest.stores.includes(store)) && sourcesOf(backup).length > 0),
   );
   // A hold on an old backup in the bucket must not bring it back to the small disk.
   const isKeptLonger = (backup: Backup): boolean =>

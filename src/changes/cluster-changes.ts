@@ -38,7 +38,7 @@ export async function readClusterChanges(
     const stored = await readStoredChanges(readable, cluster, context.signal);
     const failed = new Set([...unreachable, ...stored.unreachable].map(({ store }) => store));
     const holders = keepMs === undefined ? [] : (settings?.changes.stores ?? []);
-    return { ...stored, keepMs, ...(holders.length > 0 && holders.every((name) => failed.has(name)) && { isUnknown: true }) };
+    return { ...stored, keepMs, ...(holders.length > 0 && holders.every((name) => failed.has(name)) && { unknownOn: holders }) };
   });
 }
 

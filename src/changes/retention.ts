@@ -15,14 +15,16 @@ export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
   /** How far back point-in-time recovery reaches. Undefined: as far as the change log goes. */
   readonly keepMs: number | undefined;
-  /** No store of the change log could be listed. */
-  readonly isUnknown?: boolean;
+  /** The stores of the change log, if none of them could be listed. */
+  readonly unknownOn?: readonly string[];
 }
 
 /** Allows for clock skew between stores and hosts. */
 const CLOCK_SKEW_MS = 10 * 60_000;
 /** A missing segment may still be waiting in the directory of the daemon that recorded it. */
 const LATE_UPLOAD_MS = 24 * 60 * 60_000;
+/** A change log that was not listed needs at least the bases of one without gaps. */
+const ALL_REVISIONS = { first: 0n, last: 2n ** 63n };
 
 /**
  * Returns the backups in this store that a point in the recovery window depends on, each with the reason.
@@ -31,17 +33,16 @@ const LATE_UPLOAD_MS = 24 * 60 * 60_000;
 export function neededBackups(
   catalog: Catalog,
   store: string,
-  { segments, keepMs, isUnknown }: KeptChanges,
+  { segments, keepMs, unknownOn }: KeptChanges,
   nowMs: number,
   { forLaterWindows = false }: { readonly forLaterWindows?: boolean } = {},
 ): readonly { readonly id: string; readonly reason: string }[] {
-  if (isUnknown === true) return possibleBases(catalog, store, keepMs, nowMs);
   const stepMs = forLaterWindows && keepMs !== undefined ? keepMs / 2 : Infinity;
-  const lineages = new Set(segments.map(({ lineage }) => lineage));
+  const lineages = new Set((unknownOn === undefined ? segments : catalog.generations).map(({ lineage }) => lineage));
   return [...lineages].flatMap((lineage) => {
     const since = windowStart(catalog, segments, lineage, keepMs, nowMs);
     if (since === undefined) return [];
-    const ranges = coverage(segments.filter((segment) => segment.lineage === lineage));
+    const ranges = unknownOn === undefined ? coverage(segments.filter((segment) => segment.lineage === lineage)) : [ALL_REVISIONS];
     const needed = neededBases(basesOn(catalog, store, lineage), ranges, since, stepMs);
     return catalog.backups
       .filter(({ id }) => needed.has(id))
@@ -49,14 +50,17 @@ export function neededBackups(
   });
 }
 
-/** The change log may have a gap before any backup in the window, which is then the base for the changes after it. */
-function possibleBases(catalog: Catalog, store: string, keepMs: number | undefined, nowMs: number): ReturnType<typeof neededBackups> {
+/**
+ * Returns the backups that a change log which was not listed may need: it may have a gap before any backup in the window,
+ * which is then the base for the changes after it.
+ */
+export function possibleBases(catalog: Catalog, store: string, keepMs: number | undefined, nowMs: number): string[] {
   return catalog.generations.flatMap(({ lineage }) => {
     const since = windowStart(catalog, [], lineage, keepMs, nowMs);
     if (since === undefined) return [];
     const bases = basesOn(catalog, store, lineage);
     const first = bases.findLast(({ good, revision }) => good && revision <= since)?.revision ?? 0n;
-    return bases.flatMap(({ id, revision }) => (revision < first ? [] : { id, reason: 'the change log was not listed, and may need it' }));
+    return bases.flatMap(({ id, revision }) => (revision < first ? [] : id));
   });
 }
 

@@ -6,7 +6,7 @@
  * backups expire.
  */
 import { isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
-import type { RetentionBackup, RetentionInput, RetentionVerdict, Wait } from './types.ts';
+import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.ts';
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
 
@@ -48,9 +48,9 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
         return {
           id,
           action: 'keep',
-          reasons: waits.map(waitReason),
+          reasons: waits.map(({ store, why }) => `waiting for ${store}, ${why}`),
           newer: generation.good[0]!.id,
-          waitsFor: waits.map(({ store }) => store),
+          waitsFor: [...new Set(waits.map(({ store }) => store))],
         };
       const removalReasons = [
         ...(isGood(backup) ? [] : [backup.suspect ? 'suspect' : 'not verified']),
@@ -65,10 +65,6 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
       removals += 1;
       return { id, action: 'remove', reasons: removalReasons, newer: generation.good[0]!.id };
     });
-}
-
-function waitReason({ store, isListed }: Wait): string {
-  return `waiting for ${store}, which would keep it and ${isListed ? 'lacks it' : 'was not listed'}`;
 }
 
 /** Returns the reasons why `delete` must not remove this backup. If there are none, `newer` is the backup that justifies the removal. */

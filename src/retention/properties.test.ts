@@ -177,7 +177,7 @@ describe('for all backups and policies', () => {
 
   test('while another store is down, a store removes nothing, and gives up for space only what it would remove anyway', () => {
     holds((input, _, removed) => {
-      const waits = new Map(input.backups.map(({ id }) => [id, [{ store: 'bucket', isListed: false }]]));
+      const waits = new Map(input.backups.map(({ id }) => [id, [{ store: 'bucket', why: 'which lacks it' }]]));
       expect(idsOf(applyRetention({ ...input, waits }), 'remove').size).toBe(0);
       expect(expendableBackups({ ...input, waits }).map(({ id }) => id)).toEqual([...removed]);
     });

@@ -18,11 +18,11 @@ export interface ClusterPolicy extends RetentionPolicy {
   readonly stores?: Readonly<Record<string, RetentionPolicy>>;
 }
 
-/** Another store that would keep a backup, and lacks it or may lack it. */
+/** Another store that would keep a backup and may lack it, or whose change log may need it. */
 export interface Wait {
   readonly store: string;
-  /** False if the contents of that store are unknown. */
-  readonly isListed: boolean;
+  /** Continues `waiting for STORE, `. */
+  readonly why: string;
 }
 
 /** One backup on one store. */

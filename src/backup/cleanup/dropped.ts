@@ -28,7 +28,7 @@ export async function recordDropped(
   if (last === undefined) return undefined;
   const which = dropped.length === 1 ? last.id : `${dropped.length} backups up to ${last.id}`;
   const others = [...new Set(dropped.flatMap(({ waitsFor = [] }) => waitsFor))].join(' and ');
-  const message = `store ${store} ran short of space and removed ${which}, which ${others} would keep and may not have`;
+  const message = `store ${store} ran short of space and removed ${which} while waiting for ${others}`;
   await replaceSmallFile(pathOf(config.stateDir, cluster), `${now().toISOString()}\n${message}`, { synced: false }).catch(
     (error: unknown) => logger.warn({ err: asError(error) }, 'cannot save which backups were removed for lack of space'),
   );

@@ -2,10 +2,8 @@
 import type { Catalog } from '../../catalog/types.ts';
 import type { Store } from '../../store/types.ts';
 
-/** The kubelet evicts pods below 10 % of free space. */
-const RESERVE_SHARE = 0.15;
-/** A percentage of a large file server is far more than anything on it needs. */
-const MAX_SHARE_BYTES = 32 * 2 ** 30;
+/** By default, the kubelet evicts pods below 10 % (nodefs) or 15 % (imagefs) of free space, on a disk of any size. */
+const RESERVE_SHARE = 0.2;
 
 /**
  * Returns how many bytes of the reserve are missing. The reserve is at least the size of the database, which a
@@ -16,6 +14,6 @@ export async function readShortage(store: Store, { backups }: Catalog, neededByt
   // The operations that follow report a failed disk.
   const space = await store.readSpace?.({ signal }).catch(() => void signal.throwIfAborted());
   if (space === undefined) return 0;
-  const reserve = Math.max(Math.min(RESERVE_SHARE * space.totalBytes, MAX_SHARE_BYTES), backups.at(-1)?.manifest.plain.bytes ?? 0);
+  const reserve = Math.max(RESERVE_SHARE * space.totalBytes, backups.at(-1)?.manifest.plain.bytes ?? 0);
   return Math.max(0, Math.ceil(reserve + neededBytes - space.freeBytes));
 }

@@ -71,7 +71,7 @@ describe('a copy that the rules of its store removed', () => {
     expect(new Set(await states(setup))).toEqual(new Set(['complete']));
   });
 
-  test('leaves its host files behind while another store has the backup without them', async () => {
+  test('leaves its host files behind while another store has the backup without them, even if a command leaves that store out', async () => {
     const setup = twoStores(directory, { disk: { keepLast: 1 }, bucket: { keepLast: 2 } });
     const files = { bytes: 1, sha256: 'd'.repeat(64), count: 1, plainBytes: 1, crc32: '0123abcd', host: 'n1', paths: [], stores: ['disk'] };
     const key = filesKey('prod', setup.backUp(24, undefined, { files }).id);
@@ -80,6 +80,10 @@ describe('a copy that the rules of its store removed', () => {
       setup.backUp(48);
       await setup.prune();
       await sweepStores([setup.disk, setup.bucket], 'prod', setup.context);
+      expect(setup.disk.objects.has(key)).toBe(isKept);
+      // As with `--to disk`.
+      const cluster = { ...setup.cluster, backup: { ...setup.cluster.backup, stores: ['disk'], skippedStores: ['bucket'] } };
+      await sweepStores([setup.disk], 'prod', { ...setup.context, config: { ...setup.context.config, clusters: { prod: cluster } } });
       expect(setup.disk.objects.has(key)).toBe(isKept);
     }
   });
@@ -140,7 +144,7 @@ describe('a backup that another store lacks and would keep', () => {
       { id: ids[2] },
     ]);
     expect(await findings(setup)).toEqual([]);
-    const message = `store disk ran short of space and removed 2 backups up to ${ids[2]}, which bucket would keep and may not have`;
+    const message = `store disk ran short of space and removed 2 backups up to ${ids[2]} while waiting for bucket`;
     expect((await setup.prune()).remarks).toEqual([{ code: 'backups-dropped', message }]);
     expect(setup.on(setup.disk)).toEqual([0, 3, 4, 5, 6, 7, 8, 9]);
     expect(await findings(setup)).toEqual([`backups-dropped: ${message}`]);
@@ -154,7 +158,7 @@ describe('a backup that another store lacks and would keep', () => {
     setup.takeDown(setup.bucket);
     setup.state.capacity = 6;
     await setup.prune();
-    expect(setup.on(setup.disk)).toEqual([0, 2, 3, 4, 5]);
+    expect(setup.on(setup.disk)).toEqual([0, 3, 4, 5]);
     expect(await findings(setup)).toEqual([]);
   });
 
@@ -170,13 +174,43 @@ describe('a backup that another store lacks and would keep', () => {
     expect(on(disk)).toEqual([2, 3, 4, 5, 6, 7]);
   });
 
-  test('stays on a full disk if a change log that cannot be listed may need it', async () => {
-    const setup = days(8, 0, twoStores(directory, RULES, { keepMs: 3.5 * 86_400_000, stores: ['bucket'] }));
-    setup.takeDown(setup.bucket);
-    setup.state.capacity = 1;
+  test('stays if it was taken before that store was added, until it is copied', async () => {
+    const setup = twoStores(directory, RULES);
+    const { disk, bucket, context } = setup;
+    for (const hours of [24, 1, 24, 24, 24]) setup.backUp(hours, [disk], { stores: ['disk'] });
+    expect((await setup.prune()).lines[1]?.reasons).toEqual([
+      'waiting for bucket, which would keep it and gets it only with `etcd-warden copy --missing --to bucket`',
+    ]);
+    expect(setup.on(disk)).toEqual([1, 2, 3, 4]);
+    expect(await pending(setup, 'bucket')).toEqual([]);
+    for (const backup of missingOn(await setup.read(), 'bucket')) await tryCopy(backup, [disk, bucket], bucket, context);
     await setup.prune();
-    expect(setup.on(setup.disk)).toEqual([3, 4, 5, 6, 7]);
+    expect([setup.on(disk), setup.on(bucket)]).toEqual([
+      [3, 4],
+      [1, 2, 3, 4],
+    ]);
   });
+});
+
+test('while the change log cannot be listed, a full disk keeps its first base and steps, and gives up the others last', async () => {
+  const rules = { keepLast: 1 };
+  const setup = days(10, 10, twoStores(directory, { disk: rules, bucket: rules }, { keepMs: 6.5 * 86_400_000, stores: ['bucket'] }));
+  setup.takeDown(setup.bucket);
+  setup.state.capacity = 10;
+  expect((await setup.prune()).remarks).toEqual([]);
+  expect(setup.on(setup.disk)).toEqual([2, 3, 4, 5, 6, 7, 8, 9]);
+  setup.state.capacity = 1;
+  const { lines, remarks } = await setup.prune();
+  expect(lines[1]?.reasons).toContain('waiting for bucket, whose change log was not listed and may need it');
+  expect(remarks).toMatchObject([{ code: 'backups-dropped' }]);
+  expect(setup.on(setup.disk)).toEqual([2, 5, 8, 9]);
+});
+
+test('the reserve is 20 % of a disk of any size', async () => {
+  const { disk, read, context } = days(1);
+  const GIB = 2 ** 30;
+  disk.readSpace = async () => ({ totalBytes: 1000 * GIB, freeBytes: 160 * GIB });
+  expect(await readShortage(disk, await read(), 0, context.signal)).toBe(40 * GIB);
 });
 
 test('a host without saved state finds the finding in the backup that made room', async () => {

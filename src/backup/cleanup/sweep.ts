@@ -10,7 +10,7 @@ import { asError } from '../../errors.ts';
 import { sweepDrills } from '../../restore/drill/scratch-directory.ts';
 import { sweepTemporaryFiles } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
-import { keptByRetention } from '../orphan-retention.ts';
+import { keptByRetention, omitsStores } from '../orphan-retention.ts';
 
 export interface SweepResult {
   readonly removed: readonly {
@@ -35,7 +35,9 @@ export async function sweepListed(
 ): Promise<SweepResult> {
   const graceMs = config.daemon.sweepAgeMs;
   const now = clock();
-  const rules = settingsOf(config, catalog.cluster)?.retention;
+  const settings = settingsOf(config, catalog.cluster);
+  const rules = settings?.retention;
+  const keepFiles = settings !== undefined && omitsStores(stores, settings);
   const removed: SweepResult['removed'][number][] = [];
   const failed: SweepResult['failed'][number][] = [];
   for (const store of stores) {
@@ -45,7 +47,7 @@ export async function sweepListed(
     else {
       try {
         const isWanted = rules && keptByRetention(catalog, [store.name], rules, now.getTime());
-        const swept = await sweepCluster(store, { catalog, stores, graceMs, now, signal, isWanted });
+        const swept = await sweepCluster(store, { catalog, stores, graceMs, now, signal, isWanted, keepFiles });
         for (const id of swept.restored) logger.info({ store: store.name, id }, 'republished a held backup whose removal was interrupted');
         removed.push(...swept.removed.map((name) => ({ store: store.name, what: 'object' as const, name })));
         removed.push(...swept.store.removed.map((leftover) => ({ store: store.name, ...leftover })));

@@ -2,12 +2,14 @@
 import { hasFilesForOthers, sourcesOf } from '../../catalog/copies.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
-import { type KeptChanges, neededBackups } from '../../changes/retention.ts';
+import { type KeptChanges, neededBackups, possibleBases } from '../../changes/retention.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { applyRetention } from '../../retention/apply.ts';
+import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
-import { pendingCopiesFor } from '../transfer/missing.ts';
+import { command } from '../../util/quote.ts';
+import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
 
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function retentionInputOn(
@@ -19,7 +21,12 @@ export function retentionInputOn(
 ): RetentionInput {
   const nowMs = now.getTime();
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
-  return { ...retentionView(catalog, store, needed), policy: policyOn(policy, store), nowMs, waits: waitsOn(catalog, store, policy) };
+  return {
+    ...retentionView(catalog, store, needed),
+    policy: policyOn(policy, store),
+    nowMs,
+    waits: waitsOn(catalog, store, policy, nowMs, changes),
+  };
 }
 
 export function retentionVerdictsOn(...input: Parameters<typeof retentionInputOn>): RetentionVerdict[] {
@@ -27,15 +34,22 @@ export function retentionVerdictsOn(...input: Parameters<typeof retentionInputOn
 }
 
 /** With the same rules everywhere, a store keeps anyway what the others would keep. */
-function waitsOn(catalog: Catalog, store: string, policy: RetentionConfig): Map<string, Wait[]> {
+function waitsOn(catalog: Catalog, store: string, policy: RetentionConfig, nowMs: number, changes?: KeptChanges): Map<string, Wait[]> {
   const waits = new Map<string, Wait[]>();
+  const add = (id: string, other: string, why: string): void => void waits.set(id, [...(waits.get(id) ?? []), { store: other, why }]);
+  const isHere = (backup: Backup): boolean => sourcesOf(backup).includes(store);
   for (const other of Object.keys(policy.stores ?? {}).filter((name) => name !== store)) {
     const isReachable = catalog.unreachable.every((each) => each.store !== other);
-    for (const backup of pendingCopiesFor(catalog, other, policy)) {
-      const wait = { store: other, isListed: isReachable && !backup.unasked.includes(other) };
-      if (sourcesOf(backup).includes(store)) waits.set(backup.id, [...(waits.get(backup.id) ?? []), wait]);
-    }
+    for (const { id, unasked } of pendingCopiesFor(catalog, other, policy).filter(isHere))
+      add(id, other, `which would keep it and ${isReachable && !unasked.includes(other) ? 'lacks it' : 'was not listed'}`);
+    if (describePolicy(policyOn(policy, store)) === describePolicy(policyOn(policy, other))) continue;
+    const copy = command('etcd-warden', 'copy', '--missing', '--to', other);
+    for (const { id } of unintendedCopiesFor(catalog, other, policy).filter(isHere))
+      add(id, other, `which would keep it and ${isReachable ? `gets it only with \`${copy}\`` : 'was not listed'}`);
   }
+  for (const other of changes?.unknownOn ?? [])
+    for (const id of possibleBases(catalog, store, changes?.keepMs, nowMs))
+      add(id, other, 'whose change log was not listed and may need it');
   return waits;
 }
 
@@ -44,6 +58,6 @@ export function keepsFiles(backup: Backup, store: string, { stores = {} }: Reten
   return hasFilesForOthers(
     backup,
     store,
-    backup.manifest.stores.filter((name) => Object.hasOwn(stores, name)),
+    [...backup.manifest.stores, ...sourcesOf(backup)].filter((name) => Object.hasOwn(stores, name)),
   );
 }

@@ -9,7 +9,7 @@ import { timeOfId } from '../../format/ids.ts';
 import { clusterPrefix, parseKey } from '../../format/object-keys.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { keptByRetention } from '../orphan-retention.ts';
+import { keptByRetention, omitsStores } from '../orphan-retention.ts';
 
 /**
  * Files are kept as long as any store has any object of their backup, and until a newer backup is verified. Files that
@@ -26,7 +26,7 @@ export async function pruneFilesOnlyStores(
 ): Promise<void> {
   const settings = config.clusters[catalog.cluster];
   const isOpen = (name: string): boolean => stores.some((store) => store.name === name);
-  if (settings === undefined || !settings.backup.stores.every(isOpen)) return;
+  if (settings === undefined || omitsStores(stores, settings)) return;
   const filesOnlyStores = settings.backup.filesStores.filter((name) => !isOpen(name));
   if (filesOnlyStores.length === 0) return;
   const known = new Set(catalog.backups.map(({ id }) => id).filter((id) => !removed.has(id)));

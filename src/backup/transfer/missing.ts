@@ -32,3 +32,11 @@ export function pendingCopiesFor(catalog: Catalog, store: string, policy: Retent
   const wanted = wantedOn(catalog, store, policy);
   return missing.filter(({ id }) => wanted.has(id));
 }
+
+/** Returns the missing backups that the store would keep, but that were taken without it, such as before it was added. */
+export function unintendedCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig): Backup[] {
+  const missing = missingOn(catalog, store).filter(({ manifest }) => !manifest.stores.includes(store));
+  if (missing.length === 0) return [];
+  const wanted = wantedOn(catalog, store, policy, { unintended: true });
+  return missing.filter(({ id }) => wanted.has(id));
+}

@@ -22,6 +22,8 @@ export interface SweepClusterOptions {
   readonly signal: AbortSignal;
   /** Whether the retention rules would keep a backup from this time. By default, none is kept. */
   readonly isWanted?: ((id: string) => boolean) | undefined;
+  /** The catalog lacks a store of the cluster, which may keep the backup that host files belong to. */
+  readonly keepFiles?: boolean;
 }
 
 export interface SweepResult {
@@ -34,7 +36,7 @@ export interface SweepResult {
 }
 
 export async function sweepCluster(store: Store, options: SweepClusterOptions): Promise<SweepResult> {
-  const { catalog, stores, graceMs, now, signal, isWanted } = options;
+  const { catalog, stores, graceMs, now, signal, isWanted, keepFiles = false } = options;
   const before = now.getTime() - graceMs;
   const isOld = (modified: Date, timeMs: number): boolean => modified.getTime() < before && timeMs < before;
   const alive = idsElsewhere(catalog, store.name);
@@ -59,7 +61,7 @@ export async function sweepCluster(store: Store, options: SweepClusterOptions): 
   for (const { key, modified, parsed } of leftovers) {
     if (parsed?.type !== 'data' && parsed?.type !== 'index' && parsed?.type !== 'files') continue;
     const { id } = parsed;
-    if (parsed.type === 'files' && filesInUse.has(id)) continue;
+    if (parsed.type === 'files' && (keepFiles || filesInUse.has(id))) continue;
     const timeMs = timeOfId(id)!;
     const request = { cluster: catalog.cluster, id, stores: reachable, newer: newer?.id, signal };
     if (parsed.type === 'data' && (await recoverHeldManifest(store, request, now))) restored.push(id);

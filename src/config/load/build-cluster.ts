@@ -41,7 +41,8 @@ export function buildCluster(
   const values = section.values(CLUSTER_OPTIONS, (path) => path !== 'password' || get('user') !== undefined);
   section.checkPair('tls.certFile', 'tls.keyFile');
   checkAuthentication(name, section, endpoints);
-  const retention = withStoreRetention(values.retention, [...stores, ...skipped], all);
+  // Commands use all stores for a cluster that has none.
+  const retention = withStoreRetention(values.retention, stores.length > 0 ? [...stores, ...skipped] : Object.keys(all), all);
   if (isBackedUp) checkRetention(retention, section);
   else checkWithoutBackups(section);
   const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
@@ -68,6 +69,8 @@ export function buildCluster(
        * between backups.
        */
       isAgeKnown,
+      /** The stores of the cluster that `--from` or `--to` leaves out. */
+      ...(skipped.length > 0 && { skippedStores: skipped }),
     },
     retention,
     verify: scheduled(values.verify),

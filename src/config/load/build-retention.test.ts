@@ -56,3 +56,12 @@ test('a store that --from leaves out still counts, but not a store of another cl
   expect(Object.keys(storesOf(load('', 'keepLast: 3', '', { from: 'disk' }))!)).toEqual(['disk', 'bucket']);
   expect(Object.keys(storesOf(load('backup: {stores: [disk]}', 'keepLast: 3', '', { from: 'disk' }))!)).toEqual(['disk']);
 });
+
+test('a cluster knows the stores that a command leaves out, even if no store has its own rules', () => {
+  expect(load('', '', '', { from: 'disk' }).config.clusters['main']!.backup).toMatchObject({ stores: ['disk'], skippedStores: ['bucket'] });
+});
+
+test('the rules of a store apply while backups are off', () => {
+  const loaded = load('backup: {enabled: false}, retention: {keepLast: 1}', '', 'keepYearly: 5');
+  expect(storesOf(loaded)).toMatchObject({ disk: { keepLast: 1 }, bucket: { keepLast: 0, keepYearly: 5 } });
+});

@@ -85,7 +85,7 @@ export const BACKUP_FINDINGS = {
   'backups-dropped': {
     verdict: 'warn',
     title: 'a store removed backups that another store may lack',
-    why: 'The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store may have a gap.',
+    why: 'The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store, or point-in-time recovery from its change log, may have a gap.',
     act: 'Fix the other store: `etcd-warden config check --connect` shows the cause. Until then, free up space, and protect the backups that you need with `etcd-warden hold ID`. The finding clears 25 hours after the last removal.',
   },
   'backup-failed': {

@@ -147,10 +147,10 @@ describe.runIf(canMount)('a dedicated disk', () => {
     writeFileSync(other, 'a file where a directory is needed');
     for (let taken = 0; taken < 2; taken += 1) expect((await run('backup', '--prune')).code).toBe(3);
     const [oldest] = stored().toSorted();
-    // The next backup fits, but 15 % of the disk are not free.
+    // The next backup fits, but 20 % of the disk are not free.
     fill(8 * 2 ** 20);
     const { warnings } = (await run('backup', '--prune')).json<{ warnings: unknown[] }>();
-    expect(warnings).toContainEqual({ code: 'backups-dropped', message: expect.stringContaining('which other would keep') });
+    expect(warnings).toContainEqual({ code: 'backups-dropped', message: expect.stringContaining('while waiting for other') });
     expect(stored()).toHaveLength(2);
     expect(stored()).not.toContain(oldest);
     expect((await run('status')).stdout).toContain('"backups-dropped"');
