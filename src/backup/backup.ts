@@ -286,7 +286,7 @@ class BackupRun {
     for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? []))
       if (code !== READABLE || recipients.length === 0) this.#warn(code, message);
     const directory = await prepareSpoolDirectory(this.#destinations.responsive, context.config.stateDir);
-    await checkSpool(directory, spaceFor(largest));
+    const spareBytes = await checkSpool(directory, spaceFor(largest));
     const addresses = view.members.flatMap(({ askedAt }) => askedAt ?? []);
     // This reads a file for every process, so the stream does not wait for it.
     const wanted = { endpoints: addresses, clusterIds: [hex(view.clusterId)] };
@@ -311,9 +311,9 @@ class BackupRun {
       spoolDirectory: directory,
       stores,
       recipients,
-      indexDirectory: this.#wantsIndex ? scratchDirectory(context.config) : undefined,
+      indexScratch: this.#wantsIndex ? { directory: scratchDirectory(context.config), maxBytes: spareBytes } : undefined,
       maxRate: cluster.backup.maxRate,
-      requireSpace: (bytes) => checkSpool(directory, spaceFor(bytes)),
+      requireSpace: async (bytes) => void (await checkSpool(directory, spaceFor(bytes))),
       warn: (code, message) => this.#warn(code, message),
     };
     let files: BackupFiles | undefined;

@@ -34,8 +34,8 @@ export interface ReceiveOptions {
   readonly spoolName: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
-  /** The scratch directory for the records of the key index. Undefined if this job builds no index. */
-  readonly indexDirectory?: string | undefined;
+  /** The scratch space for the records of the key index. Undefined if this job builds no index. */
+  readonly indexScratch?: { readonly directory: string; readonly maxBytes: number } | undefined;
   /** Approximate size of the plain file, from Status. */
   readonly expectedBytes: number;
   /** Bytes per second; 0 means no limit. */
@@ -116,9 +116,9 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const accepted = Promise.withResolvers<void>();
   accepted.promise.catch(() => {}); // without uploads, no other code handles a rejection
-  const { indexDirectory } = options;
+  const { indexScratch } = options;
   const encrypted = options.recipients.length > 0;
-  const collector = indexDirectory === undefined ? undefined : new RecordCollector(createScratch(indexDirectory, { encrypted }));
+  const collector = indexScratch && new RecordCollector(createScratch(indexScratch.directory, { encrypted }), indexScratch.maxBytes);
   let scan: IntegrityScan | undefined = await createIntegrityScan({
     scratch: createScratch(options.spoolDirectory, { encrypted }),
     onLeaf: collector?.addLeaf,

@@ -23,7 +23,7 @@ export interface StreamedSnapshot extends StreamEnd {
 /** Where the snapshots go. */
 export interface SnapshotTarget extends Pick<
   ReceiveOptions,
-  'key' | 'spoolDirectory' | 'stores' | 'recipients' | 'indexDirectory' | 'maxRate' | 'requireSpace'
+  'key' | 'spoolDirectory' | 'stores' | 'recipients' | 'indexScratch' | 'maxRate' | 'requireSpace'
 > {
   readonly access: ClusterAccess;
   readonly warn: (code: string, message: string) => void;

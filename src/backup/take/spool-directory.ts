@@ -34,15 +34,18 @@ function ignoreExisting(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
 }
 
-/** @throws WardenError `disk-full`, or `disk-failed` when the directory is gone */
-export async function checkSpool(directory: string, bytes: number): Promise<void> {
+/**
+ * @returns the bytes that stay free beside the spool
+ * @throws WardenError `disk-full`, or `disk-failed` when the directory is gone
+ */
+export async function checkSpool(directory: string, bytes: number): Promise<number> {
   const free = await withDiskTimeout(directory, () => readFreeBytes(directory)).catch((error: unknown) => {
     throw new WardenError('disk-failed', `cannot use the spool directory ${directory}: ${asError(error).message}`, {
       hint: 'check whether the directory was removed or its disk unmounted',
       cause: error,
     });
   });
-  if (free === undefined || free >= bytes) return;
+  if (free === undefined || free >= bytes) return (free ?? Infinity) - bytes;
   throw new WardenError('disk-full', `the spool directory ${directory} has ${free} bytes free, but the backup needs about ${bytes}`, {
     hint: 'free up space, or put the spool on a larger disk with stateDir or a local store',
   });

@@ -99,9 +99,9 @@ export async function importSnapshot(
     const requiredBytes = neededBytes(file.size, undefined);
     await destinations.check(requiredBytes, signal);
     const directory = await prepareSpoolDirectory(destinations.ready, config.stateDir);
-    await checkSpool(directory, requiredBytes);
+    const spareBytes = await checkSpool(directory, requiredBytes);
     const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
-    const collector = config.clusters[request.cluster]?.index.enabled === true ? new RecordCollector(scratch) : undefined;
+    const collector = config.clusters[request.cluster]?.index.enabled === true ? new RecordCollector(scratch, spareBytes) : undefined;
     let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32), onLeaf: collector?.addLeaf });
     const writer = await createArchiveWriter({
       spoolPath: join(directory, temporaryName()),

@@ -55,7 +55,7 @@ test.each([
 ])('the collected records yield the same index as reading the snapshot: %s', async (_, make) => {
   const file = make();
   const scratch = memoryScratch();
-  const collector = new RecordCollector(scratch, 2048);
+  const collector = new RecordCollector(scratch, Infinity, 2048);
   const records = await collect(file, collector);
   expect(records?.bytes).toBeGreaterThan(20_000);
   expect((await indexOf(file, records)).equals(await indexOf(file))).toBe(true);
@@ -68,11 +68,11 @@ test.each([
   ['a big-endian file', () => database({ bigEndian: true })],
   ['a key that is longer than a chunk', () => database({}, { keys: [...KEYS, Buffer.alloc(3000, 'k')] })],
 ])('there are no records, rather than some of them, for %s', async (_, make) => {
-  expect(await collect(make().bytes, new RecordCollector(memoryScratch(), 2048))).toBeUndefined();
+  expect(await collect(make().bytes, new RecordCollector(memoryScratch(), Infinity, 2048))).toBeUndefined();
 });
 
 test('a scratch disk that fails does not fail the scan', async () => {
-  const collector = new RecordCollector({ create: () => Promise.reject(new Error('no space left')) }, 2048);
+  const collector = new RecordCollector({ create: () => Promise.reject(new Error('no space left')) }, Infinity, 2048);
   expect(await collect(database().bytes, collector)).toBeUndefined();
   await collector.close();
 });
@@ -81,7 +81,7 @@ test('the collector gives up on a slow scratch disk, instead of keeping all reco
   const inner = memoryScratch();
   const ready = Promise.withResolvers<void>();
   const slow: Scratch = { create: () => ready.promise.then(() => inner.create()) };
-  const collector = new RecordCollector(slow, 512);
+  const collector = new RecordCollector(slow, Infinity, 512);
   const { bytes } = database();
   const scan = await createIntegrityScan({ scratch: memoryScratch(), onLeaf: collector.addLeaf });
   scan.write(bytes);
@@ -91,4 +91,10 @@ test('the collector gives up on a slow scratch disk, instead of keeping all reco
   expect(await collector.finish(result)).toBeUndefined();
   await collector.close();
   expect(inner.open()).toBe(0);
+});
+
+test('the collector gives up beyond its budget, and releases its file before it is closed', async () => {
+  const scratch = memoryScratch();
+  expect(await collect(database().bytes, new RecordCollector(scratch, 10_000, 2048))).toBeUndefined();
+  expect([scratch.made(), scratch.open()]).toEqual([1, 0]);
 });

@@ -28,6 +28,7 @@ export interface CollectedRecords {
 
 export class RecordCollector {
   readonly #scratch: Scratch;
+  readonly #maxBytes: number;
   readonly #chunkBytes: number;
   readonly #fields = noFields();
   readonly #location: ItemLocation = { keyAt: 0, recordAt: 0, recordEnd: 0, page: 0, base: 0 };
@@ -41,8 +42,12 @@ export class RecordCollector {
   /** Never rejects. */
   #writing: Promise<void> = Promise.resolve();
 
-  /** @param chunkBytes set by tests */
-  constructor(scratch: Scratch, chunkBytes = CHUNK_BYTES) {
+  /**
+   * @param maxBytes limits the scratch file, which may share its disk with the spool
+   * @param chunkBytes set by tests
+   */
+  constructor(scratch: Scratch, maxBytes: number, chunkBytes = CHUNK_BYTES) {
+    this.#maxBytes = maxBytes;
     this.#scratch = scratch;
     this.#chunkBytes = chunkBytes;
     this.#chunk = createRun(chunkBytes);
@@ -58,7 +63,7 @@ export class RecordCollector {
       location.keyAt = at + view.getUint32(at + 4, littleEndian);
       location.recordAt = location.keyAt + view.getUint32(at + 8, littleEndian);
       location.recordEnd = location.recordAt + view.getUint32(at + 12, littleEndian);
-      if (!readFields(bytes, location.recordAt, location.recordEnd, this.#fields)) this.#chunk = undefined;
+      if (!readFields(bytes, location.recordAt, location.recordEnd, this.#fields)) this.#giveUp();
       else if (!addItem(this.#chunk, bytes, location, this.#fields)) this.#addToNextChunk(this.#chunk, bytes);
     }
   };
@@ -90,29 +95,37 @@ export class RecordCollector {
 
   /** Never throws. */
   async close(): Promise<void> {
-    this.#chunk = undefined;
+    this.#giveUp();
     await this.#writing;
-    await this.#file?.close().catch(() => undefined); // the file is unlinked, and its content is no longer needed
-    this.#file = undefined;
+  }
+
+  /** Releases the file at once, because the spool may need its space. */
+  #giveUp(): void {
+    this.#chunk = undefined;
+    this.#writing = this.#writing.then(async () => {
+      await this.#file?.close().catch(() => undefined); // the file is unlinked, and its content is no longer needed
+      this.#file = undefined;
+    });
   }
 
   #addToNextChunk(full: Run, leaf: Buffer): void {
     const next = this.#spare.pop() ?? createRun(this.#chunkBytes);
     const isAdded = this.#unwritten < MAX_UNWRITTEN_CHUNKS && addItem(next, leaf, this.#location, this.#fields);
-    this.#chunk = isAdded ? next : undefined;
+    if (!isAdded) return this.#giveUp();
+    this.#chunk = next;
     this.#unwritten += 1;
     this.#writing = this.#writing.then(() => this.#write(full));
   }
 
   async #write(chunk: Run): Promise<void> {
     if (this.#chunk === undefined) return;
+    if ((this.#file?.size ?? 0) + chunk.used > this.#maxBytes) return this.#giveUp();
     try {
       this.#file ??= await this.#scratch.create();
       await this.#file.append(chunk.bytes.subarray(0, chunk.used));
     } catch {
       // Building the index from the backup reports the error, if that needs the scratch disk too.
-      this.#chunk = undefined;
-      return;
+      return this.#giveUp();
     }
     this.#lengths.push(chunk.used);
     this.#unwritten -= 1;
