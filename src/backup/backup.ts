@@ -66,7 +66,7 @@ import { newerReleaseWarning } from './inventory/limits.ts';
 import { canReuseBackup } from './take/concurrent-backup.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { backupsOfCluster } from '../catalog/history/successions.ts';
-import { endpointsOfRelatives, learnSuccessions, supersededWarning } from './take/succession.ts';
+import { learnSuccessions, type Relatives, runningRelatives, supersededWarning } from './take/succession.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -91,12 +91,10 @@ export interface BackupRequest extends HistoryRequest {
   readonly manual?: boolean | undefined;
 }
 
-export interface TakenBackup {
+interface TakenBackup {
   readonly result: BackupResult;
   /** The earlier listing plus this backup. Undefined if retention needs a fresh listing. */
   readonly catalog?: Catalog | undefined;
-  /** The configured endpoints of each other cluster of a recovery that needs backups too. */
-  readonly beside?: readonly (readonly string[])[];
 }
 
 /** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
@@ -115,27 +113,60 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
   const { config, logger } = context;
   const cluster = clusterOf(config, request.cluster);
   return withStores(config, cluster.backup.stores, logger, async (stores) => {
-    const { result, beside = [] } = await takeBackup({ freeUpSpace: true, ...request }, stores, context);
-    // The majority of the endpoints decides which cluster a daemon follows, and the old members may be that majority.
-    for (const endpoints of beside) {
-      const narrowed = { ...config, clusters: { ...config.clusters, [cluster.name]: { ...cluster, endpoints } } };
-      await takeBackup(request, stores, { ...context, config: narrowed }).catch((error: unknown) =>
-        logger.error({ endpoints, error: asError(error) }, 'the backup of the other cluster at the configured endpoints failed'),
-      );
-    }
-    return result;
+    return (await takeBackups({ freeUpSpace: true, ...request }, stores, context)).result;
   });
 }
 
 /**
- * Like {@link runBackup}, but with stores that are already open.
- * @param afterListing called before the backup needs any space
+ * Like {@link runBackup}, but with stores that are already open. The majority of the endpoints decides which cluster is
+ * backed up first, and after a recovery the old members may be that majority. So each other cluster of the recovery is
+ * backed up too. If the first is superseded, the result or error is that of its successor.
+ * @param afterListing called before a backup needs any space
+ * @returns `backups`: those of the result's cluster, if they are known
  */
-export async function takeBackup(
+export async function takeBackups(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,
-  afterListing?: (catalog: Catalog) => Promise<void>,
+  afterListing?: RunContext['afterListing'],
+): Promise<TakenBackup & { readonly backups: Catalog['backups'] }> {
+  const { config, logger, signal } = context;
+  const cluster = clusterOf(config, request.cluster);
+  let relatives: Relatives = { endpoints: [], isSuperseded: false };
+  const outcomes = [
+    await takeBackup(request, stores, context, { afterListing, onRelatives: (found) => (relatives = found) }).catch(asError),
+  ];
+  for (const endpoints of relatives.endpoints) {
+    signal.throwIfAborted();
+    // `member` names a member of the first cluster.
+    const narrowed = { ...config, clusters: { ...config.clusters, [cluster.name]: { ...cluster, endpoints, member: undefined } } };
+    outcomes.push(await takeBackup(request, stores, { ...context, config: narrowed }, { afterListing }).catch(asError));
+  }
+  const main = outcomes[relatives.isSuperseded && outcomes.length > 1 ? 1 : 0]!;
+  const warnings = outcomes.filter((each) => each !== main).flatMap(otherBackupWarning);
+  for (const { code, message } of warnings) logger.warn({ code }, message);
+  if (main instanceof Error) throw main;
+  const { result, catalog } = main;
+  if (outcomes.length === 1) return { result, catalog, backups: catalog?.backups ?? [] };
+  const clusterId = catalog?.backups.find(({ id }) => id === result.id)?.manifest.clusterId;
+  return {
+    result: { ...result, warnings: [...result.warnings, ...warnings] },
+    backups: catalog === undefined ? [] : backupsOfCluster(catalog, clusterId),
+  };
+}
+
+function otherBackupWarning(outcome: TakenBackup | Error): BackupResult['warnings'] {
+  const [code, other] = ['other-cluster', 'the other cluster at the configured endpoints'];
+  if (outcome instanceof Error) return [{ code, message: `the backup of ${other} failed: ${outcome.message}` }];
+  const { id, outcome: state } = outcome.result;
+  return state === 'skipped' ? [] : [{ code, message: `took the ${state} backup ${id} of ${other}` }];
+}
+
+async function takeBackup(
+  request: BackupRequest,
+  stores: readonly Store[],
+  context: JobContext,
+  hooks: Pick<RunContext, 'afterListing' | 'onRelatives'>,
 ): Promise<TakenBackup> {
   const cluster = clusterOf(context.config, request.cluster);
   const { name, keyPrefix, backup } = cluster;
@@ -151,7 +182,7 @@ export async function takeBackup(
     coordination,
     context: { ...context, signal: AbortSignal.any([context.signal, deadline]) },
     caller: context.signal,
-    afterListing,
+    ...hooks,
   });
   try {
     return await run.run();
@@ -176,6 +207,8 @@ interface RunContext {
   readonly context: JobContext;
   readonly caller: AbortSignal;
   readonly afterListing: ((catalog: Catalog) => Promise<void>) | undefined;
+  /** Called as soon as they are known, because this backup may still fail. */
+  readonly onRelatives?: (relatives: Relatives) => void;
 }
 
 /** The context for receiving a snapshot from a member. */
@@ -215,7 +248,7 @@ class BackupRun {
   }
 
   async run(): Promise<TakenBackup> {
-    const { request, cluster, access, stores, context, afterListing } = this.#runContext;
+    const { request, cluster, access, context, afterListing } = this.#runContext;
     const { signal, logger } = context;
     context.progress({ step: 'choose', message: 'querying the members' });
     try {
@@ -229,21 +262,20 @@ class BackupRun {
         ),
       ]);
       if (probed.status === 'rejected') throw probed.reason;
-      if (lock.status === 'rejected') throw lock.reason;
       let view = probed.value;
-      this.#lock.requireCluster(view.clusterId);
+      try {
+        if (lock.status === 'rejected') throw lock.reason;
+        this.#lock.requireCluster(view.clusterId);
+      } catch (error) {
+        // A successor has its own lock, and still needs its backup.
+        if (view.strays.some(({ clusterId }) => clusterId !== view.clusterId)) await this.#readCatalog(view).catch(() => undefined);
+        throw error;
+      }
       for (const note of notesOf(view)) this.#warn('cluster', note);
       if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the cluster lock: ${this.#lock.missing}`);
       // If two first backups run concurrently, the lock ensures that the second sees the first. Otherwise each would
       // start its own history.
-      const listed = await readTrustedCatalog(stores, cluster.name, context, {
-        cache: catalogCache(context.config),
-        // If the fast stores know this history, the slow ones add nothing.
-        timeoutMs: (soFar) =>
-          detectGeneration(soFar, observedClusterOf(view)).kind === 'same' ? SLOW_STORE_GRACE_MS : HISTORY_LISTING_TIMEOUT_MS,
-      });
-      this.#destinations.dropUnreachable(listed);
-      const catalog = await learnSuccessions(listed, view, { cluster, stores: this.#destinations.responsive }, context);
+      const catalog = await this.#readCatalog(view);
       const superseded = supersededWarning(catalog, view);
       if (superseded !== undefined) this.#warn('superseded', superseded);
       const { waitedFor } = this.#lock;
@@ -254,21 +286,33 @@ class BackupRun {
         this.#lock.requireCluster(view.clusterId);
       }
       const assignment = assignLineage(catalog, view, request, randomBytes);
-      const beside = endpointsOfRelatives(catalog, view, access);
       if (await this.#isSlotServed(backupsOfCluster(catalog, hex(view.clusterId))))
-        return { result: skippedResult(cluster.name, this.#warnings), beside };
+        return { result: skippedResult(cluster.name, this.#warnings) };
       if (waitedFor !== undefined && assignment.parent !== undefined && canReuseBackup(assignment, probed.value, cluster, request.label))
         return { result: resultOfConcurrentBackup(assignment.parent, cluster.backup.stores, waitedFor, context.now().getTime()), catalog };
       await afterListing?.(catalog);
       const locked = { ...context, signal: AbortSignal.any([signal, this.#lock.signal]) };
-      const taken = await this.#take(locked, view, catalog, assignment).catch(async (error: unknown) => {
+      return await this.#take(locked, view, catalog, assignment).catch(async (error: unknown) => {
         if (!(await this.#freeSpaceForSpool(error, catalog, locked))) throw error;
         return this.#take(locked, view, catalog, assignment);
       });
-      return { ...taken, beside };
     } finally {
       await this.#lock.release();
     }
+  }
+
+  async #readCatalog(view: ClusterView): Promise<Catalog> {
+    const { cluster, access, stores, context, onRelatives } = this.#runContext;
+    const listed = await readTrustedCatalog(stores, cluster.name, context, {
+      cache: catalogCache(context.config),
+      // If the fast stores know this history, the slow ones add nothing.
+      timeoutMs: (soFar) =>
+        detectGeneration(soFar, observedClusterOf(view)).kind === 'same' ? SLOW_STORE_GRACE_MS : HISTORY_LISTING_TIMEOUT_MS,
+    });
+    this.#destinations.dropUnreachable(listed);
+    const catalog = await learnSuccessions(listed, view, { cluster, stores: this.#destinations.responsive }, context);
+    onRelatives?.(runningRelatives(catalog, view, access));
+    return catalog;
   }
 
   async #take(context: JobContext, view: ClusterView, catalog: Catalog, assignment: LineageAssignment): Promise<TakenBackup> {

@@ -6,7 +6,7 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { takeBackup, type BackupRequest, type BackupResult } from './backup.ts';
+import { takeBackups, type BackupRequest, type BackupResult } from './backup.ts';
 import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
 
@@ -35,14 +35,17 @@ export async function backUpTo(
 ): Promise<BackupAndPruning> {
   const { config, logger, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
-  const { result: taken, catalog } = await takeBackup({ ...request, freeUpSpace: prune }, stores, context, async (listed) => {
+  const {
+    result: taken,
+    catalog,
+    backups: own,
+  } = await takeBackups({ ...request, freeUpSpace: prune }, stores, context, async (listed) => {
     // The backup may need the space that the leftovers occupy.
     await sweepListed(stores, listed, context).catch((error: unknown) => {
       signal.throwIfAborted();
       logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
     });
   });
-  const own = catalog?.backups ?? [];
   const maxAgeMs = maxAgeFor(backup, own);
   const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(own, maxAgeMs)] };
   // After a partial backup, an older complete one is still needed.

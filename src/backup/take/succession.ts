@@ -41,8 +41,14 @@ export function supersededWarning(catalog: Catalog, view: ClusterView): string |
   return winner && `cluster ${clusterId} is superseded by cluster ${winner}, so this backup does not become \`latest\``;
 }
 
-/** Returns the configured endpoints of each other cluster that took part in a recovery with this one, and is not superseded. */
-export function endpointsOfRelatives(catalog: Catalog, view: ClusterView, access: ClusterAccess): string[][] {
+export interface Relatives {
+  /** The configured endpoints of each other cluster that took part in a recovery with this one, and is not superseded. */
+  readonly endpoints: readonly (readonly string[])[];
+  /** Whether this cluster is superseded. */
+  readonly isSuperseded: boolean;
+}
+
+export function runningRelatives(catalog: Catalog, view: ClusterView, access: ClusterAccess): Relatives {
   const relatives = relativesOf(catalog, hex(view.clusterId));
   const strays = view.strays.filter(
     ({ clusterId, endpoint }) =>
@@ -51,5 +57,8 @@ export function endpointsOfRelatives(catalog: Catalog, view: ClusterView, access
       supersededBy(successionsOf(catalog), hex(clusterId)) === undefined &&
       credentialsOf(access).endpoints.some(({ url }) => url === endpoint),
   );
-  return Array.from(Map.groupBy(strays, ({ clusterId }) => clusterId).values(), (own) => own.map(({ endpoint }) => endpoint));
+  return {
+    endpoints: Array.from(Map.groupBy(strays, ({ clusterId }) => clusterId).values(), (own) => own.map(({ endpoint }) => endpoint)),
+    isSuperseded: supersededBy(successionsOf(catalog), hex(view.clusterId)) !== undefined,
+  };
 }

@@ -104,6 +104,17 @@ test.concurrent('old members that return are told to join, on both sides, and th
     generations: [{ accepted: true }, { accepted: true }],
   });
 
+  // The old members are the majority of these endpoints. The result is the successor's, also if their backup fails.
+  for (const [flags, other] of [
+    [['--prune', '--keep-last', '9'], 'took the complete backup'],
+    [['--member', 'absent'], 'configured endpoints failed'],
+  ] as const) {
+    const both = await runInProcess(['backup', '--endpoints', cluster.endpoints.join(','), '--to', store, '--json', ...flags]);
+    expect(both).toMatchObject({ code: 0, stdout: expect.stringContaining(other) });
+    const shown = await runInProcess(['show', 'latest', '--from', store, '--json']);
+    expect(shown.json()).toMatchObject({ id: both.json()['id'], clusterId: successor });
+  }
+
   // One old member is left. It has no quorum, and only the store knows why.
   await Promise.all([m1.kill(), m3.kill()]);
   const alone = await status(m2, '--from', store);
