@@ -101,8 +101,10 @@ async function assessRecoveries({
   stored,
   context,
 }: Pick<CheckContext, 'by' | 'cluster' | 'view' | 'stored' | 'context'>): Promise<SuccessionState> {
-  const catalog = by === 'operator' || view.strays.length > 0 ? (await stored.read().catch(() => undefined))?.catalog : undefined;
-  return assessStored(cluster, view, catalog, context);
+  const withoutStores = by === 'operator' || view.strays.length > 0 ? undefined : await assessStored(cluster, view, undefined, context);
+  // Only the backups show whether the cluster has regained its size before.
+  if (withoutStores !== undefined && withoutStores.voters === undefined) return withoutStores;
+  return assessStored(cluster, view, (await stored.read().catch(() => undefined))?.catalog, context);
 }
 
 /** Attaches steps to the findings, and orders the steps. */

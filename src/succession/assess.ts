@@ -23,6 +23,8 @@ export interface AssessOptions {
   readonly stored: readonly Succession[];
   /** The number of voters before a restore, according to the backups. */
   readonly votersBefore?: number | undefined;
+  /** The most voters that each cluster had since then, by cluster ID. */
+  readonly votersReached?: Readonly<Record<string, number>> | undefined;
   /** How long to wait for a member. The default suits a command. */
   readonly contactMs?: number;
 }
@@ -36,7 +38,7 @@ const READ_TIMEOUT_MS = 3_000;
 export async function assessSuccession(
   access: ClusterAccess,
   view: ClusterView,
-  { keyPrefix, stored, votersBefore, contactMs }: AssessOptions,
+  { keyPrefix, stored, votersBefore, votersReached, contactMs }: AssessOptions,
   context: Pick<JobContext, 'signal' | 'now'>,
 ): Promise<SuccessionState> {
   const { signal } = context;
@@ -64,7 +66,7 @@ export async function assessSuccession(
   const related = sightings.filter(isRelated);
   const lacksRecords = ({ records: held }: Sighting): boolean =>
     held !== undefined && records.slice(-MAX_RECORDS_IN_ETCD).some((each) => !isKnownTo(held, each));
-  const sizes = { restored: votersBefore };
+  const sizes = { restored: votersBefore, reached: votersReached };
   const isSmaller = endpoint !== undefined && view.listed !== undefined && view.voters < expectedVoters(records, clusterId, sizes);
   const before = isSmaller
     ? expectedVoters(records, clusterId, { ...sizes, accepted: await readAcceptedSize(access, endpoint, limited()) })

@@ -46,3 +46,9 @@ test('a second recovery expects the voters from before the first, unless the sma
   expect(expectedVoters([ab, bc], 'c', { accepted: { clusterId: 'b', voters: 1 } })).toBe(1);
   expect(expectedVoters([ab], 'b', { accepted: { clusterId: 'a', voters: 1 } })).toBe(3);
 });
+
+test('a cluster that has regained its size may shrink again', () => {
+  expect([2, 3].map((b) => expectedVoters([ab], 'b', { reached: { a: 3, b } }))).toEqual([3, 0]);
+  expect([2, 3].map((b) => expectedVoters([], 'b', { restored: 3, reached: { b } }))).toEqual([3, 0]);
+  expect(expectedVoters([ab, bc], 'c', { reached: { a: 3, b: 3 } })).toBe(1);
+});

@@ -16,20 +16,21 @@ export interface AcceptedSize {
   readonly voters: number;
 }
 
-/**
- * A second recovery before the cluster has grown back does not lower the expectation.
- * @param restored the size before a restore, for a cluster that no recovery created
- */
-export function expectedVoters(
-  records: readonly Succession[],
-  clusterId: string,
-  { restored = 0, accepted }: { readonly restored?: number | undefined; readonly accepted?: AcceptedSize | undefined },
-): number {
-  if (accepted?.clusterId === clusterId) return accepted.voters;
+interface KnownSizes {
+  /** The size before a restore, for a cluster that no recovery created. */
+  readonly restored?: number | undefined;
+  readonly accepted?: AcceptedSize | undefined;
+  /** The largest size since the restore, by cluster ID. */
+  readonly reached?: Readonly<Record<string, number>> | undefined;
+}
+
+/** Returns 0 once the cluster has regained its size. A second recovery before that does not lower the expectation. */
+export function expectedVoters(records: readonly Succession[], clusterId: string, { restored = 0, accepted, reached }: KnownSizes): number {
   const own = records.findLast(({ successor }) => successor === clusterId);
-  if (own === undefined) return restored;
   const earlier = records.filter((each) => each !== own);
-  return Math.max(own.voters, expectedVoters(earlier, own.predecessor, { accepted }));
+  const before = own === undefined ? restored : Math.max(own.voters, expectedVoters(earlier, own.predecessor, { accepted, reached }));
+  if ((reached?.[clusterId] ?? 0) >= before) return 0;
+  return accepted?.clusterId === clusterId ? accepted.voters : before;
 }
 
 /** Returns undefined if the key is missing or cannot be read. */

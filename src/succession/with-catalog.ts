@@ -1,5 +1,5 @@
 /** Assesses a cluster for a command that has listed the stores. The daemon has only an inventory, and does not load the catalog. */
-import { votersBeforeRestore } from '../catalog/history/generations.ts';
+import { votersBeforeRestore, votersReached } from '../catalog/history/generations.ts';
 import { successionsOf } from '../catalog/history/successions.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -22,5 +22,6 @@ export function assessStored(
 ): Promise<SuccessionState> {
   const stored = catalog === undefined ? [] : successionsOf(catalog);
   const votersBefore = catalog && votersBeforeRestore(catalog, hex(view.clusterId));
-  return assessSuccession(accessOf(cluster), view, { keyPrefix: cluster.keyPrefix, stored, votersBefore }, context);
+  const options = { keyPrefix: cluster.keyPrefix, stored, votersBefore, votersReached: catalog && votersReached(catalog) };
+  return assessSuccession(accessOf(cluster), view, options, context);
 }

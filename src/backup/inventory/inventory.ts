@@ -2,7 +2,7 @@
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
-import { generationFor, votersBeforeRestore } from '../../catalog/history/generations.ts';
+import { generationFor, votersBeforeRestore, votersReached } from '../../catalog/history/generations.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
@@ -62,6 +62,8 @@ export interface BackupInventory {
   readonly head?: Pick<Manifest, 'id' | 'clusterId' | 'revision' | 'raftTerm' | 'time'>;
   /** The number of voters before the restore that created the cluster with this ID. Absent if that is unknown. */
   readonly restored?: { readonly clusterId: string; readonly votersBefore: number };
+  /** After a restore: the most voters that each cluster has had, by cluster ID. */
+  readonly votersReached?: Readonly<Record<string, number>>;
   /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
   readonly unsigned?: readonly string[];
   readonly proof: {
@@ -226,7 +228,10 @@ export function inventoryOf(
   };
 }
 
-function historyOf(catalog: Catalog, lineage: string | undefined): Pick<BackupInventory, 'successions' | 'head' | 'restored'> {
+function historyOf(
+  catalog: Catalog,
+  lineage: string | undefined,
+): Pick<BackupInventory, 'successions' | 'head' | 'restored' | 'votersReached'> {
   const successions = successionsOf(catalog);
   const known = successions.length === 0 ? {} : { successions };
   const newest = catalog.backups.findLast(({ manifest, suspect }) => manifest.lineage === lineage && suspect === undefined);
@@ -237,6 +242,7 @@ function historyOf(catalog: Catalog, lineage: string | undefined): Pick<BackupIn
     ...known,
     head: { id, clusterId, revision, raftTerm, time },
     ...(votersBefore === undefined ? {} : { restored: { clusterId, votersBefore } }),
+    ...(votersBefore === undefined && successions.length === 0 ? {} : { votersReached: votersReached(catalog) }),
   };
 }
 

@@ -91,6 +91,15 @@ export function votersBeforeRestore(
     .voters;
 }
 
+/** Returns the most voters that a backup recorded in the last generation of each cluster, by cluster ID. */
+export function votersReached({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>): Record<string, number> {
+  const byLineage = Map.groupBy(backups, ({ manifest }) => manifest.lineage);
+  const most = (lineage: string): number =>
+    (byLineage.get(lineage) ?? []).reduce((max, { manifest }) => Math.max(max, manifest.voters ?? 0), 0);
+  const own = generations.filter(({ lineage }) => lineage !== IMPORTED_LINEAGE);
+  return Object.fromEntries(own.map(({ clusterId, lineage }) => [clusterId, most(lineage)]));
+}
+
 /** Returns the lineages that precede this one, newest first, as manifests record them. */
 export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, lineage: string): string[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);

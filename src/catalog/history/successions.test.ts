@@ -9,7 +9,7 @@ import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { retentionView } from '../retention-view.ts';
 import type { Catalog } from '../types.ts';
-import { currentGeneration, detectGeneration, votersBeforeRestore } from './generations.ts';
+import { currentGeneration, detectGeneration, votersBeforeRestore, votersReached } from './generations.ts';
 import { backupsOfCluster } from './successions.ts';
 
 const LINEAGES = { a: LINEAGE_ONE, b: LINEAGE_TWO, c: '33333333333333ab' };
@@ -93,4 +93,8 @@ test('a restore record alone supersedes nothing, but shows how many voters the c
   expect(latestOf(catalog)).toBe('a13');
   expect(['a', 'b', 'f'].map((clusterId) => votersBeforeRestore(catalog, clusterId))).toEqual([undefined, 3, undefined]);
   expect(votersBeforeRestore(await catalogOf(['a10', 'b12'], [], 'b'), 'b')).toBe(3);
+});
+
+test("the old cluster's backups do not show that its successor has regained its size", async () => {
+  expect(votersReached(await catalogOf(['a10', 'b12', 'a13'], [ab]))).toEqual({ a: 3, b: 1 });
 });

@@ -132,9 +132,9 @@ export class SuccessionMonitor {
   }
 
   #knownFromStores({ clusterId }: ClusterView): Omit<AssessOptions, 'keyPrefix'> {
-    const { successions = [], restored } = this.#context.postBackupTasks.stored.inventory ?? {};
+    const { successions = [], restored, votersReached } = this.#context.postBackupTasks.stored.inventory ?? {};
     const votersBefore = restored?.clusterId === hex(clusterId) ? restored.votersBefore : undefined;
-    return { stored: mergeSuccessions([...this.#stored, ...successions]), votersBefore };
+    return { stored: mergeSuccessions([...this.#stored, ...successions]), votersBefore, votersReached };
   }
 
   /** If an assessment is running, one more follows it. */
