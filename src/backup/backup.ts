@@ -138,8 +138,7 @@ export async function takeBackups(
   ];
   for (const endpoints of relatives.endpoints) {
     signal.throwIfAborted();
-    // `member` names a member of the first cluster.
-    const narrowed = { ...config, clusters: { ...config.clusters, [cluster.name]: { ...cluster, endpoints, member: undefined } } };
+    const narrowed = { ...config, clusters: { ...config.clusters, [cluster.name]: { ...cluster, endpoints } } };
     outcomes.push(await takeBackup(request, stores, { ...context, config: narrowed }, { afterListing }).catch(asError));
   }
   const main = outcomes[relatives.isSuperseded && outcomes.length > 1 ? 1 : 0]!;

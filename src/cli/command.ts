@@ -43,6 +43,8 @@ export interface Invocation {
   readonly arguments: readonly string[];
   readonly options: Readonly<Record<string, unknown>>;
   readonly loaded: LoadedConfig;
+  /** Loads the configuration with its stores, for a command that works without them. Returns undefined if that fails. */
+  readonly loadWithStores?: () => LoadedConfig | undefined;
   readonly context: JobContext;
   readonly output: Output;
   readonly json: boolean;

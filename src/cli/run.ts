@@ -197,6 +197,14 @@ async function runCommand(
       // Another shell may lack the environment variable that selected the file, so suggested commands name the file.
       options: file === undefined || file === DEFAULT_FILE ? options : { config: file, ...options },
       loaded,
+      loadWithStores() {
+        try {
+          return loadConfig({ flags: withoutOwnFlags(definition, options), env, uses: ['etcd', 'stores'], local: loaded.local });
+        } catch (error) {
+          printNote(output, `cannot look for a recovery in the stores: ${asError(error).message}`, 'warning');
+          return undefined;
+        }
+      },
       output: {
         ...output,
         write: (piece) => (progress.pause(), output.write(piece)),

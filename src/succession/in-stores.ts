@@ -4,11 +4,13 @@ import { successionsOf } from '../catalog/history/successions.ts';
 import { readTrustedCatalog } from '../catalog/load.ts';
 import { factContext } from '../catalog/signing/settings.ts';
 import type { Catalog } from '../catalog/types.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { checksPrefix } from '../format/object-keys.ts';
 import { isKnownTo, mergeSuccessions, type Succession, winnerOf } from '../format/succession.ts';
+import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 
 export type StoresContext = Omit<JobContext, 'progress'>;
@@ -22,6 +24,7 @@ export interface StoredSuccessions {
 
 /** Only a few small objects are read or written, and a recovery may be waiting. */
 const STORE_TIMEOUT_MS = 10_000;
+const PEEK_TIMEOUT_MS = 5_000;
 
 /** Reads only the facts about generations, so it is cheap enough to poll. */
 export async function listSuccessions(stores: readonly Store[], cluster: string, context: StoresContext): Promise<StoredSuccessions> {
@@ -30,6 +33,16 @@ export async function listSuccessions(stores: readonly Store[], cluster: string,
     records: mergeSuccessions(results.flatMap((result) => (result instanceof Error ? [] : successionsOf(result)))),
     unreachable: results.flatMap((error, index) => (error instanceof Error ? [{ store: stores[index]!.name, error }] : [])),
   };
+}
+
+/** Returns the records of those stores that respond quickly, for a command that must work without stores. */
+export async function peekSuccessions({ name, backup }: ClusterConfig, context: StoresContext): Promise<Succession[]> {
+  const limited = { ...context, signal: AbortSignal.any([context.signal, AbortSignal.timeout(PEEK_TIMEOUT_MS)]) };
+  const results = await Promise.allSettled(
+    backup.stores.map((store) => withStores(context.config, [store], context.logger, (stores) => listSuccessions(stores, name, limited))),
+  );
+  context.signal.throwIfAborted();
+  return mergeSuccessions(results.flatMap((result) => (result.status === 'fulfilled' ? result.value.records : [])));
 }
 
 /** Writes the record to each store that lacks it. Backups of the successor are accepted from then on. */

@@ -25,7 +25,11 @@ const PROGRESS_BYTES = 64 * CHUNK_BYTES;
 /** The table shows this many recent elections, after the elections with the longest leaderless periods. */
 const RECENT_ELECTIONS = 20;
 
-export async function explainLog(file: string, { context, options }: Pick<Invocation, 'context' | 'options'>): Promise<CommandResult> {
+export async function explainLog(
+  file: string,
+  invocation: Pick<Invocation, 'context' | 'options' | 'loadWithStores'>,
+): Promise<CommandResult> {
+  const { context, options } = invocation;
   if (options['upgrade'] !== undefined) throw usageError('--upgrade does not work with --log', 'run them as separate commands');
   const { signal, now, progress } = context;
   const { input, size } = openInput(file);
@@ -47,7 +51,10 @@ export async function explainLog(file: string, { context, options }: Pick<Invoca
         });
       },
     });
-    const report = { ...read, findings: read.findings.map((finding) => withCompletedCommands(finding, context)) };
+    const findings = read.findings.some(({ code }) => code === 'other-cluster')
+      ? await (await import('./log-recovery.ts')).deferToRecovery(read, invocation)
+      : read.findings;
+    const report = { ...read, findings: findings.map((finding) => withCompletedCommands(finding, context)) };
     const { verdict } = report;
     const fails = verdict === 'bad' || (options['strict'] === true && verdict !== 'ok');
     return { exitCode: fails ? ERRORS.sick.exit : 0, json: logJson(report), text: logText(report) };

@@ -23,7 +23,10 @@ import { gatesJson, gatesText } from './members.ts';
 export async function replace(invocation: Invocation): Promise<CommandResult> {
   const request = requestOf(invocation);
   invocation.context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
-  return confirmAndReplace(invocation, request, await openReplace(request, invocation.context));
+  const { context } = invocation;
+  // Only the stores may know that this cluster is superseded.
+  const config = invocation.loadWithStores?.()?.config ?? { ...context.config, stores: {} };
+  return confirmAndReplace(invocation, request, await openReplace(request, { ...context, config }));
 }
 
 /** Closes the task. */

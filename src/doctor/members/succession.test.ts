@@ -28,3 +28,13 @@ test('a different cluster is replaced only if its key shows that it is no succes
   expect(deferToSuccession([foreign], view, { ...nothing, unrelated: [urlOf(1)] })).toEqual([foreign]);
   expect(deferToSuccession([foreign], view, nothing)).toMatchObject([{ isFinal: true, steps: [{ commands: ['etcd-warden doctor'] }] }]);
 });
+
+test('a contest that is not recorded says that retention continues', () => {
+  const record = sampleSuccession();
+  const titles = (state: Partial<SuccessionState>): string =>
+    evaluateSuccession({ ...nothing, sides: [side('a', 2, 3), side('b', 1)], ...state }, true)[0]!
+      .steps!.map(({ title }) => title)
+      .join();
+  expect(titles({ records: [record], uncertain: [record.id] })).toContain('retention continues');
+  expect(titles({ records: [{ ...record, contested: true }] })).not.toContain('retention continues');
+});

@@ -97,11 +97,20 @@ function contested(state: SuccessionState, rivals: readonly string[], hasStore: 
       ? `clusters ${rivals.join(' and ')} both come from recoveries of the same cluster`
       : `cluster ${disputed.predecessor} ${kept} its quorum during the recovery on ${disputed.host} at ${disputed.time}`;
   const running = state.sides.filter(({ clusterId }) => rivals.includes(clusterId));
+  // Retention sees only the records, so it does not know of an uncertain contest or of two running successors.
+  const isProtected = state.records.some((each) => winnerOf(each) === undefined);
+  const hold: Step = {
+    title: 'hold these backups, because retention continues',
+    commands: [],
+    notes: ['run `etcd-warden hold ID` for each'],
+    decision: true,
+  };
   return {
     code: 'recovery-contested',
     measured: [cause, ...rivals.map((id) => writesText(state, id))].join('; '),
     steps: [
       ...running.map((side) => saveStep(side, hasStore)),
+      ...(isProtected || !hasStore ? [] : [hold]),
       ...rivals.map((id): Step => {
         const side = running.find(({ clusterId }) => clusterId === id);
         return {

@@ -129,7 +129,7 @@ export async function openReplace(
     runState.record = await recordStore.read(signal);
     const first = runState.record === undefined ? initialState : await probe(signal);
     refuseControlCharacters(first);
-    await refuseBesideSuccessor(access, first.view, keyPrefix, context);
+    await refuseBesideSuccessor(cluster, first.view, context);
     const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths }, context);
     const detected = await detectPlatform(
       {

@@ -29,7 +29,7 @@ export const RECOVERY_FINDINGS = {
     why: 'The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.',
     ...actWithNote(
       'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
-      'Until then, both are backed up and nothing is pruned: docs/recovery.md.',
+      'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/recovery.md.',
     ),
   },
   'fewer-voters': {

@@ -6,11 +6,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
+import { takeBackups } from '../../../src/backup/backup.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { hex } from '../../../src/etcd/ids.ts';
+import { successionKey } from '../../../src/etcd/kv/own-keys.ts';
+import { withStores } from '../../../src/store/stores.ts';
 import { findJoinRefusal } from '../../../src/succession/contest.ts';
-import { readSuccession, writeSuccession } from '../../../src/succession/in-etcd.ts';
+import { readSuccession, writeSuccession, writeSuccessions } from '../../../src/succession/in-etcd.ts';
 import { newSuccession } from '../../../src/succession/record.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
@@ -77,7 +80,7 @@ async function bringBack(members: readonly Member[]): Promise<void> {
 test.concurrent('old members that return are told to join, on both sides, and their backups do not count', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const [m1, m2, m3] = cluster.members as [Member, Member, Member];
-  const { predecessor, successor, record, store, on, status, latest, joinRefusal } = await recoverOnFirst(cluster, [m2, m3]);
+  const { predecessor, successor, record, store, directory, on, status, latest, joinRefusal } = await recoverOnFirst(cluster, [m2, m3]);
   expect((await readSuccession(cluster.access(), m1.endpoint, key)).own).toEqual(record);
   expect((await status(m1, '--from', store)).codes.toSorted()).toEqual(['fewer-voters', 'no-backup']);
   expect(await on(m1, 'accept-cluster', '--voters', '2')).toMatchObject({ code: 14 });
@@ -105,18 +108,45 @@ test.concurrent('old members that return are told to join, on both sides, and th
   });
 
   // The old members are the majority of these endpoints. The result is the successor's, also if their backup fails.
-  for (const [flags, other] of [
-    [['--prune', '--keep-last', '9'], 'took the complete backup'],
-    [['--member', 'absent'], 'configured endpoints failed'],
-  ] as const) {
-    const both = await runInProcess(['backup', '--endpoints', cluster.endpoints.join(','), '--to', store, '--json', ...flags]);
-    expect(both).toMatchObject({ code: 0, stdout: expect.stringContaining(other) });
-    const shown = await runInProcess(['show', 'latest', '--from', store, '--json']);
-    expect(shown.json()).toMatchObject({ id: both.json()['id'], clusterId: successor });
+  const endpoints = cluster.endpoints.join(',');
+  const shown = async () => (await runInProcess(['show', 'latest', '--from', store, '--json'])).json();
+  const both = await runInProcess(['backup', '--endpoints', endpoints, '--to', store, '--prune', '--keep-last', '9', '--json']);
+  expect(both).toMatchObject({ code: 0, stdout: expect.stringContaining('took the complete backup') });
+  expect(await shown()).toMatchObject({ id: both.json()['id'], clusterId: successor });
+  const mixed = loadConfig({ flags: { endpoints, to: [store], stateDir: join(directory, 'state') }, env: {} }).config;
+  const failing = (which: number, calls = 0) =>
+    withStores(mixed, mixed.clusters['default']!.backup.stores, silentLogger, (stores) =>
+      takeBackups(
+        { cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' },
+        stores,
+        { ...context, config: mixed, progress: () => {} },
+        () => (++calls === which ? Promise.reject(new Error(`failure ${which}`)) : Promise.resolve()),
+      ),
+    );
+  const { result } = await failing(1);
+  expect(result.warnings.at(-1)?.message).toContain('failed: failure 1');
+  expect(await shown()).toMatchObject({ id: result.id, clusterId: successor });
+  await expect(failing(2)).rejects.toThrow('failure 2');
+
+  const log = join(directory, 'm2.log');
+  writeFileSync(log, m2.output());
+  const advice = async (...args: string[]) => (await runInProcess(['doctor', '--log', log, ...args])).stdout;
+  expect(await advice()).toContain('member replace m1');
+  for (const text of [await advice('--from', store), await advice('--endpoints', m2.endpoint)]) {
+    expect(text).toContain('the recovery on');
+    expect(text).not.toContain('member replace');
   }
 
+  // The successor is stopped, so no other cluster responds. First only the store has the record, then only the old cluster.
+  await m1.kill();
+  const refusal = { code: 14, stdout: expect.stringContaining(`is superseded by cluster ${successor}`) };
+  expect(await on(m2, 'member', 'replace', 'm1', '--dry-run', '--from', store)).toMatchObject(refusal);
+  await writeSuccessions(cluster.access({ endpoints: [m2.endpoint] }), predecessor, [record], key);
+  expect(await on(m2, 'member', 'replace', 'm1', '--dry-run')).toMatchObject(refusal);
+  await cluster.etcdctl(['del', successionKey(key.keyPrefix)], { endpoints: [m2.endpoint] });
+
   // One old member is left. It has no quorum, and only the store knows why.
-  await Promise.all([m1.kill(), m3.kill()]);
+  await m3.kill();
   const alone = await status(m2, '--from', store);
   expect(alone.codes).toContain('cluster-superseded');
   expect(alone.commands.map((line) => line.split(' ').slice(1, 3).join(' '))).toEqual([
