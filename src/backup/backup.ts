@@ -267,14 +267,14 @@ class BackupRun {
         this.#lock.requireCluster(view.clusterId);
       } catch (error) {
         // A successor has its own lock, and still needs its backup.
-        if (view.strays.some(({ clusterId }) => clusterId !== view.clusterId)) await this.#readCatalog(view).catch(() => undefined);
+        if (view.strays.some(({ clusterId }) => clusterId !== view.clusterId)) await this.#listStores(view).catch(() => undefined);
         throw error;
       }
       for (const note of notesOf(view)) this.#warn('cluster', note);
       if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the cluster lock: ${this.#lock.missing}`);
       // If two first backups run concurrently, the lock ensures that the second sees the first. Otherwise each would
       // start its own history.
-      const catalog = await this.#readCatalog(view);
+      const catalog = await this.#listStores(view);
       const superseded = supersededWarning(catalog, view);
       if (superseded !== undefined) this.#warn('superseded', superseded);
       const { waitedFor } = this.#lock;
@@ -300,7 +300,7 @@ class BackupRun {
     }
   }
 
-  async #readCatalog(view: ClusterView): Promise<Catalog> {
+  async #listStores(view: ClusterView): Promise<Catalog> {
     const { cluster, access, stores, context, onRelatives } = this.#runContext;
     const listed = await readTrustedCatalog(stores, cluster.name, context, {
       cache: catalogCache(context.config),
