@@ -50,7 +50,8 @@ export function stepsAfterRebuild(journal: Journal, { kept, endpoint, flags }: A
     ...endpointSteps(endpoint, absent, member),
     ...(controlPlane === undefined ? [] : stepsAfterNewControlPlane(controlPlane)),
     ...restartSteps(journal, 'recovered'),
-    ...absent.map((other) => ({
+    // With a new CA, the certificates of the old hosts no longer fit.
+    ...(controlPlane?.createdKeys.some((key) => key !== 'sa') === true ? [] : absent).map((other) => ({
       title: 'join each old host as soon as it returns',
       why: 'until then, keep it off: old members that start can form the old cluster again, and accept writes',
       where: locationOf(other),

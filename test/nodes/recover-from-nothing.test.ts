@@ -74,7 +74,7 @@ describe('a cluster with a load balancer and a worker', () => {
     await runJob(survivor, 'first', worker);
     expect(await readWorkload(survivor)).toBe(before);
 
-    await survivor.sh(commandsOf(recovered, /^Delete the Node/));
+    await survivor.sh(commandsOf(recovered, /^delete the Node/));
     const printed = await survivor.sh(commandsOf(recovered, /print the join command/));
     added = cluster.node(6);
     await added.boot();
@@ -166,6 +166,6 @@ test('a single node whose address changes keeps its data, and the printed comman
   await node.sh(`${KUBECTL} get configmap saved`);
   for (const configMap of ['-n kube-system kube-proxy', '-n kube-public cluster-info'])
     expect(await node.sh(`${KUBECTL} get configmap ${configMap} -o yaml`)).toContain(`server: https://${moved}:6443`);
-  await worker.sh(commandsOf(recovered, /^Point the kubelet/));
+  await worker.sh(commandsOf(recovered, /^point the kubelet/));
   await runJob(node, 'on-worker', worker);
 });

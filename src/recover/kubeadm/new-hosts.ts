@@ -14,7 +14,7 @@ export interface NewHostOptions {
 
 export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): Step[] {
   const removal: Step = {
-    title: 'Delete the Node object of each host that will not return',
+    title: 'delete the Node object of each host that will not return',
     why: 'kubeadm join refuses the name of a node that is still listed as ready, and the StatefulSet pods of a lost node move only once it is deleted.',
     where: here,
     commands: lost.map((name) => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, 'delete', 'node', '--ignore-not-found', name)),
@@ -25,7 +25,7 @@ export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): St
   return [
     ...removals,
     {
-      title: 'Upload the certificates, and print the join command for new control-plane hosts',
+      title: 'upload the certificates, and print the join command for new control-plane hosts',
       where: here,
       commands: [
         'key=$(kubeadm certs certificate-key)',
@@ -35,10 +35,10 @@ export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): St
       answer: 'a kubeadm join command, which is valid for two hours',
     },
     {
-      title: 'Run that join command',
+      title: 'run that join command',
       where: 'each new control-plane host, one at a time',
       commands: [],
-      notes: ['First copy the files that kubeadm does not upload, such as the encryption configuration and the audit policy.'],
+      notes: ['first copy the files that kubeadm does not upload, such as the encryption configuration and the audit policy'],
       decision: true,
     },
   ];

@@ -26,33 +26,33 @@ export function stepsAfterNewControlPlane({ name, address, server, oldServer, cr
   const steps: (Step | false)[] = [
     oldServer !== undefined &&
       !isNewCa && {
-        title: 'Point the kubelet to the new address',
+        title: 'point the kubelet to the new address',
         where: 'each worker',
         commands: [command('sed', '-i.before-recover', `s|server: .*|server: ${server}|`, KUBELET_KUBECONFIG), 'systemctl restart kubelet'],
       },
     isNewCa && {
-      title: 'Print a join command, and run it on each worker after `kubeadm reset`',
-      why: 'The workers do not trust the new CA.',
+      title: 'print a join command, and run it on each worker after `kubeadm reset`',
+      why: 'the workers do not trust the new CA',
       where: here,
       commands: ['kubeadm token create --print-join-command'],
     },
     oldServer !== undefined && {
-      title: 'Restart kube-proxy, if the cluster has it',
-      why: 'It reads the address only when it starts. So does a network plugin that has the address in its own settings, such as Cilium.',
+      title: 'restart kube-proxy, if the cluster has it',
+      why: 'it reads the address only when it starts. So does a network plugin that has the address in its own settings, such as Cilium',
       where: here,
       commands: [kubectl('-n', 'kube-system', 'delete', 'pods', '--selector=k8s-app=kube-proxy', '--wait=false')],
     },
     createdKeys.includes('sa') && {
-      title: 'Restart all pods, and create the Secrets of long-lived service account tokens again',
-      why: 'The old key signed their tokens.',
+      title: 'restart all pods, and create the Secrets of long-lived service account tokens again',
+      why: 'the old key signed their tokens',
       where: here,
       commands: [kubectl('get', 'secrets', '--all-namespaces', '--field-selector=type=kubernetes.io/service-account-token')],
       decision: true,
     },
     (isNewCa || oldServer !== undefined) && {
       title: isNewCa
-        ? `Replace all other kubeconfigs, such as ~/.kube/config, starting from ${ADMIN_KUBECONFIG}`
-        : `Change the server to ${server} in all other kubeconfigs, such as ~/.kube/config`,
+        ? `replace all other kubeconfigs, such as ~/.kube/config, starting from ${ADMIN_KUBECONFIG}`
+        : `change the server to ${server} in all other kubeconfigs, such as ~/.kube/config`,
       commands: [],
       decision: true,
     },
