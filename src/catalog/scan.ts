@@ -90,14 +90,19 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
   const { read, objects: cacheable } = reader;
   const prefixes = reread.flatMap((each) => (each === 'latest' ? (listedManifests.at(-1)?.parsed.id ?? []) : each));
   const isReread = ({ parsed }: Listed<'manifest'>): boolean => prefixes.some((prefix) => parsed.id.startsWith(prefix));
-  const readAll = async () =>
-    [
-      await read(listedManifests, MANIFEST_READ_BYTES, readManifest, isReread),
-      await read(listedChecks, FACT_MAX_BYTES, decodeCheck),
-      await read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance),
-    ] as const;
-  // A scan that times out saves its progress too. Otherwise a large, slow store would never be cached.
-  const [readManifests, readChecks, readAcceptances] = await readAll().finally(() => reader.save());
+  const readAll = async () => {
+    try {
+      return [
+        await read(listedManifests, MANIFEST_READ_BYTES, readManifest, isReread),
+        await read(listedChecks, FACT_MAX_BYTES, decodeCheck),
+        await read(listedAcceptances, ACCEPTANCE_MAX_BYTES, decodeAcceptance),
+      ] as const;
+    } finally {
+      // A scan that times out saves its progress too. Otherwise a large, slow store would never be cached.
+      await reader.save();
+    }
+  };
+  const [readManifests, readChecks, readAcceptances] = await readAll();
 
   const manifests = new Map<string, FoundManifest>();
   for (const { info, parsed, result } of readManifests) {

@@ -236,7 +236,8 @@ async function listSuperseded({ current, stored, probe }: Situation, { summary, 
       `the backups are of cluster ${clusterId}, whose member ${running.name} is running, and this host belongs to cluster ${own.clusterId}`,
       'run `recover` on a host of that cluster, or without its stores. For a separate copy of it, such as for staging, use `etcd-warden restore --plan`',
     );
-  if (sourceId !== undefined && sourceId !== clusterId && sourceId === own.clusterId) return [own];
+  const isListed = clusterId === own.clusterId && members.every(({ id }) => own.members.some((each) => each.id === id));
+  if (isListed || (sourceId !== undefined && sourceId !== clusterId && sourceId === own.clusterId)) return [own];
   return [own, { clusterId, members }];
 }
 

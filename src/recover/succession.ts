@@ -90,9 +90,9 @@ export async function backUpSuccessor(journal: Journal, context: RecoverContext)
     recipients = await Promise.all(identities.map(identityToRecipient));
   }
   const { cluster } = context;
-  // A new host has no configuration yet, and may hold the only copy of new keys. Files with stores of their own stay out of these.
+  // Without a configuration, it gets the same host files as the earlier backups. Files with stores of their own stay out of these.
   const earlier = catalog?.backups.findLast(({ manifest }) => manifest.files !== undefined)?.manifest.files;
-  const isInherited = journal.rebuild!.controlPlane !== undefined && context.config.file === undefined && recipients.length > 0;
+  const isInherited = context.config.file === undefined && recipients.length > 0;
   const backup =
     isInherited && earlier !== undefined && earlier.stores === undefined
       ? { ...cluster.backup, files: earlier.paths, filesStores: cluster.backup.stores }

@@ -12,7 +12,8 @@ const RESERVE_SHARE = 0.2;
  */
 export async function readShortage(store: Store, { backups }: Catalog, neededBytes: number, signal: AbortSignal): Promise<number> {
   // The operations that follow report a failed disk.
-  const space = await store.readSpace?.({ signal }).catch(() => void signal.throwIfAborted());
+  const space = await store.readSpace?.({ signal }).catch(() => undefined);
+  signal.throwIfAborted();
   if (space === undefined) return 0;
   const reserve = Math.max(RESERVE_SHARE * space.totalBytes, backups.at(-1)?.manifest.plain.bytes ?? 0);
   return Math.max(0, Math.ceil(reserve + neededBytes - space.freeBytes));

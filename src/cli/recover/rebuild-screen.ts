@@ -28,7 +28,12 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
       ['found', [`cluster ${own!.clusterId ?? 'of unknown ID'} has ${hasQuorum ? 'a quorum' : 'no quorum'}`, membersText(own!)]],
       ...more.map((other): [string, Text] => [
         '',
-        [`the newest backup is of cluster ${other.clusterId}, which is superseded too`, membersText(other)],
+        [
+          other.clusterId === own!.clusterId
+            ? 'the newest backup lists these members'
+            : `the newest backup is of cluster ${other.clusterId}, which is superseded too`,
+          membersText(other),
+        ],
       ]),
       [
         'data',

@@ -46,7 +46,7 @@ export function checkWithFile(
   if (unused !== undefined && watched === undefined)
     problems.push({ path: unused[0], origin: unused[1].origin, expected: '`watch: true` as well' });
   const backups = Object.values(clusters).map(({ backup }) => backup.enabled);
-  const needsStore = watched !== undefined || backups.length === 0 || backups.some((enabled) => enabled !== false);
+  const needsStore = watched !== undefined || backups.length === 0 || backups.includes(true);
   if (needsStore && content.stores.size === 0 && Object.keys(stores).length === 0 && !hasProblem(/^stores?\b/i))
     problems.push({
       path: 'stores',

@@ -63,10 +63,11 @@ describe('what a restore would undo', () => {
       ['/registry/minions/n1', 'changed'],
       ['/registry/minions/n2', 'back'],
       ['/registry/masterleases/10.0.0.1', 'changed', 'expires'],
+      ['/registry/peerserverleases/apiserver-a', 'changed'],
       ['compact_rev_key', 'changed'],
       ['/app/leader', 'gone', 'expires'],
     ]);
-    expect(found.restless).toEqual({ events: 2, leases: 1, 'node-status': 1, compactions: 1, 'expiring-keys': 2 });
+    expect(found.restless).toEqual({ events: 2, leases: 1, 'node-status': 1, compactions: 1, 'expiring-keys': 3 });
     expect(found.groups).toEqual([['Node', undefined, '0 1 0', 'n2']]);
   });
 

@@ -150,6 +150,9 @@ export class Tally {
   }
 }
 
+/** Each API server renews these every ten seconds. */
+const API_SERVER_LEASES = /^\/[^/]+\/(?:masterleases|peerserverleases)\//;
+
 function volatileKindOf(
   key: Buffer,
   { resource }: KeyLocation,
@@ -161,7 +164,7 @@ function volatileKindOf(
   // A kubelet updates its node's status every few minutes.
   if (resource === 'nodes' && effect === 'changed') return 'node-status';
   if (key.equals(COMPACTIONS)) return 'compactions';
-  return expires ? 'expiring-keys' : undefined;
+  return expires || API_SERVER_LEASES.test(key.toString('latin1')) ? 'expiring-keys' : undefined;
 }
 
 function byImportance(a: Group, b: Group): number {

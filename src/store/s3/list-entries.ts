@@ -25,7 +25,9 @@ const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{3})?Z$/;
 /** @returns a list that receives the entries which are missing from the result of the command */
 export function takeEntries(command: ListObjectsV2Command | ListObjectVersionsCommand, element: Element): readonly ListedEntry[] {
   const taken: ListedEntry[] = [];
-  (command as ListObjectsV2Command).middlewareStack.add(
+  // The overloads of the two commands have no common signature.
+  const { middlewareStack }: Pick<ListObjectsV2Command, 'middlewareStack'> = command;
+  middlewareStack.add(
     (next) => async (args) => {
       const result = await next(args);
       const response = result.response as { readonly statusCode: number; body: unknown };

@@ -656,7 +656,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.cluster }}: a store removed backups that another store may lack'
-          description: A store removed backups that another store may lack. The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store may have a gap.
+          description: A store removed backups that another store may lack. The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store, or point-in-time recovery from its change log, may have a gap.
           runbook: docs/findings.md#backups-dropped
       - alert: EtcdDoctorBackupUnsigned
         expr: max by (cluster) (etcd_warden_finding{code="backup-unsigned"} and on (cluster, instance) etcd_warden_leader == 1) == 1

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { version } from '../../../version.ts';
 import { PLANNED_ID, plannedSource } from '../../../../test/support/restore/restore-plans.ts';
 import { removeDirectory, temporaryDirectory } from '../../../../test/support/watchdog.ts';
 import { bitnamiManifest, customManifest, plannedInPods, sidecarManifest } from '../../../../test/support/kubernetes/statefulsets.ts';
@@ -205,7 +206,7 @@ describe('a Job', () => {
       seccompProfile: { type: 'RuntimeDefault' },
     });
     expect(containerOf(first)).toMatchObject({
-      image: 'etcd-warden:0.1.0',
+      image: `etcd-warden:${version}`,
       securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ['ALL'] } },
       env: [{ name: 'CREDENTIALS_DIRECTORY', value: '/etc/secrets' }],
     });
