@@ -1,8 +1,22 @@
-import { expect, test } from 'vitest';
-import { describeHolder } from './leased-key.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { describeHolder, LeasedKey } from './leased-key.ts';
 
 test('a holder is described without its random suffixes', () => {
   const since = '2026-11-22T10:00:00.000Z';
   for (const holder of ['vm pid 123456 1dac37 896fe7', 'vm pid 123456 1dac37', 'vm pid 123456'])
     expect(describeHolder({ holder, purpose: 'backup of a', since })).toBe(`vm pid 123456 (backup of a) since ${since}`);
+});
+
+test('a holder is alive if its renewals make every poll show the same TTL', async () => {
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  const client = {
+    async run(what: string) {
+      nowMs += 5_000;
+      return what.startsWith('reading') ? { lease: 7n } : 2;
+    },
+  };
+  const key = new LeasedKey(client as never, '/lock', { holder: 'vm pid 1', purpose: 'a test', since: '' }, 3);
+  expect(await key.isHolderAlive(undefined)).toBe(true);
 });

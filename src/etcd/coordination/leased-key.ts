@@ -35,6 +35,8 @@ export type AcquireResult =
 
 const TTL_REQUEST_TIMEOUT_MS = 2_000;
 const HOLDER_POLL_INTERVAL_MS = 1_000;
+/** etcd rounds the remaining TTL down, and looks for expired leases twice a second. */
+const EXPIRY_MARGIN_MS = 5_000;
 /** The holder is assumed to be alive after this many polls without a response. */
 const MAX_FAILED_POLLS = 10;
 
@@ -161,9 +163,11 @@ export class LeasedKey {
    * Only a lease renewal proves that the other holder is alive: a restored cluster can have the same ID as the old one,
    * and bring back the key of a dead process with a fresh lease. So this polls the remaining TTL until it increases or
    * the lease expires. A key that disappears before its lease expires was released by a live holder.
+   * Renewals in step with the polls always show the same TTL, so a lease that outlasts its first TTL also counts as renewed.
    */
   async isHolderAlive(signal: AbortSignal | undefined): Promise<boolean> {
     let before: { readonly lease: bigint; readonly ttl: number; readonly untilMs: number } | undefined;
+    let renewedAfterMs = Infinity;
     for (let failedPolls = 0; failedPolls < MAX_FAILED_POLLS;) {
       const kv = await this.#run(`reading ${this.#key}`, signal, (attempt) => readKey(attempt, this.#key));
       if (kv === undefined) return before !== undefined && performance.now() < before.untilMs;
@@ -171,8 +175,10 @@ export class LeasedKey {
       const ttl = await this.#fetchRemainingTtl(kv.lease, signal);
       if (ttl !== undefined && ttl < 0) return false;
       if (before !== undefined && (before.lease !== kv.lease || (ttl !== undefined && ttl > before.ttl))) return true;
+      if (ttl !== undefined && ttl > 0 && performance.now() > renewedAfterMs) return true;
       if (ttl === undefined) failedPolls++;
       else before = { lease: kv.lease, ttl, untilMs: performance.now() + ttl * 1000 };
+      renewedAfterMs = Math.min(renewedAfterMs, (before?.untilMs ?? Infinity) + EXPIRY_MARGIN_MS);
       await sleep(HOLDER_POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
     return true;
