@@ -107,6 +107,6 @@ function describeNeed(backups: readonly Backup[], policy: RetentionConfig, inter
   if (held !== undefined) return `${subject} as long as ${held.id} is held`;
   const policies = backups.flatMap(({ copies }) => copies.map(({ store }) => policyOn(policy, store)));
   const end = new Date(last.timeMs + Math.max(...[...new Set(policies)].map((each) => longestKeptMs(each, intervalMs))));
-  const date = Number.isNaN(end.getTime()) ? '' : `, by about ${end.toISOString().split('T')[0]}`;
-  return `${subject} until retention removes ${backups.length === 1 ? 'it' : 'them'}${date}`;
+  if (Number.isNaN(end.getTime())) return `${subject} as long as ${backups.length === 1 ? 'it is' : 'they are'} kept`;
+  return `${subject} until retention removes ${backups.length === 1 ? 'it' : 'them'}, by about ${end.toISOString().split('T')[0]}`;
 }

@@ -46,9 +46,14 @@ test('a rotated key is listed until its backups are gone, and its removal is rep
   };
   const first = await backUpWith(winter);
   await backUpWith(spring, winter);
-  expect(await textOf('keys', 'status', ...flags)).toMatch(
-    new RegExp(`do not remove the aescbc key winter, which backup ${first} needs until retention removes it, by about \\d{4}-`),
-  );
+  const need = `do not remove the aescbc key winter, which backup ${first} needs`;
+  expect(await textOf('keys', 'status', ...flags)).toContain(`${need} as long as it is kept`);
+  const config = join(directory, 'daily.json');
+  const stores = { local: { type: 'local', path: join(directory, 'keys') } };
+  const daily = { endpoints: [cluster.endpoints[0]], stores: ['local'], retention: { keepDaily: 7 } };
+  writeFileSync(config, JSON.stringify({ stores, clusters: { default: daily } }));
+  const { stdout } = await runInProcess(['status', '--config', config, ...flags]);
+  expect(stdout.replaceAll(/\s+/g, ' ')).toMatch(new RegExp(`${need} until retention removes it, by about \\d{4}-`));
 
   configure(spring, testKey('aescbc', 'winter', 'x'));
   const lost = `${path} no longer has the aescbc key winter`;
