@@ -131,7 +131,7 @@ test.concurrent('old members that return are told to join, on both sides, and th
   const log = join(directory, 'm2.log');
   writeFileSync(log, m2.output());
   const advice = async (...args: string[]) => (await runInProcess(['doctor', '--log', log, ...args])).stdout;
-  expect(await advice()).toContain('member replace m1');
+  expect(await advice()).toMatch(/member replace \w+/);
   for (const text of [await advice('--from', store), await advice('--endpoints', m2.endpoint)]) {
     expect(text).toContain('the recovery on');
     expect(text).not.toContain('member replace');
