@@ -50,9 +50,9 @@ test('a rotated key is listed until its backups are gone, and its removal is rep
   expect(await textOf('keys', 'status', ...flags)).toContain(`${need} as long as it is kept`);
   const config = join(directory, 'daily.json');
   const stores = { local: { type: 'local', path: join(directory, 'keys') } };
-  const daily = { endpoints: [cluster.endpoints[0]], stores: ['local'], retention: { keepDaily: 7 } };
+  const daily = { endpoints: [cluster.endpoints[0]], retention: { keepDaily: 7 }, kubernetes: { encryptionConfig: path } };
   writeFileSync(config, JSON.stringify({ stores, clusters: { default: daily } }));
-  const { stdout } = await runInProcess(['status', '--config', config, ...flags]);
+  const { stdout } = await runInProcess(['status', '--config', config]);
   expect(stdout.replaceAll(/\s+/g, ' ')).toMatch(new RegExp(`${need} until retention removes it, by about \\d{4}-`));
 
   configure(spring, testKey('aescbc', 'winter', 'x'));
