@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -29,6 +29,8 @@ describe('a device shared with etcd', () => {
     const etcd = spawn(join(directory, 'etcd'), ['60'], { env: { ETCD_DATA_DIR: directory, ETCD_LISTEN_CLIENT_URLS: url } });
     await once(etcd, 'spawn');
     try {
+      // The spawn event can come before the kernel has set up the arguments and the environment.
+      await expect.poll(() => readFileSync(`/proc/${etcd.pid}/environ`, 'utf8'), { timeout: 10_000 }).toContain(url);
       expect(await findDataDirOnSameDevice(directory, undefined, { endpoints: [url] })).toBe(directory);
     } finally {
       etcd.kill('SIGKILL');

@@ -7,6 +7,7 @@ import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/s
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { until } from '../support/processes.ts';
 
 const DATA = '/var/lib/etcd/default';
 
@@ -217,7 +218,8 @@ describe('a kill at each step', () => {
   test('the same command continues, also after a power cut, and keeps what clients have written', async () => {
     await backUp(a);
     await c.powerOff();
-    await put(a, 'unsaved');
+    // If k3 was the leader, a write during the election is lost.
+    await until(async () => (await put(a, 'unsaved').catch(String)) === 'OK\n', 'the majority took no write');
     await b.powerOff();
     const crash = (crashAt: string): Promise<string> => recover(a, lost(), { ...bucket, crashAt });
     const reboot = (): Promise<void> => a.powerOff().then(() => a.boot());
