@@ -6,6 +6,7 @@ import type { Cluster } from '../support/nodes/cluster.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 import { kubeadmInit } from '../support/nodes/kubeadm.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
+import { HOME } from '../support/nodes/shell.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { until } from '../support/processes.ts';
 
@@ -48,7 +49,7 @@ async function runJob(server: KubeNode, name: string, on: KubeNode): Promise<voi
 
 // Each test continues with the cluster of the one before.
 describe('a cluster with a load balancer and a worker', () => {
-  const withFiles = `--from ${address} --identity-file /root/key`;
+  const withFiles = `--from ${address} --identity-file ${HOME}/key`;
   const withoutFiles = `--from ${address}-bare`;
   let survivor: KubeNode;
   let worker: KubeNode;
@@ -97,12 +98,12 @@ describe('a cluster with a load balancer and a worker', () => {
       ${local} -n kube-system create configmap coredns --from-literal=Corefile=edited >&2
       ${local} create token default`);
     await survivor.sh(
-      `age-keygen -o /root/key; etcd-warden backup --to ${address} --backup-files kubeadm --recipients "$(age-keygen -y /root/key)"`,
+      `age-keygen -o ${HOME}/key; etcd-warden backup --to ${address} --backup-files kubeadm --recipients "$(age-keygen -y ${HOME}/key)"`,
       { env },
     );
     fresh = cluster.node(4);
     await fresh.boot();
-    await fresh.write('/root/key', await survivor.read('/root/key'), '600');
+    await fresh.write(`${HOME}/key`, await survivor.read(`${HOME}/key`), '600');
     const early = await fresh.attempt(`etcd-warden recover --yes ${withFiles}`, { env });
     expect(early).toMatchObject({ code: 14, stderr: expect.stringContaining('is still running') });
 

@@ -2,6 +2,7 @@
 /** Three hosts with a shared bucket. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RestorePlan } from '../../src/restore/plan/types.ts';
+import { HOME } from '../support/nodes/shell.ts';
 import { startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, listBackups, untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -41,14 +42,14 @@ test('the service reaches the bucket with the keys from the environment of init,
 test('a further host must use the key of the first', async () => {
   const refused = await b.attempt(['etcd-warden', 'init', '--yes', '--encrypt', '--to', bucket.address], { env: bucket.env });
   expect(refused).toMatchObject({ code: 14, stderr: expect.stringContaining('--identity-file') });
-  const flags = ['--to', bucket.address, '--identity-file', '/root/identity'];
-  for (const host of [b, c]) await host.write('/root/identity', await a.read(IDENTITY), '600');
+  const flags = ['--to', bucket.address, '--identity-file', `${HOME}/identity`];
+  for (const host of [b, c]) await host.write(`${HOME}/identity`, await a.read(IDENTITY), '600');
   await initAndStart(b, flags, { env: bucket.env });
   // This host has the keys in its home directory, which the service cannot read.
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, ...env } = bucket.env;
-  await c.write('/root/.aws/credentials', `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`, '600');
+  await c.write(`${HOME}/.aws/credentials`, `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`, '600');
   await initAndStart(c, flags, { env });
-  expect(await c.sh('rm -r /root/.aws /root/identity; etcd-warden get latest key')).toContain('before');
+  expect(await c.sh(`rm -r ${HOME}/.aws ${HOME}/identity; etcd-warden get latest key`)).toContain('before');
 });
 
 test('member replace stops and starts the unit of a member whose database is damaged', async () => {

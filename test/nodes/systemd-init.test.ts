@@ -1,5 +1,6 @@
 // @programs debian-root ip
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { HOME } from '../support/nodes/shell.ts';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, untilReady } from '../support/nodes/systemd/service.ts';
@@ -29,7 +30,7 @@ test('the service can write to a directory anywhere, whatever the umask', async 
   await startEtcd([host]);
   // init installs the units of the npm package.
   await host.sh('rm /etc/systemd/system/etcd-warden*; install -d -m 700 /opt/closed');
-  const stores = ['/srv/new/backups', '/root/100% backups', '/opt/closed/backups', '/var/tmp/backups'];
+  const stores = ['/srv/new/backups', `${HOME}/100% backups`, '/opt/closed/backups', '/var/tmp/backups'];
   const text = await host.sh(['sh', '-c', 'umask 077; etcd-warden init --yes "$@"', 'sh', ...stores.map((path) => `--to=${path}`)]);
   await host.sh(text.trim().split('\n').at(-1)!);
   await untilReady(host);

@@ -2,9 +2,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 
+/** The home directory of root on a test host. */
+export const HOME = '/root';
+
 const ENVIRONMENT = {
   PATH: '/usr/local/sbin:/usr/local/bin:/mnt/bin:/usr/sbin:/usr/bin:/sbin:/bin',
-  HOME: '/root',
+  HOME,
   LANG: 'C.UTF-8',
 };
 
