@@ -128,7 +128,7 @@ function cacheFile(stem: string, suffix: string, header: string): CacheFile {
     load: (listed, found) =>
       withFile(constants.O_RDONLY, async (file) => {
         const stat = await io(() => file.stat());
-        // Whoever can write the file decides which backups count as signed. So each user has a file, including root.
+        // Write access to this file allows marking any backup as signed. So each user has a file, including root.
         if (!stat.isFile() || stat.uid !== process.geteuid?.() || (stat.mode & constants.S_IWOTH) !== 0) return;
         const signers = new Map<string, string>();
         let [rows, lines] = [0, 0];
