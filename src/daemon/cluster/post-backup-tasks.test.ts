@@ -2,13 +2,23 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { EMPTY, backupResult, clusterConfig, NEVER, runCluster, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
+import {
+  EMPTY,
+  backupResult,
+  clusterConfig,
+  fakeContext,
+  NEVER,
+  runCluster,
+  settle,
+  inventoryResult,
+} from '../../../test/support/daemon-fakes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { createMetrics } from '../../telemetry/metrics.ts';
 import type { ProveResult } from '../../verify/proof/deferred.ts';
 import { readiness } from '../status/readiness.ts';
 import { recordBackup } from './job-metrics.ts';
+import { PostBackupTasks } from './post-backup-tasks.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -47,6 +57,26 @@ describe('post-backup tasks', () => {
     jobs.started.length = 0;
     await clock.advance(30 * MINUTE);
     expect(tried()).toBe(0);
+  });
+
+  test('keep a backup that ends while the stores are being listed', async () => {
+    const { context, jobs } = fakeContext(START, ({ verb }) => EMPTY[verb]);
+    const tasks = new PostBackupTasks(clusterConfig(), context);
+    const newest = inventoryResult(START).newest!;
+    async function listWithoutIt(): Promise<void> {
+      await settle();
+      const listing = jobs.started.findLast(({ job }) => job.verb === 'survey')!;
+      tasks.backupTaken(backupResult(), { ...newest });
+      listing.resolve(inventoryResult(undefined));
+      await settle();
+    }
+    tasks.start();
+    await listWithoutIt();
+    // The schedule waits for this inventory, so it is repeated.
+    expect([tasks.inventoryDue, jobs.verbs()]).toEqual([true, ['survey', 'survey']]);
+    jobs.started[1]!.resolve(inventoryResult(START));
+    await listWithoutIt();
+    expect(tasks.stored.newest).toEqual(newest);
   });
 
   test('verify a backup once if indexing finds it damaged, and list the stores again', async () => {

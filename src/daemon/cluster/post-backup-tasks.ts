@@ -244,9 +244,13 @@ export class PostBackupTasks {
       ...(graceMs === undefined ? {} : { patienceMs: graceMs }),
       ...(clusterId === undefined ? {} : { clusterId }),
     };
+    const newestBefore = this.#stored.newest;
     const listed = await this.#run({ verb: 'survey', request });
     // The inventory has counted the backups of a different cluster.
     if (listed !== undefined && clusterId !== this.#relatedClusterId()) return this.#takeInventory(graceMs);
+    // A backup has ended meanwhile, and the listing may lack it.
+    const isOutdated = this.#stored.newest !== newestBefore;
+    if (listed !== undefined && isOutdated && this.#inventoryDue) return this.#takeInventory(graceMs);
     // The schedule continues even if the inventory failed: one backup too many is better than none.
     if (this.#inventoryDue) this.#context.wake();
     this.#inventoryDue = false;
@@ -255,7 +259,7 @@ export class PostBackupTasks {
     const inventory = { ...listed, proof: { ...listed.proof, disagreement } };
     const { newest, newestComplete } = this.#stored;
     // Copies in a store that could not be listed still exist.
-    const isPartial = inventory.stores.some(({ error }) => error !== undefined);
+    const isPartial = isOutdated || inventory.stores.some(({ error }) => error !== undefined);
     this.#stored = {
       inventory,
       newest: isPartial ? newer(newest, inventory.newest) : inventory.newest,

@@ -5,6 +5,7 @@ import { memberView, viewOfStatuses } from '../../../test/support/etcd/membershi
 import { WardenError } from '../../errors.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import type { Succession } from '../../format/succession.ts';
+import type { ScheduleStatus } from './backup-schedule.ts';
 import { SuccessionMonitor } from './succession-monitor.ts';
 
 const NOW_MS = Date.parse('2026-11-22T12:00:00.000Z');
@@ -16,17 +17,20 @@ function monitorOf(inEtcd: readonly Succession[] = []) {
   const outcomes: WardenError[] = [];
   let backups = 0;
   const inventory = { ...inventoryResult(NOW_MS), head: HEAD };
+  const postBackupTasks = {
+    stored: { inventory, newest: inventory.newest, newestComplete: undefined, unaccepted: undefined, disagreement: undefined },
+    inventoryDue: false,
+    requireInventory: () => {},
+  };
+  const status: ScheduleStatus = { maxAgeMs: 0, nextSlotMs: undefined, running: undefined, consecutiveFailures: 0, lastError: undefined };
+  const schedule = { status };
   const monitor = new SuccessionMonitor(clusterConfig(), {
     ...fake.context,
     assess: (_cluster, { clusterId }) =>
       Promise.resolve({ clusterId: clusterId.toString(16), records: inEtcd, uncertain: [], sides: [], uninformed: [], unrelated: [] }),
-    postBackupTasks: {
-      stored: { inventory, newest: undefined, newestComplete: undefined, unaccepted: undefined, disagreement: undefined },
-      inventoryDue: false,
-      requireInventory: () => {},
-    },
+    postBackupTasks,
     schedule: {
-      status: () => ({ maxAgeMs: 0, nextSlotMs: undefined, running: undefined, consecutiveFailures: 0, lastError: undefined }),
+      status: () => schedule.status,
       backupNow: () => {
         backups += 1;
         return { joined: false, job: { id: '', done: Promise.resolve(outcomes.shift() ?? ({} as never)) } };
@@ -42,7 +46,7 @@ function monitorOf(inEtcd: readonly Succession[] = []) {
       await fake.clock.advance(60_000);
     }
   }
-  return { ...fake, probe, failed, outcomes, backups: () => backups };
+  return { ...fake, probe, failed, outcomes, postBackupTasks, schedule, backups: () => backups };
 }
 
 test('a cluster that continues its backups causes no job', async () => {
@@ -61,6 +65,21 @@ test.each([
   expect(backups()).toBe(1);
   await probe(part, 10);
   expect(backups()).toBe(1);
+});
+
+test('a scheduled backup of the restored cluster is enough, also before an inventory has listed it', async () => {
+  const { probe, backups, postBackupTasks: tasks, schedule } = monitorOf();
+  schedule.status = { ...schedule.status, running: { slotMs: NOW_MS, attempt: 1, sinceMs: NOW_MS } };
+  await probe({ clusterId: 0xbn });
+  schedule.status = { ...schedule.status, running: undefined };
+  tasks.stored.newest = { ...tasks.stored.newest!, id: 'scheduled' };
+  tasks.requireInventory = () => void (tasks.inventoryDue = true);
+  await probe({ clusterId: 0xbn });
+  expect([backups(), tasks.inventoryDue]).toEqual([0, true]);
+  tasks.stored.inventory.head = { ...HEAD, id: 'scheduled', clusterId: 'b' };
+  tasks.inventoryDue = false;
+  await probe({ clusterId: 0xbn });
+  expect(backups()).toBe(0);
 });
 
 test('a failed backup after a restore is retried', async () => {

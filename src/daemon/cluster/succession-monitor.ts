@@ -81,7 +81,7 @@ export class SuccessionMonitor {
   /** This time and `retryMs` are on the monotonic clock. */
   #syncedMs = -Infinity;
   /** The restore for which a backup is being taken, or was. */
-  #restore: { readonly key: string; retryMs: number } | undefined;
+  #restore: { readonly key: string; retryMs: number; checkedWith?: string } | undefined;
 
   constructor(config: ClusterConfig, context: MonitorContext) {
     this.#config = config;
@@ -199,12 +199,14 @@ export class SuccessionMonitor {
     if (head === undefined || !isActive(leadership()) || this.#config.backup.schedule.cron === undefined) return;
     if (!view.quorum || !isRestoredSince(head, view, viewMs)) return;
     const key = `${head.id} ${hex(view.clusterId)}`;
-    if (this.#restore?.key !== key) {
-      this.#restore = { key, retryMs: -Infinity };
-      // The restore may have taken a backup itself.
+    if (this.#restore?.key !== key) this.#restore = { key, retryMs: -Infinity };
+    const restore = this.#restore;
+    const newestId = postBackupTasks.stored.newest?.id ?? '';
+    if (restore.retryMs < Infinity && restore.checkedWith !== newestId) {
+      restore.checkedWith = newestId;
+      // The restore or the schedule may have taken a backup since the inventory.
       postBackupTasks.requireInventory();
     }
-    const restore = this.#restore;
     if (postBackupTasks.inventoryDue || schedule.status().running !== undefined || clock.monotonicMs() < restore.retryMs) return;
     restore.retryMs = Infinity;
     logger.info({}, 'taking a backup, because the cluster was restored');
