@@ -1,7 +1,6 @@
 /**
- * Reads the names of users and roles: buckets `auth` (authEnabled), `authUsers` (authpb.User) and
- * `authRoles` (authpb.Role). Both messages start with the name (3.4 to 3.7). Password hashes are
- * skipped and never copied.
+ * Reads users and roles: buckets `auth` (authEnabled), `authUsers` (authpb.User) and `authRoles` (authpb.Role). Both
+ * messages start with the name (3.4 to 3.8).
  */
 import type { Bolt } from '../boltdb/bolt.ts';
 import { BYTES, type Cursor, expectWire, readBytes, readFields, skipValue } from './protobuf.ts';
@@ -10,6 +9,13 @@ export interface StoredAuth {
   readonly enabled: boolean;
   readonly users: readonly string[];
   readonly roles: readonly string[];
+}
+
+/** A user with the root role. */
+export interface RootUser {
+  readonly name: string;
+  /** The bcrypt hash, which is empty for a user without a password. It is a function, so that no log or JSON can show it. */
+  readonly passwordHash: () => string;
 }
 
 /** @throws WardenError `bolt-damaged` */
@@ -25,6 +31,24 @@ export async function readAuth(db: Bolt, signal?: AbortSignal): Promise<StoredAu
     users: await readNames(db, 'authUsers', 'a user', signal),
     roles: await readNames(db, 'authRoles', 'a role', signal),
   };
+}
+
+/** @throws WardenError `not-etcd`, `bolt-damaged` */
+export async function readRootUsers(db: Bolt, signal?: AbortSignal): Promise<RootUser[]> {
+  const users: RootUser[] = [];
+  for await (const { value } of (await db.bucket('authUsers', signal))?.entries(signal) ?? []) {
+    let [name, hash, isRoot] = ['', '', false];
+    readFields({ bytes: value, at: 0, what: 'a user' }, (field, tag, message) => {
+      if (field > 3) return skipValue(message, tag);
+      expectWire(message, tag, BYTES);
+      const text = readBytes(message).toString();
+      if (field === 1) name = text;
+      else if (field === 2) hash = text;
+      else isRoot ||= text === 'root';
+    });
+    if (isRoot) users.push({ name, passwordHash: () => hash });
+  }
+  return users;
 }
 
 async function readNames(db: Bolt, bucket: 'authUsers' | 'authRoles', what: string, signal?: AbortSignal): Promise<string[]> {

@@ -1,8 +1,9 @@
+import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { boltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
 import { encode } from '../../test/support/etcd/protobuf.ts';
 import { type Bolt, openBolt } from '../boltdb/bolt.ts';
-import { readAuth } from './auth.ts';
+import { readAuth, readRootUsers } from './auth.ts';
 import { readLeaseIds } from './leases.ts';
 import { readStoredMembers } from './members.ts';
 import { newerSchema, requireKnownSchema } from './schema.ts';
@@ -109,6 +110,13 @@ describe('users and roles', () => {
 
   test('are read by name, without password hashes', async () => {
     expect(await readAuth(await open(buckets))).toEqual({ enabled: true, users: ['root'], roles: ['other', 'writer'] });
+  });
+
+  test('with the root role are found, and no JSON or log shows their hashes', async () => {
+    const authUsers: Entries = [['app', encode([1, 'app'], [2, '$2a$10$other'], [3, 'rooted'])], ...buckets['authUsers']!];
+    const users = await readRootUsers(await open({ authUsers }));
+    expect(users.map(({ name, passwordHash }) => [name, passwordHash()])).toEqual([['root', '$2a$10$secret']]);
+    expect(JSON.stringify(users) + inspect(users)).not.toContain('$2a');
   });
 
   test('do not exist before authentication was ever enabled', async () => {

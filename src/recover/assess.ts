@@ -1,6 +1,7 @@
 /** Decides what `recover` would do on this host, and runs every check. Changes nothing. */
 import { randomBytes } from 'node:crypto';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
+import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { supersededBy } from '../format/succession.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
@@ -17,6 +18,7 @@ import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane
 import { checkHost } from './host/local-member.ts';
 import { readPrivateChanges } from './host/private-address.ts';
 import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/service.ts';
+import { checkLogin } from './login.ts';
 import { isRunning, othersOf } from './old-cluster.ts';
 import { checkScratchSpace, fillsQuota, quotaOf } from './room.ts';
 import { mustBeDeclared } from './rules.ts';
@@ -119,10 +121,9 @@ export async function proposeRebuild(
   try {
     const planned = await planner?.plan(member, source, request.controlPlane!);
     const { summary, request: built, survivor } = prepared;
-    if (summary?.auth === true && cluster.user === undefined && cluster.tls?.certFile === undefined)
-      throw refused('the data has authentication enabled, so the new member could not be verified', 'add --user root and --password-file');
-    const clusters = await listSuperseded(situation, prepared);
     const entries = survivor?.lostEntries ?? 0;
+    const login = await checkLogin(summary, accessOf(cluster), { mayChange: (survivor?.log?.unapplied ?? 0) > entries });
+    const clusters = await listSuperseded(situation, prepared);
     const bytes = built.source.databaseBytes;
     if (source.kind === 'disk' && survivor?.noEtcd === undefined)
       await checkScratchSpace(member.dataDir, request.applier.directory, {
@@ -175,6 +176,7 @@ export async function proposeRebuild(
       warnings: [
         ...skipped,
         ...obstacles,
+        ...login,
         ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),
       ],
     };

@@ -1,7 +1,7 @@
 /** Reads a few pages of a snapshot, for the plan and for early refusals. Only a full read proves that the snapshot is intact. */
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import { isAuthEnabled } from '../mvcc/auth.ts';
+import { isAuthEnabled, readRootUsers, type RootUser } from '../mvcc/auth.ts';
 import { readHead, type Head } from '../mvcc/head.ts';
 import { keyOf } from '../mvcc/key-value.ts';
 import { isKubernetesKey } from '../mvcc/kubernetes.ts';
@@ -14,6 +14,8 @@ export interface SnapshotSummary {
   readonly head: Head;
   readonly kubernetes: boolean;
   readonly auth: boolean;
+  /** Empty while authentication is disabled. */
+  readonly rootUsers: readonly RootUser[];
   readonly members: readonly StoredMember[];
 }
 
@@ -26,10 +28,12 @@ const SAMPLES = 6n;
 export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal): Promise<SnapshotSummary> {
   const db = await openBolt(file, signal);
   const head = await readHead(db, signal);
+  const auth = await isAuthEnabled(db, signal);
   return {
     head,
     kubernetes: await sampleHasKubernetes(await openRecords(db, signal), head.revision, signal),
-    auth: await isAuthEnabled(db, signal),
+    auth,
+    rootUsers: auth ? await readRootUsers(db, signal) : [],
     members: (await readStoredMembers(db, signal)).members,
   };
 }

@@ -45,15 +45,19 @@ ExecStart=/usr/bin/etcd --name single --data-dir /var/data --wal-dir /var/wal/lo
     await host.sh(`
       mkdir /var/data /var/wal; mount -t tmpfs -o mode=700 data /var/data; chown etcd: /var/data /var/wal
       systemctl daemon-reload; systemctl start store client
-      etcdctl user add root:secret; etcdctl user grant-role root root; etcdctl auth enable`);
+      etcdctl user add reader:secret; etcdctl user add root:secret; etcdctl user grant-role root root; etcdctl auth enable`);
     await etcdctl('put key saved');
     await etcdctl('snapshot save /var/tmp/saved.db');
     await etcdctl('put key later');
   });
   afterAll(() => host.powerOff());
 
-  test('is not touched without the password, which the verification needs', async () => {
-    expect(await recover(host, ['/var/tmp/saved.db'], { code: 14 })).toContain('add --user root');
+  test('is not touched without the password of a user with the root role, which the verification needs', async () => {
+    const refusalWith = (...args: string[]) => recover(host, ['/var/tmp/saved.db', ...args], { code: 14 });
+    await host.write('/run/other-password', 'rotated', '600');
+    expect(await refusalWith()).toContain('add --user root');
+    expect(await refusalWith(...login.with(1, 'reader'))).toContain('has no user reader with the root role');
+    expect(await refusalWith(...login.with(3, '/run/other-password'))).toContain('has a different password for user root');
     expect(await host.property('store', 'ActiveState')).toBe('active');
   });
 
