@@ -26,6 +26,8 @@ async function start(kind: string, minor: EtcdMinor, endpoints: readonly string[
     'start',
     `--endpoints=${targets}`,
     `--listen-addr=127.0.0.1:${port}`,
+    // Some releases exit if they cannot reach themselves at this address within 5 seconds.
+    ...(kind === 'grpc-proxy' ? [`--advertise-client-url=127.0.0.1:${port}`] : []),
     ...flags,
   ]);
   await until(
