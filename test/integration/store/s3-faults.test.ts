@@ -165,19 +165,29 @@ describe.each(Object.keys(OPERATIONS) as S3Operation[])('%s', (verb) => {
   });
 });
 
-// These tests wait for timeouts, so they run concurrently, each with its own proxy.
-describe.concurrent.each(Object.keys(OPERATIONS) as S3Operation[])('%s without a response', (verb) => {
-  test.each(['stall', 'stall-after'] as const)('%s is retried, and the result is correct', async (action) => {
-    const own = await startS3FaultProxy(gateway.endpoint);
-    const shortTimeoutStore = open(SHORT_TIMEOUT, {}, own);
-    try {
-      const rule = own.fail({ verb, action });
-      await OPERATIONS[verb]!(shortTimeoutStore);
-      expect(rule.hits).toBe(1);
-    } finally {
-      await shortTimeoutStore.close();
-      await own.close();
-    }
+describe('a timeout', () => {
+  // A busy server may create an upload after the client has given up on the request. Later tests count the uploads.
+  afterAll(async () => {
+    const { Uploads = [] } = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: BUCKET }));
+    await Promise.all(
+      Uploads.map(({ Key, UploadId }) => gateway.client.send(new AbortMultipartUploadCommand({ Bucket: BUCKET, Key, UploadId }))),
+    );
+  });
+
+  // These tests wait for timeouts, so they run concurrently, each with its own proxy.
+  describe.concurrent.each(Object.keys(OPERATIONS) as S3Operation[])('%s without a response', (verb) => {
+    test.each(['stall', 'stall-after'] as const)('%s is retried, and the result is correct', async (action) => {
+      const own = await startS3FaultProxy(gateway.endpoint);
+      const shortTimeoutStore = open({ ...SHORT_TIMEOUT, requestTimeoutMs: 3_000 }, {}, own);
+      try {
+        const rule = own.fail({ verb, action });
+        await OPERATIONS[verb]!(shortTimeoutStore);
+        expect(rule.hits).toBe(1);
+      } finally {
+        await shortTimeoutStore.close();
+        await own.close();
+      }
+    });
   });
 });
 
