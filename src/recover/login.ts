@@ -6,6 +6,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import type { RootUser } from '../mvcc/auth.ts';
 import { refused } from '../restore/errors.ts';
 import type { SnapshotSummary } from '../restore/snapshot-summary.ts';
+import { command } from '../util/quote.ts';
 
 type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;
 
@@ -58,7 +59,10 @@ async function comparePassword(rootUsers: readonly RootUser[], user: string, { p
   if (!COMPARABLE_HASH.test(hash)) return undefined;
   const { compare } = await import('bcryptjs');
   if (await compare(password(), hash)) return undefined;
-  return { what: `has a different password for user ${user}`, hint: 'give --password-file the password from the time of this data' };
+  return {
+    what: `has a different password for user ${user}`,
+    hint: `use the password from the time of this data. If the cluster has a quorum, first set it there too: \`${command('etcdctl', 'user', 'passwd', user)}\``,
+  };
 }
 
 function adviseUsers(rootUsers: readonly RootUser[]): string {

@@ -54,10 +54,13 @@ ExecStart=/usr/bin/etcd --name single --data-dir /var/data --wal-dir /var/wal/lo
 
   test('is not touched without the password of a user with the root role, which the verification needs', async () => {
     const refusalWith = (...args: string[]) => recover(host, ['/var/tmp/saved.db', ...args], { code: 14 });
-    await host.write('/run/other-password', 'rotated', '600');
     expect(await refusalWith()).toContain('add --user root');
     expect(await refusalWith(...login.with(1, 'reader'))).toContain('has no user reader with the root role');
-    expect(await refusalWith(...login.with(3, '/run/other-password'))).toContain('has a different password for user root');
+    await host.write('/run/other-password', 'rotated', '600');
+    await host.sh('echo rotated | etcdctl --user root:secret user passwd root --interactive=false');
+    const refusal = await refusalWith(...login.with(3, '/run/other-password'));
+    await host.sh('echo secret | etcdctl --user root:rotated user passwd root --interactive=false');
+    expect(refusal).toMatch(/has a different password for user root[^]*etcdctl user passwd root/);
     expect(await host.property('store', 'ActiveState')).toBe('active');
   });
 
