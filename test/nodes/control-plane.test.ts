@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT } from '../support/nodes/product.ts';
 import { HELM_S3, useCluster } from '../support/nodes/shared.ts';
@@ -61,6 +61,9 @@ describe('the chart in control-plane mode', () => {
   test('has one active daemon, and another one takes over when its pod is deleted', async () => {
     const activeNode = (status: Status): string | undefined => /\bn[123]\b/.exec(status.work?.elected ?? '')?.[0];
     const first = activeNode(await statusWhen((status) => activeNode(status) !== undefined));
+    // Otherwise a new pod on the same node may win the election before the other daemons poll.
+    await cluster.paste(`kubectl taint node ${first} drained:NoSchedule`);
+    onTestFinished(async () => void (await cluster.paste(`kubectl taint node ${first} drained-`)));
     await cluster.paste(`${kubectl} delete pod --field-selector=spec.nodeName=${first}`);
     const second = activeNode(await statusWhen((status) => ![undefined, first].includes(activeNode(status))));
     expect(['n1', 'n2', 'n3'].filter((name) => name !== first)).toContain(second);
