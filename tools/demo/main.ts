@@ -99,7 +99,9 @@ async function runDemo(options: Options, directory: string, signal: AbortSignal,
   const victim = await cluster.leader();
   printLine(`killing the leader, ${victim.name}, with SIGKILL`);
   await victim.kill('SIGKILL');
-  await daemon.next(LOG_MESSAGES.backupPublished);
+  // An ID starts with the time. A backup that began before the kill would prove nothing.
+  const killedAt = new Date().toISOString().replaceAll(/[-:.]/g, '');
+  while (fieldText(await daemon.next(LOG_MESSAGES.backupPublished), 'id') < killedAt);
   printLine('the next backup succeeded although the cluster lost its leader');
 
   await show(['list'], config, signal);
