@@ -7,6 +7,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
+import { timeOfId } from '../../src/format/ids.ts';
 import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
 import { startAzurite, type Azurite } from '../../test/support/stores/azurite.ts';
 import { startCluster, type Cluster } from '../../test/support/etcd/cluster.ts';
@@ -99,9 +100,9 @@ async function runDemo(options: Options, directory: string, signal: AbortSignal,
   const victim = await cluster.leader();
   printLine(`killing the leader, ${victim.name}, with SIGKILL`);
   await victim.kill('SIGKILL');
-  // An ID starts with the time. A backup that began before the kill would prove nothing.
-  const killedAt = new Date().toISOString().replaceAll(/[-:.]/g, '');
-  while (fieldText(await daemon.next(LOG_MESSAGES.backupPublished), 'id') < killedAt);
+  // A backup that began before the kill would prove nothing.
+  const killedMs = Date.now();
+  while (timeOfId(fieldText(await daemon.next(LOG_MESSAGES.backupPublished), 'id'))! < killedMs);
   printLine('the next backup succeeded although the cluster lost its leader');
 
   await show(['list'], config, signal);
