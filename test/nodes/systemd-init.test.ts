@@ -72,10 +72,10 @@ test('at a terminal on a control plane, init prompts for the store, encryption a
   const dialog = await host.sh(
     `
     until etcdctl endpoint health; do sleep 0.2; done
-    await() { until grep -qs "$1" /root/dialog; do sleep 0.1; done; }
+    await() { until grep -qs "$1" ${HOME}/dialog; do sleep 0.1; done; }
     respond() { await "$1"; echo "$2"; }
     { respond 'Store for' /srv/backups; respond 'Encrypt the' ''; respond 'Also back up' y; respond 'Set up this' y; await 'Start the service'; } |
-      script --quiet --flush --return --command 'etcd-warden init' /root/dialog`,
+      script --quiet --flush --return --command 'etcd-warden init' ${HOME}/dialog`,
     { timeoutMs: 120_000 },
   );
   expect(dialog).toMatch(/Keep these outside the cluster[^]*age-identity/);

@@ -1,6 +1,7 @@
 // @programs debian-root ip
 /** One host with one disk, from the installation of the Debian package to its removal. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { HOME } from '../support/nodes/shell.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { ETCD_PKI, startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
@@ -79,10 +80,10 @@ test('init can run again, and refuses to change what it wrote', async () => {
 test('after a reload, the same process runs a scheduled drill of the encrypted backup on the disk of etcd', async () => {
   const pid = await mainPid();
   await host.sh(
-    `cp ${CONFIG} /root/config.yaml; sed -i 's|^    drill:|&\\n      schedule: "*/10 * * * * *"|' ${CONFIG}; systemctl reload ${UNIT}`,
+    `cp ${CONFIG} ${HOME}/config.yaml; sed -i 's|^    drill:|&\\n      schedule: "*/10 * * * * *"|' ${CONFIG}; systemctl reload ${UNIT}`,
   );
   await untilSucceeds(host, DRILL_SUCCEEDED);
-  await host.sh(`cp /root/config.yaml ${CONFIG}; systemctl reload ${UNIT}`);
+  await host.sh(`cp ${HOME}/config.yaml ${CONFIG}; systemctl reload ${UNIT}`);
   expect(await mainPid()).toBe(pid);
 });
 

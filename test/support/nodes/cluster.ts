@@ -9,7 +9,7 @@ import { SHARED, type Network } from './network.ts';
 import { bootPlainHost, KubeNode, NODE_NUMBERS } from './node.ts';
 import { installCommit, installProduct, type Release } from './product.ts';
 import { emptyS3, restartDns, S3, startServices } from './services.ts';
-import type { RunOptions } from './shell.ts';
+import { HOME, type RunOptions } from './shell.ts';
 
 const BINARIES = [
   'kubelet',
@@ -240,7 +240,7 @@ export class Cluster {
   async connect(node: KubeNode = this.nodes[0]): Promise<void> {
     const kubeconfig = await node.read('/etc/kubernetes/admin.conf');
     await bootPlainHost(this.workstation);
-    await this.workstation.write('/root/.kube/config', kubeconfig, '600');
+    await this.workstation.write(`${HOME}/.kube/config`, kubeconfig, '600');
     await restartDns(this.network, kubeconfig);
   }
 

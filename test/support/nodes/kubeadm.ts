@@ -2,6 +2,7 @@
 import { stringify } from 'yaml';
 import type { KubeNode } from './node.ts';
 import { CONTROL_PLANE_ENDPOINT } from './services.ts';
+import { HOME } from './shell.ts';
 
 const API = 'kubeadm.k8s.io/v1beta4';
 const CONFIG = '/run/kubeadm.yaml';
@@ -81,7 +82,7 @@ async function runKubeadm(node: KubeNode, verb: 'init' | 'join', documents: read
   const { code, stdout, stderr } = await node.attempt(['kubeadm', verb, `--config=${CONFIG}`], RUN);
   if (code !== 0) throw new Error(`kubeadm ${verb} failed on ${node.name}:\n${stdout}${stderr}${await node.logs('etcd', 'kube-')}`);
   // kubeadm tells its users to do this.
-  await node.sh('[ ! -e /etc/kubernetes/admin.conf ] || install -D -m 600 /etc/kubernetes/admin.conf /root/.kube/config');
+  await node.sh(`[ ! -e /etc/kubernetes/admin.conf ] || install -D -m 600 /etc/kubernetes/admin.conf ${HOME}/.kube/config`);
 }
 
 function argsOf(args: Readonly<Record<string, string>>): { name: string; value: string }[] {

@@ -5,6 +5,7 @@
 import { addressOf, Host } from './host.ts';
 import { CONTAINERD_TEMPLATE, loadImages } from './images.ts';
 import { GATEWAY, SHARED, type Network } from './network.ts';
+import { HOME } from './shell.ts';
 
 /** The load balancer and the routes to pods cover these. */
 export const NODE_NUMBERS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
@@ -18,8 +19,8 @@ const MOUNTS = `
   for directory in /tmp /dev/shm; do mount -t tmpfs tmp "$directory"; done
   for directory in ${OWN_DIRECTORIES.join(' ')}; do mount --bind "$DISK/$directory" "/$directory"; done
   mount --make-rshared /
-  export HOME=/root
-  cd /root`;
+  export HOME=${HOME}
+  cd ${HOME}`;
 
 /** The kubelet's arguments are those of kubeadm's drop-in for systemd. */
 const SERVICES = `
