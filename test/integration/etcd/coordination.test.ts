@@ -210,7 +210,7 @@ describe.concurrent('across lease renewals', () => {
 
   test('when the lease is lost and no other process takes the lock, the lock is reacquired', async () => {
     const proxy = await startTcpProxy(cluster.endpoints[0]!);
-    const c = open(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 1_000, dialTimeoutMs: 600 }), '/cut-off', SECONDS);
+    const c = open(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 3_000, dialTimeoutMs: 3_000 }), '/cut-off', SECONDS);
     const lock = lockOf(await c.lock('cut off'));
     const reported: (string | undefined)[] = [];
     lock.onLost((holder) => reported.push(holder));

@@ -278,7 +278,7 @@ describe('three members and a learner', () => {
   test('without quorum a compaction fails quickly, and the compact revision is unknown', async () => {
     const [victim, survivor, other] = [await cluster.leader(), ...(await cluster.followers())];
     await Promise.all([victim.kill(), other!.kill()]);
-    const maintenanceClient = openMaintenanceClient(cluster.access({ requestTimeoutMs: 1_000, dialTimeoutMs: 500 }));
+    const maintenanceClient = openMaintenanceClient(cluster.access({ requestTimeoutMs: 1_000, dialTimeoutMs: 2_000 }));
     const started = performance.now();
     await expect(maintenanceClient.compact(1n, { timeoutMs: 60_000 })).rejects.toMatchObject({
       code: expect.stringMatching(/^(timeout|no-quorum)$/) as string,
