@@ -84,9 +84,11 @@ async function addFlagsAndHelp(command: Command, definition: CommandDefinition, 
   add('--insecure-transport', 'as in etcdctl: with =false, addresses without a scheme use https', false, false);
   const examples = definition.examples.map(([line, comment]) => `  ${line}\n      ${comment}`).join('\n');
   const exitCodes = definition.exitCodes === undefined ? '' : `${exitCodesText(definition.exitCodes, width)}\n\n`;
-  command
-    .description(definition.description)
-    .addHelpText('after', `\nAll options are also available as flags; see etcd-warden config docs\n\n${exitCodes}Examples:\n${examples}`);
+  const more = fields([
+    ['More flags:', 'etcd-warden config docs'],
+    ['General exit codes:', 'etcd-warden --help'],
+  ]);
+  command.description(definition.description).addHelpText('after', `\n${exitCodes}${render(more, width)}\n\nExamples:\n${examples}`);
 }
 
 function exitCodesText(codes: Readonly<Record<number, string>>, width: number): string {

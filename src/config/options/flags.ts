@@ -33,7 +33,7 @@ const CALL_FLAGS: readonly { name: string; argument?: string; description: strin
     description: `store: a configured name, ${STORE_ADDRESSES}`,
     repeatable: true,
   },
-  { name: 'from', argument: 'store', description: 'same as --to; for copy, the source store', repeatable: true },
+  { name: 'from', argument: 'store', description: 'store to read from; only `copy` treats it differently from --to', repeatable: true },
   { name: 'include-deleted', description: 'also read deleted and overwritten backups that a store keeps as old versions' },
 ];
 
@@ -58,7 +58,7 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
             name,
             key: camelCase(name),
             flags: spelling(name, option),
-            description: description(option),
+            description: secretFileDescription(option, options) ?? description(option),
             repeatable: isList(option),
             env: envName(option),
           },
@@ -96,6 +96,14 @@ export function placeholder({ argument, format }: Option): string {
 function spelling(name: string, option: Option): string {
   if (option.format !== 'boolean' || option.default === undefined) return `--${name} <${placeholder(option)}>`;
   return option.default === true ? `--no-${name}` : `--${name}`;
+}
+
+/** The help has no line for a secret itself, so the flag of its file says what the secret is. */
+function secretFileDescription({ path }: Option, options: readonly Option[]): string | undefined {
+  const secret = options.find((option) => option.format === 'secret' && `${option.path}File` === path);
+  if (secret === undefined) return undefined;
+  const [firstSentence] = secret.doc.replaceAll('`', '').split(/\.(?: |$)/);
+  return `${firstSentence}; read from this file`;
 }
 
 function description(option: Option): string {

@@ -27,6 +27,12 @@ describe('the option table', () => {
     expect(flagOptions('cluster').map((flag) => flag.name)).not.toContain('password');
   });
 
+  test('says in the help of a secret file which secret it holds', () => {
+    const help = Object.fromEntries(flagOptions('cluster').map(({ name, description }) => [name, description]));
+    expect(help['password-file']).toBe('Password of user; read from this file');
+    expect(help['identity-file']).toMatch(/^Private age key .* encrypted backups; read from this file$/);
+  });
+
   test.each(ALL.filter((option) => option.default !== undefined).map((option) => [option.path, option] as const))(
     'has a default for %s that passes its own checks',
     (_, option) => {

@@ -3,9 +3,10 @@ import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
   description:
-    "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It needs no configuration file. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With a SOURCE, as in `restore`, it always goes back to that data.\nAll checks come first, then one screen and a question. Nothing is deleted. After an interruption, the same command continues.",
+    "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It needs no configuration file. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With a SOURCE, as in `restore`, it always goes back to that data.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
   exitCodes: {
     0: 'the cluster works, or nothing is broken',
+    1: 'an error; correct its cause, and run the same command again',
     3: 'the cluster works, but a store lacks the record of the recovery or a backup; with --undo: a step is left for later',
     10: 'no usable data was found',
     11: 'another `recover` is running on this host',
@@ -14,7 +15,7 @@ export const definition: CommandDefinition = {
   examples: [
     ['etcd-warden recover', 'on one host: back to a working cluster of one member'],
     ['etcd-warden recover --lost n2,n3 --from s3://bucket/prefix', 'two hosts are gone, and this one has no configuration file'],
-    ['etcd-warden recover --at 2026-11-22T10:00', 'point-in-time recovery of a running cluster'],
+    ['etcd-warden recover --at 2026-11-22T10:00', 'point-in-time recovery of a running cluster; a time without a zone is UTC'],
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
@@ -23,7 +24,7 @@ export const definition: CommandDefinition = {
     ['--join <host>', "stop this host's old member, and join the cluster that is recovered on that host"],
     ['--undo', 'take back the last recovery or join on this host; the new data is kept too'],
     ['--degraded', 'repair this member although another is broken too, as long as a majority remains'],
-    ['--dry-run', 'run all checks and show the screen, without changing anything'],
+    ['--dry-run', 'run all checks and show what would be done, without changing anything'],
     YES,
     ['--latest', 'go back to the newest verified backup, even if a member has newer data'],
     ['--at <time>', 'go back to this point in time, as in `restore`'],
