@@ -33,7 +33,7 @@ const CALL_FLAGS: readonly { name: string; argument?: string; description: strin
     description: `store: a configured name, ${STORE_ADDRESSES}`,
     repeatable: true,
   },
-  { name: 'from', argument: 'store', description: 'store to read from; only `copy` treats it differently from --to', repeatable: true },
+  { name: 'from', argument: 'store', description: 'another name for --to; in `copy`, the store to read from', repeatable: true },
   { name: 'include-deleted', description: 'also read deleted and overwritten backups that a store keeps as old versions' },
 ];
 

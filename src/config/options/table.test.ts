@@ -29,7 +29,7 @@ describe('the option table', () => {
 
   test('says in the help of a secret file which secret it holds', () => {
     const help = Object.fromEntries(flagOptions('cluster').map(({ name, description }) => [name, description]));
-    expect(help['password-file']).toBe('Password of user; read from this file');
+    expect(help['password-file']).toBe('Password of the etcd user; read from this file');
     expect(help['identity-file']).toMatch(/^Private age key .* encrypted backups; read from this file$/);
   });
 

@@ -32,7 +32,7 @@ export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal
   if (builder === 'native') return native('as requested');
   const limitation = toolLimitation(options);
   if (limitation !== undefined) return native(limitation);
-  if (builder === 'auto' && minor === '3.4') return native('etcdctl 3.4 leaves the members of the old cluster in the database');
+  if (builder === 'auto' && minor === '3.4') return native('etcdctl 3.4 would leave the members of the old cluster in the database');
   const tool = restoreTool(minor);
   const found = await findRestoreTool(etcdutl ?? tool, minor, signal);
   if (typeof found === 'string') return native(found);

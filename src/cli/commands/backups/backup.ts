@@ -35,7 +35,7 @@ export const definition: CommandDefinition = {
   ],
   options: [
     ['--label <text>', 'text to store with the backup'],
-    ['--prune', 'after the backup, remove backups that no retention rule keeps'],
+    ['--prune', 'after the backup, remove backups that no retention rule keeps; without any rule, all are kept'],
     YES,
     ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'],
     ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
@@ -44,6 +44,7 @@ export const definition: CommandDefinition = {
   shows: [
     ...ETCD_FLAGS,
     'member',
+    'max-rate',
     'heartbeat-url-file',
     'proof',
     'proof-max-stall',

@@ -3,7 +3,7 @@ import type { CommandDefinition } from '../../command.ts';
 
 export const definition: CommandDefinition = {
   description:
-    "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It needs no configuration file. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With a SOURCE, as in `restore`, it always goes back to that data.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
+    "Brings a cluster back after a disaster, on kubeadm or systemd. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
   exitCodes: {
     0: 'the cluster works, or nothing is broken',
     1: 'an error; correct its cause, and run the same command again',
@@ -34,7 +34,7 @@ export const definition: CommandDefinition = {
     FROM_WAL_DIR,
     ONTO_BACKUP,
     ['--etcd <path>', "etcd binary that applies a member's raft log (default: the one on the PATH, in the unit, or in the pod's image)"],
-    ['--survivor <output>', 'what `recover --join` printed on another host, whose data may be newer', 'repeatable'],
+    ['--survivor <output>', 'the value that `recover --join` printed on a host whose data may be newer', 'repeatable'],
     ['--member <name>', 'the member to work on, if this host has several'],
     ['--data-dir <path>', 'its data directory, for the same purpose'],
     ['--new-ca', 'on a new kubeadm host: create the CAs and the service account key that no backup has'],
