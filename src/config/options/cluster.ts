@@ -71,7 +71,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Discover the other members from the member list. With authentication over http, a discovered member must prove that it belongs to the cluster; if it cannot, add its URL to `endpoints`.',
-    negated: 'Use only the configured endpoints',
+    help: 'Use only the configured endpoints',
     flag: 'discover',
   },
   {
@@ -115,8 +115,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Coordinate with other etcd-warden processes through leader election and a lock in etcd.',
-    negated:
-      'Run without the cluster lock. Under NOSPACE, commands need this while a daemon is running. At other times, make sure that no other process is working on the members',
+    help: 'Run without the cluster lock. Under NOSPACE, commands need this while a daemon is running. At other times, make sure that no other process is working on the members',
     flag: 'coordinate',
   },
   {
@@ -138,7 +137,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Let the daemon take and monitor backups. With `false`, the cluster needs no store, and gets only maintenance and doctor runs (docs/maintenance.md).',
-    negated: 'Disable backups: the daemon only maintains and examines the cluster, and needs no store',
+    help: 'Disable backups: the daemon only maintains and examines the cluster, and needs no store',
     flag: 'backups',
   },
   {
@@ -253,7 +252,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Build a key index for each backup, so that `get`, `keys` and `history` do not have to read the whole backup.',
-    negated: 'Do not build a key index',
+    help: 'Do not build a key index',
     flag: 'index',
   },
   {
@@ -270,7 +269,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Check for each backup which encryption keys of the API server it needs, and whether they decrypt the data.',
-    negated: 'Do not check the encryption keys of the API server',
+    help: 'Do not check the encryption keys of the API server',
     flag: 'check-keys',
   },
   {
@@ -278,7 +277,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Warn if a backup of Kubernetes lacks the CA and the service account key, which a new control plane needs (`backup.files`). Set to `false` if you keep these files elsewhere.',
-    negated: 'Do not warn if a backup of Kubernetes lacks the CA and the service account key',
+    help: 'Do not warn if a backup of Kubernetes lacks the CA and the service account key',
     flag: 'check-files',
   },
   {
@@ -286,7 +285,7 @@ export const CLUSTER_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Prove each backup by comparing it with the hash of a member (HashKV). Requires the `root` role.',
-    negated: 'Do not compare the backup with the hash of a member',
+    help: 'Do not compare the backup with the hash of a member',
     flag: 'proof',
   },
   {

@@ -16,7 +16,7 @@ export const DAEMON_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'If nothing sets endpoints, TLS or a user, connect to the only etcd on this host, with its client certificate (docs/platforms.md).',
-    negated: 'Without --endpoints, connect to 127.0.0.1:2379 instead of the only etcd on this host',
+    help: 'Without --endpoints, connect to 127.0.0.1:2379 instead of the only etcd on this host',
     flag: 'detect-etcd',
   },
   {

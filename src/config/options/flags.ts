@@ -58,7 +58,7 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
             name,
             key: camelCase(name),
             flags: spelling(name, option),
-            description: secretFileDescription(option, options) ?? description(option),
+            description: description(option),
             repeatable: isList(option),
             env: envName(option),
           },
@@ -98,16 +98,8 @@ function spelling(name: string, option: Option): string {
   return option.default === true ? `--no-${name}` : `--${name}`;
 }
 
-/** The help has no line for a secret itself, so the flag of its file says what the secret is. */
-function secretFileDescription({ path }: Option, options: readonly Option[]): string | undefined {
-  const secret = options.find((option) => option.format === 'secret' && `${option.path}File` === path);
-  if (secret === undefined) return undefined;
-  const [firstSentence] = secret.doc.replaceAll('`', '').split(/\.(?: |$)/);
-  return `${firstSentence}; read from this file`;
-}
-
 function description(option: Option): string {
-  const doc = (option.negated ?? option.doc).replaceAll('`', '');
+  const doc = (option.help ?? option.doc).replaceAll('`', '');
   const fallback =
     option.computed?.replaceAll('`', '') ??
     (option.default === undefined || option.format === 'boolean' || isList(option) ? undefined : String(option.default));

@@ -7,7 +7,7 @@ export const MAINTENANCE_OPTIONS = [
     format: 'boolean',
     default: true,
     doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/maintenance.md). The `maintain`, `compact`, `defrag` and `disarm` commands work regardless.',
-    negated: 'Disable automatic maintenance: the daemon neither compacts nor defragments',
+    help: 'Disable automatic maintenance: the daemon neither compacts nor defragments',
     flag: 'maintenance',
   },
   {

@@ -83,8 +83,8 @@ export interface Option {
   readonly min?: string;
   readonly max?: string;
   readonly doc: string;
-  /** Describes the `--no-…` flag of a boolean that is true by default. */
-  readonly negated?: string;
+  /** Replaces `doc` in --help, such as for the `--no-…` flag of a boolean that is true by default. */
+  readonly help?: string;
   readonly example?: string;
   /** The flag name without dashes. The name of the environment variable is derived from it. */
   readonly flag?: string;
@@ -122,12 +122,15 @@ export function flagName(option: Option): string | undefined {
 export function withSecretFiles(options: readonly Option[]): readonly Option[] {
   return options.flatMap((option): readonly Option[] => {
     if (option.format !== 'secret') return [option];
+    const [firstSentence] = option.doc.split(/\.(?: |$)/);
     return [
       option,
       {
         path: `${option.path}File`,
         format: 'file',
         doc: `File that contains \`${option.path}\`.`,
+        // The help has no line for the secret itself.
+        help: `${firstSentence}; read from this file`,
         ...(option.flag === undefined ? {} : { flag: `${option.flag}-file` }),
       },
     ];

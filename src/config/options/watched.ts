@@ -29,7 +29,7 @@ export const WATCHED = 'watched.';
 export const WATCHED_OPTIONS: readonly Option[] = (CLUSTER_OPTIONS as readonly Option[])
   .filter(({ path }) => Object.hasOwn(PATHS, path))
   .map((option) => {
-    const { flag, env: _, etcdctl: __, filled: ___, negated: ____, ...rest } = option;
+    const { flag, env: _, etcdctl: __, filled: ___, help: ____, ...rest } = option;
     return {
       ...rest,
       ...PATHS[option.path],
