@@ -88,7 +88,7 @@ export class AddressProbe {
       if (there.length > 0) return 'replaced';
       const ports = await Promise.all(member.peerUrls.flatMap((url) => this.#ports.get(url) ?? []));
       if (ports.includes('open')) return 'listens';
-      return ports.length > 0 && ports.every((port) => port === 'silent') ? 'stopped' : 'unknown';
+      return ports.length > 0 && ports.every((port) => port === 'refused') ? 'stopped' : 'unknown';
     };
     const described = await Promise.all(
       members.map(async (member) => ({

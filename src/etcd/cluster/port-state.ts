@@ -2,8 +2,8 @@
 import { connect } from 'node:net';
 import { parseEndpoint } from '../transport/endpoint.ts';
 
-/** `silent`: the port refuses connections. `unknown`: it neither accepts nor refuses them. */
-export type PortState = 'open' | 'silent' | 'unknown';
+/** `refused`: the port refuses connections. `unknown`: it neither accepts nor refuses them. */
+export type PortState = 'open' | 'refused' | 'unknown';
 
 const PORT_PROBE_TIMEOUT_MS = 2_000;
 
@@ -20,6 +20,6 @@ export function probePort(url: string, signal: AbortSignal, timeoutMs = PORT_PRO
   });
   socket.once('connect', () => resolve('open'));
   // A powered-off host, or a firewall that drops packets, does not prove that no etcd is running there.
-  socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'));
+  socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'refused' : 'unknown'));
   return promise.finally(() => socket.destroy());
 }

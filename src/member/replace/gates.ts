@@ -104,7 +104,7 @@ function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed, othe
     // A broken member can have such data if it was started as a new cluster or restored on its own. But then it is not
     // running in this cluster.
     const runs = (old ?? fresh)?.reachable === true;
-    const isElsewhere = data.usedBy !== undefined && process.peerPort === 'silent';
+    const isElsewhere = data.usedBy !== undefined && process.peerPort === 'refused';
     if (!runs && !isElsewhere) return [];
     const why = runs ? `and ${name} is running with different data` : `and the etcd that uses it is not at the peer address of ${name}`;
     const message = `${data.dataDir} belongs to cluster ${hex(identity.clusterId)}, not to ${hex(view.clusterId)}, ${why}`;

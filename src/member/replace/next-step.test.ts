@@ -57,7 +57,7 @@ function state(members: readonly Member[], changes: Partial<ReplaceState> = {}, 
     record: undefined,
     peerUrls: undefined,
     data: undefined,
-    process: { peerPort: 'silent', managed: undefined },
+    process: { peerPort: 'refused', managed: undefined },
     dataMoved: false,
     checked: false,
     ...changes,
@@ -91,7 +91,7 @@ describe('the next step', () => {
     const open = { peerPort: 'open', managed: undefined } as const;
     expect(stepWithRecord(TWO, { data: known(3n), process: open })).toBe('stop');
     expect(stepWithRecord(TWO, { data: { ...known(3n), usedBy: 'process 7 (etcd)' } })).toBe('stop');
-    expect(stepWithRecord(TWO, { data: DATA, process: { peerPort: 'silent', managed: 'running' } })).toBe('stop');
+    expect(stepWithRecord(TWO, { data: DATA, process: { peerPort: 'refused', managed: 'running' } })).toBe('stop');
     expect(stepWithRecord(TWO, { data: known(3n) })).toBe('move-data');
     expect(stepWithRecord(TWO, { data: DATA })).toBe('add');
   });
@@ -231,7 +231,7 @@ describe('the rules', () => {
 
   test('refuse if this command cannot stop the process or move the data', () => {
     const managed = (usedBy?: string, obstacles: readonly string[] = []): string[] =>
-      refusals(state([...TWO, down(3)], { data: { ...DATA, usedBy }, process: { peerPort: 'silent', managed: 'stopped' } }), {
+      refusals(state([...TWO, down(3)], { data: { ...DATA, usedBy }, process: { peerPort: 'refused', managed: 'stopped' } }), {
         evidence: { obstacles },
       });
     expect(managed()).toEqual([]);
@@ -246,7 +246,7 @@ describe('the rules', () => {
     const removed = state(TWO, {
       record: RECORD,
       data: { ...DATA, usedBy: 'process 7' },
-      process: { peerPort: 'silent', managed: 'stopped' },
+      process: { peerPort: 'refused', managed: 'stopped' },
     });
     expect(refusals(removed)).toEqual([]);
   });
@@ -315,7 +315,7 @@ describe('the rules', () => {
     expect(refusals(state([...TWO, member(3)], { data: other }), { healthy: true })).toEqual(['wrong-data']);
     const used = (peerPort: ReplaceState['process']['peerPort']): string[] =>
       refusals(state([...TWO, down(3)], { data: { ...other, usedBy: 'process 7 (etcd)' }, process: { peerPort, managed: undefined } }));
-    expect(used('silent')).toEqual(['wrong-data']);
+    expect(used('refused')).toEqual(['wrong-data']);
     // The member was started as a new cluster, at its own address.
     expect(used('open')).toEqual([]);
   });

@@ -87,7 +87,7 @@ export async function probePeers(urls: readonly string[], signal: AbortSignal): 
   const portStates = await Promise.all(urls.map((url) => probePort(url, signal)));
   signal.throwIfAborted();
   if (portStates.includes('open')) return 'open';
-  return portStates.length === 0 || portStates.includes('unknown') ? 'unknown' : 'silent';
+  return portStates.length === 0 || portStates.includes('unknown') ? 'unknown' : 'refused';
 }
 
 /** Runs only once, because the log describes the past, and HashKV blocks writes on each member. */

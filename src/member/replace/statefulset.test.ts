@@ -9,7 +9,7 @@ import type { ReplaceState } from './types.ts';
 const BROKEN = [podMember(0), podMember(1, { is: 'down' }), podMember(2)];
 
 function stateOf(members: readonly Member[], part: Partial<ReplaceState> = {}): ReplaceState {
-  const process = { peerPort: 'silent', managed: undefined } as const;
+  const process = { peerPort: 'refused', managed: undefined } as const;
   const view = clusterViewOf(members);
   return {
     name: 'etcd-1',

@@ -1,9 +1,9 @@
+import type { PortState } from '../../etcd/cluster/port-state.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { DataState } from '../../local-data/data-dir.ts';
 
 export interface ProcessState {
-  /** The state of the peer port. `silent`: it refuses connections. `unknown`: it neither accepts nor refuses them. */
-  readonly peerPort: 'open' | 'silent' | 'unknown';
+  readonly peerPort: PortState;
   /** Undefined if no unit or static pod was specified. */
   readonly managed: 'running' | 'stopped' | undefined;
 }

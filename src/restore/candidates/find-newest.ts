@@ -108,7 +108,7 @@ async function probeRunningMembers(
   if (responding.length === 0) {
     unneeded.abort();
     const reasons = access.endpoints.flatMap((endpoint, index) =>
-      ports[index] === 'silent'
+      ports[index] === 'refused'
         ? []
         : `${endpoint} ${ports[index] === 'open' ? 'accepts connections, but did not report its status' : 'cannot be reached from this host'}`,
     );
