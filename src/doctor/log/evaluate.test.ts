@@ -234,7 +234,7 @@ describe('findings', () => {
     );
   });
 
-  it('forget an error once the member was replaced', async () => {
+  it('only warn of an error once the member was replaced', async () => {
     const start = (seconds: number) => line(seconds, 'starting an etcd server', { 'etcd-version': '3.6.16', name: 'm1' });
     const fails = line(2, 'tocommit(395) is out of range [lastIndex(44)]. Was the raft log corrupted, truncated, or lost?').replace(
       'info',
@@ -242,7 +242,10 @@ describe('findings', () => {
     );
     const broken = [start(0), line(1, `${A} became follower at term 2`), leads(1, 2, A, B), fails];
     expect((await read(...broken)).findings.map(({ code }) => code)).toEqual(['entries-lost']);
-    expect((await read(...broken, start(60), leads(61, 2, C, B), line(62, 'ready to serve client requests'))).findings).toEqual([]);
+    expect(await read(...broken, start(60), leads(61, 2, C, B), line(62, 'ready to serve client requests'))).toMatchObject({
+      verdict: 'warn',
+      findings: [{ code: 'exited-earlier', measured: expect.stringContaining('tocommit(395)') }],
+    });
   });
 
   it('do not blame a member whose log ends without an election', async () => {

@@ -5,7 +5,11 @@ import type { Step } from '../../step.ts';
 import { MANUAL_REASON } from '../advice/recover.ts';
 import type { Finding } from '../types.ts';
 import { causeOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
+import { type Exit, isWait } from '../../etcd/log/exits.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
+import type { PeerTlsError } from '../../etcd/log/peer-tls.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
 import type { History } from './history.ts';
 import type { Names } from './names.ts';
 import { reasonOf } from './election-reasons.ts';
@@ -17,7 +21,7 @@ const ONGOING_WINDOW_MS = 10_000;
 /** etcd compares the clocks every 30 s. */
 const CLOCK_REPORT_MAX_AGE_MS = 60_000;
 /** Replacing the member's data does not fix these faults. */
-const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed'];
+const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed', 'out-of-memory', 'crashed', 'corrupt-alarm'];
 
 /** A note for commands that have neither a configuration file nor an endpoint. */
 export const NO_ENDPOINTS_NOTE = 'without a configuration file, add --endpoints with a healthy member';
@@ -31,12 +35,14 @@ export interface ParsedLog {
 }
 
 export function findingsOf(parsed: ParsedLog): readonly Finding[] {
-  const faults = parsed.members.flatMap((member) => faultFinding(member, parsed.names));
+  const faults = parsed.members.flatMap((member) => exitFindings(member, parsed.names));
   const others = otherClusters(parsed);
-  const explained = faults.length + others.length > 0;
+  const tls = peerTlsFindings(parsed);
+  const explained = faults.some(({ code }) => code !== 'exited-earlier') || others.length + tls.length > 0;
   return [
     ...faults,
     ...others,
+    ...tls,
     ...(explained ? [] : leaderless(parsed)),
     ...leaderChanges(parsed),
     ...slowDisks(parsed),
@@ -44,26 +50,41 @@ export function findingsOf(parsed: ParsedLog): readonly Finding[] {
   ];
 }
 
-function faultFinding(member: History, names: Names): Finding[] {
-  const { fault } = member;
-  if (fault === undefined) return [];
+/** The exit that the member has not recovered from comes first. Earlier ones are its evidence, or else a warning. */
+function exitFindings(member: History, names: Names): Finding[] {
   const subject = labelOf(member, names);
-  const last = fault.timeMs === undefined ? '' : ` at ${new Date(fault.timeMs).toISOString()}`;
-  const again = fault.times > 1 ? `${fault.times} times${last === '' ? '' : `, the last time${last}`}` : last.trim();
-  if (fault.code === 'corrupt-alarm')
-    return [{ code: fault.code, subject, measured: `${subject} reported${last}: ${shorten(fault.text)}` }];
-  return [
-    {
-      code: fault.code,
-      subject,
-      measured: `etcd exited${again === '' ? '' : ` ${again}`}: ${shorten(fault.text)}`,
-      steps: KEEPS_DATA.includes(fault.code)
-        ? []
-        : fault.code === 'member-was-removed'
-          ? replaceSteps(member, names, true)
-          : [...replaceSteps(member, names, false), ...recoverSteps(member)],
-    },
-  ];
+  const [last, ...earlier] = member.exits.list();
+  if (last === undefined) return [];
+  const evidence = [...(last.verdict === '' ? [] : [`systemd: ${last.verdict}`]), ...earlier.map((exit) => `earlier, ${exitText(exit)}`)];
+  const { code } = last;
+  if (last.followedBy === 'success') {
+    const remedy = code === 'out-of-memory' ? FINDINGS[code].act : undefined;
+    return [{ code: 'exited-earlier', subject, measured: exitText(last), evidence, remedy }];
+  }
+  const isRemoved = code === 'member-was-removed';
+  const steps = KEEPS_DATA.includes(code) ? [] : [...replaceSteps(member, names, isRemoved), ...(isRemoved ? [] : recoverSteps(member))];
+  return [{ code, subject, measured: exitText(last), evidence, remedy: last.cause && START_REMEDIES[last.cause], steps }];
+}
+
+function exitText(exit: Exit): string {
+  const { hasExited, text, times, timeMs } = exit;
+  const at = timeMs === undefined ? '' : ` at ${new Date(timeMs).toISOString()}`;
+  const when = times > 1 ? ` ${times} times${at === '' ? '' : `, the last time${at}`}` : at;
+  const verb = isWait(exit) ? 'could not start' : hasExited ? 'exited' : 'reported';
+  return `etcd ${verb}${when}: ${text}`;
+}
+
+function peerTlsFindings({ members, names, endMs }: ParsedLog): Finding[] {
+  return members.flatMap((member) => {
+    const own = labelOf(member, names);
+    const groups = Map.groupBy(member.peerTls.list(endMs), ({ problem, certificate }) => `${problem} ${certificate}`);
+    return [...groups.values()].map((errors): Finding => {
+      const peers = errors.map(({ peer }) => (peer === '' ? 'another member' : names.label(peer))).join(' and ');
+      const [error] = errors as [PeerTlsError];
+      const subject = error.certificate === 'own' ? own : peers;
+      return { code: 'peer-tls-failed', subject, ...describePeerTls(error, own, peers) };
+    });
+  });
 }
 
 function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'>, names: Names, removed: boolean): Step[] {
@@ -222,7 +243,11 @@ function unreachablePeers({ unreachable }: History, names: Names): string[] {
     [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
   const [ended, silent] = [labelsWith('ended'), labelsWith('silent')];
   return [
-    ...(ended === '' ? [] : [`the connections to ${ended} were closed or refused: etcd is not running there, or it was restarted`]),
+    ...(ended === ''
+      ? []
+      : [
+          `the connections to ${ended} were closed or refused: etcd is not running there, was restarted, or expects TLS where this member uses none`,
+        ]),
     ...(silent === '' ? [] : [`${silent} did not respond: hung, or cut off by a network partition`]),
   ];
 }
@@ -263,7 +288,9 @@ function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
 }
 
 function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
-  const unplanned = kept.filter((election) => !isPlanned(election));
+  // A member that keeps exiting has its own finding, with the cause.
+  const exiting = new Set(members.filter(({ exits }) => (exits.last?.times ?? 0) > 1).map(({ id }) => id));
+  const unplanned = kept.filter((election) => !isPlanned(election) && !(exiting.has(election.from) && causeOf(election) === 'restarted'));
   const worst = busiest(unplanned);
   if (worst.length < ELECTION_THRESHOLD.elections) return [];
   const [most] = losses;
@@ -310,13 +337,4 @@ export function diskClaim(members: readonly History[]): string | undefined {
 
 export function labelOf({ name, id }: Pick<History, 'name' | 'id'>, names: Names): string {
   return names.nameOf(id) || name || id || 'an unnamed member';
-}
-
-/**
- * Shortens a message from etcd. It can quote names and paths, so control characters that change the text direction in a
- * terminal are removed.
- */
-function shorten(text: string): string {
-  const visible = text.replaceAll(/[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, '');
-  return visible.length > 300 ? `${visible.slice(0, 300)}…` : visible;
 }

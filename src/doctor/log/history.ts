@@ -1,7 +1,8 @@
 /** The history in one member's log: its successive leaders, and the signs of trouble before each change. */
 import type { Election, Elections, Signs } from './elections.ts';
 import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts';
-import type { Fault } from '../../etcd/log/faults.ts';
+import { Exits } from '../../etcd/log/exits.ts';
+import { PeerTls } from '../../etcd/log/peer-tls.ts';
 
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
 const SIGN_WINDOW_BEFORE_MS = 15_000;
@@ -10,12 +11,6 @@ const SIGN_WINDOW_AFTER_MS = 5_000;
 
 /** `EOF` and refused or reset connections mean that no process holds the other end any more. */
 const CONNECTION_CLOSED = /EOF|connection refused|connection reset|broken pipe/;
-
-export interface ObservedFault extends Fault {
-  /** How often this happened. */
-  readonly times: number;
-  readonly timeMs: number | undefined;
-}
 
 /** How often this member exchanged requests with members of a different cluster. */
 export interface ForeignContacts {
@@ -46,8 +41,8 @@ export class History {
   electionMs: number | undefined;
   dataDir = '';
   walDir = '';
-  /** Undefined while the member is healthy. */
-  fault: ObservedFault | undefined;
+  readonly exits = new Exits();
+  readonly peerTls = new PeerTls();
   restarts = 0;
   /** How often only this member lost contact with the leader. */
   contactLosses = 0;
@@ -72,8 +67,6 @@ export class History {
   readonly unreachable = new Map<string, 'ended' | 'silent'>();
   readonly #elections: Elections;
   #hasPeerContact = false;
-  /** Whether the process has started since its last error. */
-  #fresh = false;
   #booted = false;
   #leader = '';
   #term = 0;
@@ -122,7 +115,8 @@ export class History {
 
   /** The new process may belong to a different cluster. */
   #start(): void {
-    this.#fresh = true;
+    this.exits.start();
+    this.peerTls.clear();
     this.#hasPeerContact = false;
     this.listed.clear();
     this.foreignContacts.clear();
@@ -140,6 +134,8 @@ export class History {
   }
 
   take(event: LogEvent, timeMs: number | undefined): void {
+    this.exits.take(event, timeMs);
+    this.peerTls.take(event, timeMs);
     switch (event.kind) {
       case 'leader':
         return event.to === '' ? this.#lose(event.from, timeMs) : this.#follow(event, timeMs);
@@ -191,30 +187,8 @@ export class History {
         return;
       case 'other-cluster':
         return this.#recordForeignContact(event, timeMs);
-      case 'serving':
-        this.fault = undefined;
-        return;
-      case 'fault':
-        return this.fail(event.fault, timeMs);
       default:
     }
-  }
-
-  /** Several lines can report one error. A start that fails repeatedly also counts as one error. */
-  fail({ code, text }: Fault, timeMs: number | undefined): void {
-    const known = this.fault;
-    const again = known === undefined || this.#fresh || !isWithin(known.timeMs ?? timeMs ?? 0, timeMs ?? known.timeMs ?? 0, 1000);
-    this.#fresh = false;
-    // Go repeats etcd's last message, and then prints its stack trace.
-    const echo = text === '' || text.startsWith('panic: ');
-    if (known !== undefined && code !== known.code && code === 'start-failed') return;
-    if (known !== undefined && !again && echo && known.code !== 'start-failed') return;
-    this.fault = {
-      code,
-      text: text || known?.text || 'a panic',
-      times: code === known?.code ? known.times + (again ? 1 : 0) : 1,
-      timeMs: timeMs ?? known?.timeMs,
-    };
   }
 
   #markLeaderless(timeMs: number | undefined): void {

@@ -4,8 +4,7 @@
  * last, as long as the logs are not interleaved.
  */
 import type { Elections } from './elections.ts';
-import type { Entry } from '../../etcd/log/entry.ts';
-import type { LogEvent } from '../../etcd/log/events.ts';
+import type { LoggedEvent } from '../../etcd/log/reader.ts';
 import { History } from './history.ts';
 import type { Names } from './names.ts';
 
@@ -28,6 +27,7 @@ export class Members {
   readonly #byId = new Map<string, History>();
   readonly #all = new Set<History>();
   readonly #streams = new Map<string, Stream>();
+  #unknown: History | undefined;
   /** The number of lines that could belong to any of several members. */
   unassigned = 0;
 
@@ -41,11 +41,11 @@ export class Members {
     const all = [...this.#all];
     const identified = new Set(all.filter(({ id }) => id !== '').map(({ id }) => this.#names.nameOf(id)));
     return all.filter(
-      ({ id, name, fault, leaderless }) => id !== '' || (fault ?? leaderless) !== undefined || (name !== '' && !identified.has(name)),
+      ({ id, name, exits, leaderless }) => id !== '' || (exits.last ?? leaderless) !== undefined || (name !== '' && !identified.has(name)),
     );
   }
 
-  take(event: LogEvent, { origin, timeMs }: Pick<Entry, 'origin' | 'timeMs'>): void {
+  take({ event, origin, timeMs }: LoggedEvent): void {
     const stream = this.#stream(origin);
     if (event.self !== undefined && event.self !== stream.history.id) this.#identify(stream, event.self);
     if (event.kind === 'member') {
@@ -55,10 +55,21 @@ export class Members {
     }
     if (event.kind === 'settings' && event.initialCluster !== undefined) this.#names.learnCluster(event.initialCluster);
     // Two members start at the same time.
-    const { id, name, fault } = stream.history;
-    if (event.kind === 'settings' && event.name !== undefined && id === '' && name !== '' && name !== event.name && fault === undefined)
+    const { id, name, exits } = stream.history;
+    if (
+      event.kind === 'settings' &&
+      event.name !== undefined &&
+      id === '' &&
+      name !== '' &&
+      name !== event.name &&
+      exits.last === undefined
+    )
       stream.mixed = true;
+    // An exit is reported even if the log does not show whose it is.
+    if (event.kind === 'fault' && stream.mixed) return (this.#unknown ??= this.#history()).take(event, timeMs);
     if (event.self === undefined && stream.mixed) {
+      if (event.kind === 'handshake-failed') return;
+      if (event.kind === 'serving') this.#unknown?.take(event, timeMs);
       if (event.kind === 'peer-back') for (const history of this.#all) history.take(event, timeMs);
       this.unassigned += 1;
       return;
@@ -72,7 +83,7 @@ export class Members {
     } else if (event.kind === 'cluster') history.cluster = event.cluster;
     else history.take(event, timeMs);
     if (event.kind === 'serving' && history.name !== '')
-      for (const earlier of this.#all) if (earlier.name === history.name) earlier.fault = undefined;
+      for (const earlier of this.#all) if (earlier.name === history.name) earlier.exits.take(event, timeMs);
   }
 
   #stream(origin: string): Stream {
@@ -95,7 +106,8 @@ export class Members {
     const { history } = stream;
     stream.seen.clear();
     stream.starting = true;
-    if (history.id === '' && history.name === '' && history.fault === undefined) return;
+    // A process that failed before it logged its name is taken for the same member.
+    if (history.id === '' && history.name === '') return;
     stream.history = this.#history();
     stream.seen.add(stream.history);
   }
@@ -133,6 +145,7 @@ export class Members {
   /** The new process belongs to a member that is already known. */
   #become(stream: Stream, known: History): void {
     this.#all.delete(stream.history);
+    known.exits.adopt(stream.history.exits);
     known.continueWith(stream.history);
     stream.history = known;
     stream.seen.add(known);

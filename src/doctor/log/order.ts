@@ -2,13 +2,7 @@
  * Restores the order of events. `journalctl -r` and log viewers show the newest line first, `cat etcd.log*` starts with
  * the newest file, and exports may have no order at all.
  */
-import type { LogEvent } from '../../etcd/log/events.ts';
-
-export interface LoggedEvent {
-  readonly event: LogEvent;
-  readonly origin: string;
-  readonly timeMs: number | undefined;
-}
+import type { LoggedEvent } from '../../etcd/log/reader.ts';
 
 /** Within one log, times can go back by this much: etcd 3.4 logs some lines in whole seconds. */
 const JITTER_MS = 2_000;

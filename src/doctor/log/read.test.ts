@@ -114,11 +114,11 @@ describe('fatal errors', () => {
     }
   });
 
-  it('does not report an error from which the member recovered', async () => {
+  it('only warns of an error from which the member recovered', async () => {
     const { findings, verdict } = await read(
       sample('snapshot-missing-3.5').replaceAll('2026-12-21', '2026-12-20') + sample('elections-3.5'),
     );
-    expect([findings, verdict]).toEqual([[], 'ok']);
+    expect([findings.map(({ code }) => code), verdict]).toEqual([['exited-earlier'], 'warn']);
   });
 
   it('reports the latest error even if an older log follows it', async () => {

@@ -6,14 +6,13 @@ import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
 import { openLog } from './decode.ts';
 import { Elections, type ElectionSummary } from './elections.ts';
-import { type Entry, parseEntry } from '../../etcd/log/entry.ts';
-import { eventOf } from '../../etcd/log/events.ts';
+import { EventReader } from '../../etcd/log/reader.ts';
 import { textFormat } from './formats.ts';
 import { findingsOf } from './evaluate.ts';
 import type { History } from './history.ts';
 import { Members } from './members.ts';
 import { Names } from './names.ts';
-import { inOrder, type LoggedEvent } from './order.ts';
+import { inOrder } from './order.ts';
 import { rejoinLines } from './rejoin.ts';
 import { LineScanner } from './scan.ts';
 
@@ -56,41 +55,26 @@ const MAX_FRAGMENTS = 2;
 
 /** @throws WardenError `usage` if the input is not an etcd log */
 export async function readLog(input: Readable, { signal, now, onBytes }: LogContext): Promise<LogReport> {
-  const nowMs = now().getTime();
+  const reader = new EventReader(now().getTime());
   const names = new Names();
   const elections = new Elections();
   const members = new Members(elections, names);
-  let [startMs, endMs]: (number | undefined)[] = [];
-  let isEtcdLog = false;
-  const recordTime = ({ timeMs }: Entry): void => {
-    if (timeMs === undefined) return;
-    startMs = Math.min(startMs ?? Infinity, timeMs);
-    endMs = Math.max(endMs ?? 0, timeMs);
-  };
-  let pending: LoggedEvent[] = [];
   let [unrecognizedLines, fragments, batches] = [0, 0, 0];
   let isSortedInParts = false;
   let replayedMs = -Infinity;
   const replay = (): void => {
-    const events = inOrder(pending);
+    const events = inOrder(reader.drain());
     isSortedInParts ||= batches > 0 && (events[0]?.timeMs ?? Infinity) < replayedMs - 60_000;
     replayedMs = events.at(-1)?.timeMs ?? replayedMs;
-    for (const { event, origin, timeMs } of events) members.take(event, { origin, timeMs: timeMs ?? startMs });
-    [pending, batches] = [[], batches + 1];
+    for (const each of events) members.take({ ...each, timeMs: each.timeMs ?? reader.period.startMs });
+    batches += 1;
   };
   const scanner = new LineScanner((line) => {
-    const entry = parseEntry(line, nowMs);
-    if (entry === undefined) {
+    if (!reader.read(line)) {
       if (line.trim() !== '') unrecognizedLines += 1;
       if (FRAGMENT.test(line)) fragments += 1;
-      return;
     }
-    const event = eventOf(entry);
-    // The copy releases the chunk of text that the strings are slices of.
-    if (event !== undefined) pending.push(JSON.parse(JSON.stringify({ event, origin: entry.origin, timeMs: entry.timeMs })) as LoggedEvent);
-    if (pending.length >= MAX_SORTED_EVENTS) replay();
-    if (event !== undefined || startMs === undefined) recordTime(entry);
-    isEtcdLog ||= entry.etcd;
+    if (reader.pending >= MAX_SORTED_EVENTS) replay();
   });
   let sample = '';
   let bytes = 0;
@@ -101,13 +85,13 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
     scanner.feed(chunk);
     bytes += chunk.length;
     onBytes?.(bytes);
-    if (!isEtcdLog && bytes > MAX_UNRECOGNIZED_BYTES) break;
+    if (!reader.isEtcdLog && bytes > MAX_UNRECOGNIZED_BYTES) break;
   }
   scanner.end();
   replay();
-  const last = parseEntry(scanner.last, nowMs);
-  if (last !== undefined) recordTime(last);
-  if (!isEtcdLog) {
+  reader.recordTime(scanner.last);
+  const { startMs, endMs } = reader.period;
+  if (!reader.isEtcdLog) {
     if (fragments > MAX_FRAGMENTS && sample.includes('"caller":"etcd'))
       throw usageError('the lines of this etcd log are incomplete', CUT_ADVICE);
     const { name, hint } = textFormat(sample);

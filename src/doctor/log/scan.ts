@@ -49,6 +49,10 @@ const SLOW = 'apply request took too long';
 const SLOW_GAP = 24;
 const SLOW_TEXT_END = 'ms) to execute';
 
+/** A peer with a bad certificate is rejected 20 times a second, so a sample of these lines is enough. */
+const REJECTION = 'rejected connection';
+const REJECTION_SAMPLE = 17;
+
 const SPACE = 32;
 const QUOTE = 34;
 const BACKSLASH = 92;
@@ -63,6 +67,7 @@ export class LineScanner {
   #truncated = false;
   #lines = 0;
   #last = '';
+  #skipped = 0;
 
   /** @param take receives each line that may be relevant */
   constructor(take: (line: string) => void) {
@@ -127,6 +132,7 @@ export class LineScanner {
         if (bar < start) bar = positionOf(text, ' | ', start);
         noise = isNoiseText(text, start, bar, end);
       }
+      if (noise && (this.#skipped += 1) % REJECTION_SAMPLE === 0) noise = !isRejection(text.slice(start, end));
       if (!noise || this.#lines <= FIRST_LINES) this.#take(text.slice(start, Math.min(end, start + MAX_LINE_LENGTH)));
       last = start;
       start = end + 1;
@@ -134,6 +140,10 @@ export class LineScanner {
     // Copy the line, because a slice would keep the whole chunk in memory.
     if (from < to) this.#last = Buffer.from(text.slice(last, Math.min(to - 1, last + MAX_LINE_LENGTH)), 'latin1').toString('latin1');
   }
+}
+
+function isRejection(line: string): boolean {
+  return line.includes(REJECTION) && !line.includes('on client endpoint');
 }
 
 function positionOf(text: string, marker: string, from: number): number {

@@ -12,14 +12,15 @@ export interface Entry {
   readonly message: string;
   /** Returns a structured field of the entry, or an empty string if there is none. */
   field(name: string): string;
+  /** The JSON text that contains the fields. */
+  readonly fields: string;
+  readonly envelope: UnwrappedLine;
   /** Epoch milliseconds. Undefined if neither etcd nor the envelope has a timestamp. */
   readonly timeMs: number | undefined;
-  /** The host or pod that wrote the log, if the envelope names it. */
-  readonly origin: string;
   /** Whether the entry comes from zap, whose messages are constant and whose values are in fields. */
   readonly structured: boolean;
-  /** Whether the level is error or worse, or the process is exiting. */
-  readonly severe: boolean;
+  /** The process exits after a `fatal` entry. A `bare` line is in no log format, and can be from any process. */
+  readonly level: 'info' | 'error' | 'fatal' | 'bare';
   /** Whether the line is certainly from etcd, and not from another process that uses the same logging library. */
   readonly etcd: boolean;
 }
@@ -33,19 +34,17 @@ const CONSOLE =
   /(\d{4}-\d\d-\d\dT\S{8,30})\s+(debug|info|warn|error|dpanic|panic|fatal)\s+(?:[\w.-]+\s+)?([\w@./-]+\.go:\d+)\s+([^\t]*?)(?:(?:\t| +(?=\{"))(\{.*)|\t|$)/i;
 const CAPNSLOG = /(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?) ([TDINWEC]) \| ([a-z][\w/-]*): (.*)$/;
 const RAFT = /raft(\d{4})\/(\d\d)\/(\d\d) (\d\d:\d\d:\d\d) (?:(DEBUG|INFO|WARN|ERROR|FATAL): )?(.*)$/;
-
-/** What Go prints, without a timestamp, when a process crashes, and the first stack frame that points to the database. */
-const GO_CRASH = /^(?:panic: |fatal error: |unexpected fault address |\[signal SIG|go\.etcd\.io\/bbolt[.@/])/;
+/** What precedes the content of a request in the messages of etcd 3.4. */
+const REQUEST_START = 'request "';
 
 /**
+ * Returns nothing for a truncated entry whose message is incomplete.
  * @param line latin1, one character per byte
- * @param executable the executable that wrote the line, if it is known from elsewhere
  */
-export function parseEntry(line: string, nowMs: number, executable = ''): Entry | undefined {
+export function parseEntry(line: string, nowMs: number): Entry | undefined {
   if (line.startsWith(ZAP)) return zapEntry(line, NO_ENVELOPE);
   const plain = line.includes('\u001b') ? stripVTControlCharacters(line) : line;
-  const unwrapped = unwrap(plain.trimEnd(), nowMs);
-  const envelope = unwrapped.executable === '' && executable !== '' ? { ...unwrapped, executable } : unwrapped;
+  const envelope = unwrap(plain.trimEnd(), nowMs);
   const start = startOfZap(envelope.text);
   if (start === -1) return textEntry(utf8(envelope.text), envelope);
   return zapEntry(
@@ -70,30 +69,26 @@ const NO_ENVELOPE: UnwrappedLine = { text: '', timeMs: undefined, origin: '', ex
 class ZapEntry implements Entry {
   readonly structured = true;
   readonly message: string;
-  readonly #text: string;
-  readonly #envelope: UnwrappedLine;
+  readonly fields: string;
+  readonly envelope: UnwrappedLine;
   #timeMs: number | undefined;
 
   constructor(message: string, text: string, envelope: UnwrappedLine) {
     this.message = message;
-    this.#text = text;
-    this.#envelope = envelope;
+    this.fields = text;
+    this.envelope = envelope;
   }
 
   field(name: string): string {
-    return jsonField(this.#text, name) ?? '';
+    return jsonField(this.fields, name) ?? '';
   }
 
   get timeMs(): number | undefined {
-    return (this.#timeMs ??= timeOf(this.field('ts') || this.field('@timestamp')) ?? this.#envelope.timeMs);
+    return (this.#timeMs ??= timeOf(this.field('ts') || this.field('@timestamp')) ?? this.envelope.timeMs);
   }
 
-  get origin(): string {
-    return this.#envelope.origin;
-  }
-
-  get severe(): boolean {
-    return isSevere(this.field('level'));
+  get level(): Entry['level'] {
+    return levelOf(this.field('level'));
   }
 
   get etcd(): boolean {
@@ -108,39 +103,41 @@ function zapEntry(text: string, envelope: UnwrappedLine): Entry | undefined {
   return message === undefined || isCut ? undefined : new ZapEntry(message, text, envelope);
 }
 
-function textEntry(text: string, envelope: UnwrappedLine): Entry | undefined {
+function textEntry(text: string, envelope: UnwrappedLine): Entry {
   const after = ({ index }: RegExpExecArray): UnwrappedLine => ({ ...envelope, origin: envelope.origin || nameBefore(text, index) });
-  const tabs = CONSOLE.exec(text);
+  // A logged request can contain text in any of the formats, so the format must show before it.
+  const head = text.slice(0, text.includes(REQUEST_START) ? text.indexOf(REQUEST_START) + REQUEST_START.length : undefined);
+  const tabs = CONSOLE.test(head) ? CONSOLE.exec(text) : null;
   if (tabs !== null) {
     const [, time = '', level = '', caller = '', message = '', fields = ''] = tabs;
-    return entry(after(tabs), { time, severe: isSevere(level), message, fields, etcd: CALLER.test(caller) });
+    return entry(after(tabs), { time, level: levelOf(level), message, fields, etcd: CALLER.test(caller) });
   }
-  const capnslog = CAPNSLOG.exec(text);
+  const capnslog = CAPNSLOG.test(head) ? CAPNSLOG.exec(text) : null;
   if (capnslog !== null) {
     const [, time = '', level = '', packageName, message = ''] = capnslog;
     // The final message of a process that cannot start.
     const isStartFailure = level === 'C' && packageName === 'etcdmain';
     const content = isStartFailure ? { message: 'failed to start etcd', fields: JSON.stringify({ error: message }) } : { message };
-    return entry(after(capnslog), { time, severe: level === 'E' || level === 'C', etcd: true, ...content });
+    return entry(after(capnslog), { time, level: levelOf(level), etcd: true, ...content });
   }
-  const raft = RAFT.exec(text);
+  const raft = RAFT.test(head) ? RAFT.exec(text) : null;
   if (raft !== null) {
     const [, year, month, day, clock, level, message = ''] = raft;
     // A panic has no level.
     return entry(after(raft), {
       time: `${year}-${month}-${day}T${clock}`,
-      severe: level === undefined || isSevere(level),
+      level: levelOf(level ?? 'panic'),
       message,
       etcd: true,
     });
   }
-  if (GO_CRASH.test(text)) return entry(envelope, { time: '', severe: true, message: text, etcd: text.startsWith('go.etcd.io/') });
-  // etcd 3.4 sends its messages to the journal without a timestamp and package.
-  return envelope.executable === 'etcd' ? entry(envelope, { time: '', severe: true, message: text, etcd: true }) : undefined;
+  return entry(envelope, { time: '', level: 'bare', message: text, etcd: false });
 }
 
-function isSevere(level: string): boolean {
-  return /^(?:error|dpanic|panic|fatal)/i.test(level);
+/** @param name the level as zap, raft or capnslog writes it */
+function levelOf(name: string): Entry['level'] {
+  if (/^(?:panic|fatal|C$)/i.test(name)) return 'fatal';
+  return /^(?:error|dpanic|E$)/i.test(name) ? 'error' : 'info';
 }
 
 /** `docker compose logs` and stern prefix each line with the container or pod name. A number or a time is no name. */
@@ -148,11 +145,18 @@ function nameBefore(text: string, end: number): string {
   return /^(?![\d./-]+(?: +[^ |]| *$))([\w./-]{1,80})(?: [\w.-]+)? *\|? *$/.exec(text.slice(0, end))?.[1] ?? '';
 }
 
-interface Parts extends Pick<Entry, 'severe' | 'message' | 'etcd'> {
+interface Parts extends Pick<Entry, 'level' | 'message' | 'etcd'> {
   readonly time: string;
   readonly fields?: string;
 }
 
-function entry({ timeMs, origin }: UnwrappedLine, { time, fields = '', ...rest }: Parts): Entry {
-  return { ...rest, structured: fields !== '', origin, timeMs: timeOf(time) ?? timeMs, field: (name) => jsonField(fields, name) ?? '' };
+function entry(envelope: UnwrappedLine, { time, fields = '', ...rest }: Parts): Entry {
+  return {
+    ...rest,
+    structured: fields !== '',
+    fields,
+    envelope,
+    timeMs: timeOf(time) ?? envelope.timeMs,
+    field: (name) => jsonField(fields, name) ?? '',
+  };
 }

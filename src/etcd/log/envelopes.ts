@@ -27,6 +27,8 @@ const JOURNAL = new RegExp(
 );
 /** What grep and `cat -n` put before a line: a file name, a line number, or both. */
 const POSITION = /^(?:(?!\d{4}-\d\d-\d\dT)[\w./@-]{1,300}:(?:\d+:(?!\d\d[: ]))?(?=[^\s/])| *\d{1,9}\t)/i;
+/** A line in the console format. Escaped JSON in it is a client's key. */
+const CONSOLE_CALLER = /^[^"]*\.go:\d+\s/;
 
 /** The fields that contain the etcd line in `journalctl -o json` and in the output of log collectors. */
 const MESSAGE_FIELDS = ['log', 'MESSAGE', 'message', 'line', 'textPayload', 'body', '_raw', '_msg'];
@@ -40,7 +42,8 @@ export function unwrap(line: string, nowMs: number): UnwrappedLine {
   }
   // Exports put the line into a CSV field, or into a string with escaped quotes.
   if (line.includes('""msg""')) return { text: line.replaceAll('""', '"'), timeMs: undefined, origin: '', executable: '' };
-  const quoted = line.includes('"msg"') || !line.includes('\\"msg\\"') ? -1 : line.lastIndexOf('"', line.indexOf('{\\"'));
+  const isEscaped = !line.includes('"msg"') && line.includes('\\"msg\\"') && !CONSOLE_CALLER.test(line);
+  const quoted = !isEscaped ? -1 : line.lastIndexOf('"', line.indexOf('{\\"'));
   const position = POSITION.exec(line);
   let text = quoted === -1 ? line.slice(position?.[0].length ?? 0) : jsonField(`"line":${line.slice(quoted)}`, 'line')!;
   let timeMs: number | undefined;

@@ -21,6 +21,8 @@ export type LogEvent = { readonly self?: string } &
     | { readonly kind: 'leader'; readonly from: string; readonly to: string; readonly term: number }
     | { readonly kind: 'late-heartbeat' | 'slow-sync' | 'slow-request'; readonly ms: number }
     | { readonly kind: 'peer-lost'; readonly peer: string; readonly reason: string }
+    /** A TLS handshake failed at a port of this member, or with a peer that it has no ID for. */
+    | { readonly kind: 'handshake-failed'; readonly reason: string }
     | { readonly kind: 'peer-back'; readonly peer: string }
     | { readonly kind: 'clocks'; readonly peer: string; readonly ms: number }
     | ({ readonly kind: 'other-cluster' } & OtherCluster)
@@ -86,6 +88,9 @@ const EXACT: ReadonlyMap<string, Rule> = new Map(
     'peer became inactive (message send to peer failed)': (entry) => peerLost(entry.field('peer-id'), entry.field('error')),
     'peer became active': (entry) => ({ kind: 'peer-back', peer: entry.field('peer-id') }),
     'prober detected unhealthy status': (entry) => peerLost(entry.field('remote-peer-id'), entry.field('error')),
+    'rejected connection on peer endpoint': handshakeFailed,
+    'rejected connection': handshakeFailed,
+    'failed to get cluster response': handshakeFailed,
     'prober found high clock drift': (entry) => ({
       kind: 'clocks',
       peer: entry.field('remote-peer-id'),
@@ -130,6 +135,8 @@ const TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent | 
     /^request sent was ignored \(cluster ID mismatch: (?:remote|peer)\[(\w+)\]=(\w+), local=(\w+)/,
     ([, peer = '', theirs = '', ours = '']) => ({ kind: 'other-cluster', peer, caller: '', theirs, ours }),
   ],
+  [/^rejected connection from \S+ \(error "(.*)", ServerName/, ([, reason = '']) => ({ kind: 'handshake-failed', reason })],
+  [/^could not get cluster response from \S+ (.*)/, ([, reason = '']) => ({ kind: 'handshake-failed', reason })],
   [/^\/health error; no leader/, () => ({ kind: 'no-leader' })],
 ];
 
@@ -158,13 +165,11 @@ export function eventOf(entry: Entry): LogEvent | undefined {
   const raft = RAFT.exec(message);
   if (raft !== null) {
     const event = firstMatch(RAFT_TEXTS, raft[2]!);
-    return event === undefined ? undefined : { ...event, self: raft[1]! };
+    if (event !== undefined) return { ...event, self: raft[1]! };
   }
   const boot = BOOT.exec(message);
   if (boot !== null) return { kind: 'boot', self: boot[1]! };
-  // Among the other zap messages, only errors matter.
-  const error = entry.structured ? entry.field('error') : '';
-  const fault = error === '' && !entry.severe ? undefined : faultOf(message, error, entry.severe);
+  const fault = faultOf(entry);
   if (fault !== undefined) return { kind: 'fault', fault };
   return entry.structured ? undefined : firstMatch(TEXTS, message);
 }
@@ -197,6 +202,10 @@ function lateHeartbeat(time: string): LogEvent {
 
 function peerLost(peer: string, reason: string, self = ''): LogEvent {
   return { kind: 'peer-lost', peer, reason, ...selfField(self) };
+}
+
+function handshakeFailed(entry: Entry): LogEvent {
+  return { kind: 'handshake-failed', reason: entry.field('error') };
 }
 
 function otherCluster(entry: Entry, { peer = '', caller = '' }: { readonly peer?: string; readonly caller?: string }): LogEvent {

@@ -45,6 +45,15 @@ export function utf8(text: string): string {
   return /[\u0080-\u00ff]/.test(text) && !/[^\u0000-\u00ff]/.test(text) ? Buffer.from(text, 'latin1').toString() : text;
 }
 
+/**
+ * Makes logged text safe for a terminal, and short. Go wraps errors from the outside in, so the reason is at the end,
+ * and the middle is dropped.
+ */
+export function quotable(text: string): string {
+  const visible = text.replaceAll(/[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, '').replaceAll(/\p{Cc}+/gu, ' ');
+  return visible.length > 400 ? `${visible.slice(0, 150)}…${visible.slice(-250)}` : visible;
+}
+
 function isEscaped(text: string, at: number): boolean {
   let slashes = 0;
   while (text[at - 1 - slashes] === '\\') slashes += 1;

@@ -1,8 +1,7 @@
 /** Diagnoses what is wrong with a member. */
 import { hex } from '../../etcd/ids.ts';
-import { parseEntry } from '../../etcd/log/entry.ts';
-import { eventOf } from '../../etcd/log/events.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
+import { lastRunOf } from '../../etcd/log/last-run.ts';
 import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../local-data/data-dir.ts';
@@ -26,6 +25,8 @@ const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> 
   'disk-full': { code: 'disk-full', message: 'its disk is full', quotes: true },
   'disk-errors': { code: 'disk-errors', message: 'its disk is failing', quotes: true },
   'start-failed': { code: 'start-failed', message: 'etcd fails to start', quotes: true },
+  'out-of-memory': { code: 'start-failed', message: 'etcd ran out of memory', quotes: true },
+  crashed: { code: 'start-failed', message: 'etcd exited', quotes: true },
 };
 const CLUSTER_ID_MISMATCH: Symptom = {
   code: 'cluster-id-mismatch',
@@ -34,19 +35,11 @@ const CLUSTER_ID_MISMATCH: Symptom = {
 
 /** @param lines the etcd log; only lines since the last start count */
 export function symptomsOfLog(lines: readonly string[]): Symptom[] {
-  const found = new Map<Symptom['code'], Symptom>();
-  for (const line of lines) {
-    const entry = parseEntry(line, 0, 'etcd');
-    const event = entry && eventOf(entry);
-    if (event?.kind === 'settings' && event.version) found.clear();
-    else if (event?.kind === 'other-cluster') found.set(CLUSTER_ID_MISMATCH.code, CLUSTER_ID_MISMATCH);
-    else if (event?.kind === 'fault') {
-      const { code, message, quotes } = FAULTS[event.fault.code];
-      if (event.fault.text !== '' || !found.has(code))
-        found.set(code, { code, message: quotes ? `${message}: ${event.fault.text}` : message });
-    }
-  }
-  return [...found.values()];
+  const { exit, hasForeignContact } = lastRunOf(lines);
+  const foreign = hasForeignContact ? [CLUSTER_ID_MISMATCH] : [];
+  if (exit?.followedBy !== 'nothing') return foreign;
+  const { code, message, quotes } = FAULTS[exit.code];
+  return [...foreign, { code, message: quotes ? `${message}: ${exit.text}` : message }];
 }
 
 /** `manual`: this command cannot set initial-cluster-state, and waits for an operator to do it. */

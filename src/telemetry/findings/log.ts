@@ -78,4 +78,28 @@ export const LOG_FINDINGS = {
     why: 'Without this member, the cluster tolerates fewer failures.',
     act: 'Fix the error that etcd reports.',
   },
+  'out-of-memory': {
+    verdict: 'bad',
+    title: 'etcd ran out of memory',
+    why: 'etcd needs memory for its key index, its recent raft entries and every response in flight. The same load kills it again after a restart.',
+    act: "Raise etcd's memory limit (`MemoryMax=` of the unit, or the limit of the pod), or add memory to the host. Then look for clients that list many keys at once. Leave the data directory as it is.",
+  },
+  crashed: {
+    verdict: 'bad',
+    title: 'etcd crashed or was killed',
+    why: 'Without this member, the cluster tolerates fewer failures.',
+    act: 'Start etcd again. If it was killed, `journalctl -k` shows whether it ran out of memory. If it panics again, search the etcd issues for the message.',
+  },
+  'exited-earlier': {
+    verdict: 'warn',
+    title: 'etcd failed earlier, and has started since',
+    why: 'The member runs again, but the cause may still exist.',
+    act: 'Check that the cause is fixed.',
+  },
+  'peer-tls-failed': {
+    verdict: 'bad',
+    title: 'TLS fails between members',
+    why: 'Members that cannot connect to each other do not count towards a quorum. Their data is not affected.',
+    act: 'Correct the peer certificates or the peer TLS settings. `etcd-warden doctor` on each host checks the files.',
+  },
 } as const satisfies Readonly<Record<string, FindingText>>;

@@ -1,0 +1,119 @@
+/** Turns the lines of a log into events. The log can also have the lines of systemd, the kernel and other services. */
+import { type Entry, parseEntry } from './entry.ts';
+import { eventOf, type LogEvent } from './events.ts';
+import { faultOfReason, isExitLine } from './faults.ts';
+import { supervisorEventOf } from './supervisors.ts';
+
+export interface LoggedEvent {
+  readonly event: LogEvent;
+  /** The host or pod that wrote the log, if the envelope names it. */
+  readonly origin: string;
+  readonly timeMs: number | undefined;
+}
+
+/** The offsets of all time zones are multiples of this. */
+const ZONE_STEP_MS = 15 * 60_000;
+const MAX_WRITERS = 100;
+
+export class EventReader {
+  /** Whether any line was certainly from etcd, or about it. */
+  isEtcdLog = false;
+  /** The times of the first and the last event. */
+  readonly period: { startMs?: number; endMs?: number } = {};
+  readonly #nowMs: number;
+  readonly #isOwnUnit: boolean;
+  /** The executables that have written etcd's lines, such as a wrapper. The crashes of others do not count. */
+  readonly #writers = new Set(['', 'etcd', 'k3s']);
+  #events: (LoggedEvent & { readonly isLocalTime: boolean })[] = [];
+  /** journalctl prints local times without a zone, while etcd's own times have one. */
+  #zoneMs = 0;
+  /** The previous line, if it had no level. */
+  #bareLine = '';
+
+  /** @param isOwnUnit whether every line is known to be from etcd's unit or pod */
+  constructor(nowMs: number, isOwnUnit = false) {
+    this.#nowMs = nowMs;
+    this.#isOwnUnit = isOwnUnit;
+  }
+
+  get pending(): number {
+    return this.#events.length;
+  }
+
+  /** Returns whether the line is in a known format. */
+  read(line: string): boolean {
+    const entry = parseEntry(line, this.#nowMs);
+    if (entry === undefined) return false;
+    const event = entry.level === 'bare' ? this.#readBare(entry) : this.#readEntry(entry);
+    if (typeof event !== 'object') {
+      if (this.period.startMs === undefined && entry.level !== 'bare') this.#extendPeriod(entry.timeMs);
+      return event === 'other';
+    }
+    const { timeMs, envelope } = entry;
+    if (timeMs !== undefined && envelope.timeMs !== undefined && entry.level !== 'bare')
+      this.#zoneMs = Math.round((timeMs - envelope.timeMs) / ZONE_STEP_MS) * ZONE_STEP_MS;
+    // The copy releases the chunk of text that the strings are slices of.
+    const copy = JSON.parse(JSON.stringify({ event, origin: envelope.origin, timeMs })) as LoggedEvent;
+    this.#events.push({ ...copy, isLocalTime: entry.level === 'bare' });
+    return true;
+  }
+
+  /** Returns the events since the last call, in the order of their lines. */
+  drain(): LoggedEvent[] {
+    const events = this.#events.map(({ event, origin, timeMs, isLocalTime }) => ({
+      event,
+      origin,
+      timeMs: timeMs !== undefined && isLocalTime ? timeMs + this.#zoneMs : timeMs,
+    }));
+    for (const { timeMs } of events) this.#extendPeriod(timeMs);
+    this.#events = [];
+    return events;
+  }
+
+  /** Extends the period to a line that need not be an event. */
+  recordTime(line: string): void {
+    const entry = parseEntry(line, this.#nowMs);
+    if (entry?.timeMs === undefined) return;
+    if (entry.level !== 'bare') this.#extendPeriod(entry.timeMs);
+    else if (entry.envelope.executable === 'etcd') this.#extendPeriod(entry.timeMs + this.#zoneMs);
+  }
+
+  #extendPeriod(timeMs: number | undefined): void {
+    if (timeMs === undefined) return;
+    this.period.startMs = Math.min(this.period.startMs ?? Infinity, timeMs);
+    this.period.endMs = Math.max(this.period.endMs ?? 0, timeMs);
+  }
+
+  #readEntry(entry: Entry): LogEvent | 'other' {
+    const { executable } = entry.envelope;
+    const event = eventOf(entry);
+    this.#bareLine = '';
+    this.isEtcdLog ||= entry.etcd;
+    if (event === undefined) return 'other';
+    if (!this.#writers.has(executable) && entry.etcd && this.#writers.size < MAX_WRITERS) this.#writers.add(executable);
+    return event.kind !== 'fault' || this.#isOwnUnit || this.#writers.has(executable) ? event : 'other';
+  }
+
+  #readBare(entry: Entry): LogEvent | 'other' | undefined {
+    const { message, envelope } = entry;
+    const reported = supervisorEventOf(message, envelope.executable, this.#isOwnUnit);
+    if (reported !== undefined) {
+      const lastWords = this.#bareLine;
+      this.#bareLine = '';
+      if (reported === 'other') return reported;
+      this.isEtcdLog = true;
+      // In the journal, etcd 3.4 and wrapper scripts log without levels. The last line before a failure is its reason.
+      const hasExited = reported.kind === 'fault' && reported.fault.stage === 'exit' && message.includes('code=exited');
+      if (!hasExited || lastWords === '') return reported;
+      return { kind: 'fault', fault: { ...faultOfReason(lastWords, 'exit'), verdict: reported.fault.text } };
+    }
+    if (!this.#isOwnUnit && !this.#writers.has(envelope.executable)) return undefined;
+    if (message.trim() !== '') this.#bareLine = message;
+    const isFromEtcd = this.#isOwnUnit || envelope.executable === 'etcd';
+    this.isEtcdLog ||= isFromEtcd || /^go\.etcd\.io\/|^ *etcd \[flags\]$/.test(message);
+    if (!isFromEtcd && !isExitLine(message)) return undefined;
+    const event = eventOf(entry);
+    this.isEtcdLog ||= event?.kind === 'fault' && event.fault.cause !== undefined;
+    return event ?? 'other';
+  }
+}
