@@ -97,6 +97,7 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, quorumL
     .map((finding) => {
       // The flags of this host do not fit a step on another host.
       const complete = (step: Step): Step => (step.where === undefined ? withCommands(step, facts.complete) : step);
+      if (finding.role !== undefined) return { ...finding, steps: finding.steps?.map(complete) ?? [] };
       if (finding.isFinal === true && (!quorumLost || FINDINGS[finding.code].verdict === 'bad'))
         return { ...finding, steps: finding.steps?.map(complete) ?? [] };
       if (quorumLost && !OUTAGE_CODES.has(finding.code)) return { ...finding, steps: [] };
@@ -114,7 +115,9 @@ export function nextSteps(findings: readonly Finding[]): Step[] {
   // While two clusters run, nothing else is repaired: not even a lost quorum.
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
   const codes = hasLostQuorum(findings) ? [...OUTAGE_CODES] : URGENT.flat();
-  const first = twoClusters.length > 0 ? twoClusters : codes.flatMap((code) => findings.filter((finding) => finding.code === code));
+  const causes = findings.filter(({ role }) => role === 'cause');
+  const others = codes.flatMap((code) => findings.filter((finding) => finding.code === code && finding.role === undefined));
+  const first = twoClusters.length > 0 ? twoClusters : [...causes, ...others];
   const urgent = first.flatMap(stepsOf);
   const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
   return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];

@@ -17,8 +17,10 @@ import { leadership } from './checks/leadership.ts';
 import { members } from './checks/members.ts';
 import { loadCatalog, quota } from './checks/quota.ts';
 import { upgrade } from './checks/upgrade.ts';
+import { examineHost, type HostReport } from './host/examine.ts';
+import { deferToCauses } from './host/symptoms.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
-import { verdictOf, worst } from './report.ts';
+import { reportOf, verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
 import { storedSource } from './stored-backups.ts';
 import type { Check, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
@@ -62,10 +64,10 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     samples,
     maintenance: () => (maintenance ??= reportMaintenance(cluster, context, { view, catalog: loadCatalog({ by, stored, cluster, view }) })),
   });
-  const finish = async (reports: readonly CheckReport[], checkContext: CheckContext): Promise<DoctorRun> => ({
+  const finish = async (reports: readonly CheckReport[], host: HostReport, checkContext: CheckContext): Promise<DoctorRun> => ({
     cluster: cluster.name,
     atMs: context.now().getTime(),
-    ...(await withAdvice(reports, checkContext)),
+    ...(await withAdvice(withHost(reports, host), checkContext)),
     memory: state,
   });
   try {
@@ -74,23 +76,33 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     signal.throwIfAborted();
     if (view instanceof Error) {
       const checkContext = checkContextOf(emptyView(cluster.name), new Map());
-      return await finish(await checkUnreachableCluster(checkContext, view, checks), checkContext);
+      const host = await examineHost({ cluster, view: undefined }, signal);
+      return await finish(await checkUnreachableCluster(checkContext, view, checks), host, checkContext);
     }
     if (upgradeTo !== undefined)
       requireUpgrade(
         parseTarget(upgradeTo),
         statusesOf(view).map(({ version }) => version),
       );
-    const [samples, succession] = await Promise.all([
+    const [samples, succession, host] = await Promise.all([
       sampleMetrics(cluster, view, options, context),
       assessRecoveries({ ...shared, view }),
+      examineHost({ cluster, view }, signal),
     ]);
     state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
     const checkContext = { ...checkContextOf(view, samples), succession };
-    return await finish(await Promise.all(checks.map((check) => check.run(checkContext))), checkContext);
+    return await finish(await Promise.all(checks.map((check) => check.run(checkContext))), host, checkContext);
   } finally {
     await stored.close();
   }
+}
+
+/** The cause comes first. */
+function withHost(reports: readonly CheckReport[], { causes, gaps }: HostReport): readonly CheckReport[] {
+  const measured = causes[0]?.measured ?? gaps[0];
+  if (measured === undefined) return reports;
+  const others = reports.map((report) => ({ ...report, findings: deferToCauses(report.findings, causes) }));
+  return [reportOf('host', { measured, findings: causes, gaps }), ...others];
 }
 
 /** A scheduled run lists the stores only if the advice depends on them. */

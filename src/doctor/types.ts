@@ -11,7 +11,8 @@ import type { StoredSource } from './stored-backups.ts';
 import type { SuccessionState } from '../succession/types.ts';
 
 export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
-export type CheckName = (typeof CHECKS)[number];
+/** `host` is reported only if this host has a member that does not respond, or an unfinished recovery. */
+export type CheckName = (typeof CHECKS)[number] | 'host';
 
 /** `unknown` means that the check could not measure what it needs. */
 export type Verdict = 'ok' | 'unknown' | 'warn' | 'bad';
@@ -36,6 +37,8 @@ export interface Finding {
   readonly steps?: readonly Step[];
   /** No adviser replaces these steps, even if there are none. Not part of the JSON output. */
   readonly isFinal?: true;
+  /** A `cause` was found on this host, and comes first. A `symptom` follows from it, and shares its steps. Not part of the JSON output. */
+  readonly role?: 'cause' | 'symptom';
 }
 
 export interface CheckReport {

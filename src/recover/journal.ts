@@ -11,6 +11,7 @@ import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';
 import { exists, findUnusedName, keepCopy, moveFile, replaceFile } from '../local-data/files.ts';
 import { stampOf } from '../local-data/moved-away.ts';
+import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
 import { syncDirectory } from '../store/local/directories.ts';
 import { replaceFile as writeSmallFile } from '../store/local/small-file.ts';
 import { listMovedData } from './host/old-data.ts';
@@ -18,7 +19,6 @@ import type { FileEdit } from './host/settings-text.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Joining, Rebuild } from './types.ts';
 
-export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
 const SCHEMA = 1;
 
 export interface Journal {

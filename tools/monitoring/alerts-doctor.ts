@@ -71,6 +71,8 @@ const SCHEDULED_FINDINGS: readonly FindingCode[] = [
   ...keysOf(QUOTA_FINDINGS),
   ...keysOf(CERTIFICATE_FINDINGS),
   ...keysOf(BACKUP_FINDINGS).filter((code) => code !== 'store-refuses'),
+  // Other causes on a host accompany a member that is down, which has its alert.
+  'recovery-unfinished',
   'release-loses-data',
   'stored-members-differ',
 ];

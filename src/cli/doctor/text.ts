@@ -29,24 +29,40 @@ const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 
 /** The next steps come last, where they stay visible in a terminal. Other steps are shown with their finding. */
 export function doctorRunText({ checks, steps = [] }: DoctorRun): Text {
-  const sorted = checks.toSorted((a, b) => ORDER.indexOf(a.verdict) - ORDER.indexOf(b.verdict));
+  const rankOf = ({ findings, verdict }: CheckReport): number => (findings[0]?.role === 'cause' ? -1 : ORDER.indexOf(verdict));
+  const sorted = checks.toSorted((a, b) => rankOf(a) - rankOf(b));
   const titles = new Set(steps.map(({ title }) => title));
-  return [sorted.map((report) => checkText(report, titles)), nextText(steps)];
+  // Checks that could not run for the same reason share a line.
+  const groups = Map.groupBy(sorted, (report) => (couldNotRun(report) ? report.measured : report));
+  return [Array.from(groups.values(), (group) => checkText(group, titles)), nextText(steps)];
 }
 
-function checkText({ check, verdict, measured, findings, gaps, steps = [] }: CheckReport, shown: ReadonlySet<string>): Text {
+function couldNotRun({ measured, findings, gaps }: CheckReport): boolean {
+  return findings.length === 0 && gaps.length === 1 && gaps[0] === measured;
+}
+
+function checkText(group: readonly CheckReport[], shown: ReadonlySet<string>): Text {
+  const { verdict, measured, findings, gaps, steps = [] } = group[0]!;
   const details = [
-    ...findings.map((finding) => findingText({ ...finding, steps: (finding.steps ?? []).filter(({ title }) => !shown.has(title)) })),
-    ...gaps.map((gap) => `not measured: ${gap}`),
+    ...findings
+      .filter(({ role }) => role !== 'symptom')
+      .map((finding) => findingText({ ...finding, steps: (finding.steps ?? []).filter(({ title }) => !shown.has(title)) }, measured)),
+    ...gaps.filter((gap) => gap !== measured).map((gap) => `not measured: ${gap}`),
     ...(steps.length === 0 ? [] : ['steps:', stepsText(steps)]),
   ];
-  return [`${verdict.padEnd(7)} ${check}: ${measured}`, details.length > 0 && [indented(details, 2), '']];
+  const names = group.map(({ check }) => check).join(', ');
+  return [`${verdict.padEnd(7)} ${names}: ${measured}`, details.length > 0 && [indented(details, 2), '']];
 }
 
-export function findingText({ code, subject, measured, evidence = [], remedy, steps = [] }: Finding): Text {
+/** @param headline a cause does not repeat it */
+export function findingText({ code, subject, measured, evidence = [], remedy, steps = [], role }: Finding, headline?: string): Text {
   const { verdict, title, why, act } = FINDINGS[code];
+  const isRepeated = role === 'cause' && measured === headline;
   return [
     `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`,
-    indented([measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)], 2),
+    indented(
+      [!isRepeated && measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)],
+      2,
+    ),
   ];
 }

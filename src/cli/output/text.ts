@@ -41,7 +41,7 @@ export function fields(rows: readonly (readonly [name: string, value: Text])[]):
 }
 
 /** Formats each sentence as a line such as `warning: the clock was wrong`. */
-export function labelled(label: 'note' | 'warning', sentences: readonly string[]): Text {
+export function labelled(label: 'note' | 'warning' | 'cause', sentences: readonly string[]): Text {
   return sentences.map((sentence) => `${label}: ${sentence}`);
 }
 

@@ -8,6 +8,8 @@ import { recoveryWindow, windowJson } from '../../changes/recovery-window.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
+import { examineHost } from '../../doctor/host/examine.ts';
+import { deferToCauses } from '../../doctor/host/symptoms.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -55,8 +57,9 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   // Maintenance may finish before it awaits the backups. A failure is reported below.
   listedBackups?.catch(() => undefined);
   const isScheduled = hasSchedule(loaded, cluster);
-  const [view, maintenance, listed, work] = await Promise.all([
+  const [view, host, maintenance, listed, work] = await Promise.all([
     probing.catch(asError),
+    probing.catch(() => undefined).then((probed) => examineHost({ cluster, view: probed }, context.signal)),
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog: listedBackups })).catch(asError),
     listing?.catch(asError),
     cluster.coordinate
@@ -89,6 +92,7 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
   const firstSinceMs = protection?.backups === 0 && work !== undefined ? firstBackupSince(work, nowMs) : undefined;
   const hidden = listed instanceof Error ? [] : (listed?.hidden ?? []);
   const faults = [
+    ...host.causes.map(({ code, measured }) => ({ codes: [code], otherwise: measured })),
     ...(hidden.length === 0 ? [] : [{ codes: ['backups-hidden'], otherwise: 'backups were deleted' } as const]),
     ...recoveries.flatMap(({ code, measured }) => (FINDINGS[code].verdict === 'bad' ? [{ codes: [code], otherwise: measured }] : [])),
     ...clusterFaults(report, view instanceof Error ? [] : view.members),
@@ -120,7 +124,8 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
           clusterId: succession?.clusterId,
         }).filter(({ code }) => firstSinceMs === undefined || code !== 'no-backup')),
   ];
-  const findings = view instanceof Error ? found : deferToSuccession(found, view, succession);
+  const explained = [...host.causes, ...deferToCauses(found, host.causes)];
+  const findings = view instanceof Error ? explained : deferToSuccession(explained, view, succession);
   const { advised, steps } =
     findings.length === 0
       ? { advised: [], steps: [] }
@@ -168,6 +173,11 @@ export async function status(invocation: Invocation): Promise<CommandResult> {
       steps: steps.map(stepJson),
     },
     text: [
+      labelled(
+        'cause',
+        host.causes.map(({ measured }) => measured),
+      ),
+      labelled('note', host.gaps),
       report instanceof Error
         ? errorText(`cluster ${name}`, report)
         : [clusterText(report, maintenance, name, nowMs), report.quorum === true && ['', maintenanceText(maintenance, forecast, nowMs)]],

@@ -46,14 +46,31 @@ describe('scheduled doctor runs', () => {
     await settle();
     jobs.started[0]!.resolve(doctorResult());
     await settle();
-    it.onSignals({ noSpace: true, corrupt: false });
+    it.onSignals({ noSpace: true, corrupt: false, noQuorum: false });
     it.tick(START + 1000, listed);
     await settle();
     jobs.started[1]!.resolve(doctorResult());
     await settle();
-    it.onSignals({ noSpace: true, corrupt: false });
+    it.onSignals({ noSpace: true, corrupt: false, noQuorum: false });
     it.tick(START + 2000, listed);
     expect(jobs.started).toHaveLength(2);
+  });
+
+  test('start when quorum is lost, and repeat every minute while this host has a cause', async () => {
+    const { it, jobs } = doctorSchedule();
+    it.tick(START, listed);
+    await settle();
+    jobs.started[0]!.resolve(doctorResult());
+    await settle();
+    it.onSignals({ noSpace: false, corrupt: false, noQuorum: true });
+    it.tick(START + 1000, listed);
+    await settle();
+    const findings = [{ code: 'recovery-unfinished', measured: 'it was interrupted', role: 'cause' }];
+    jobs.started[1]!.resolve({ ...doctorResult(), checks: [{ check: 'host', verdict: 'bad', measured: '', findings, gaps: [] }] });
+    await settle();
+    expect(it.tick(START + 2000, listed)).toBe(START + 1000 + MINUTE);
+    it.tick(START + 1000 + MINUTE, listed);
+    expect(jobs.started).toHaveLength(3);
   });
 
   test('do not wait for a store that hangs', async () => {

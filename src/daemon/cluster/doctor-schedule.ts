@@ -16,6 +16,8 @@ import type { ClusterSignals } from './observer.ts';
 /** The first doctor run waits this long for the inventory, so that it does not have to list the stores itself. */
 const INVENTORY_WAIT_MS = 60_000;
 const STANDBY_INTERVAL_MS = 60 * 60_000;
+/** An operator is probably working on a cause on this host, so the finding must follow quickly. */
+const CAUSE_INTERVAL_MS = 60_000;
 
 export class DoctorSchedule {
   readonly #context: ClusterContext;
@@ -54,10 +56,10 @@ export class DoctorSchedule {
     this.#startedMs = -Infinity;
   }
 
-  /** Schedules a doctor run soon after an alarm is raised. */
-  onSignals({ noSpace, corrupt }: Pick<ClusterSignals, 'noSpace' | 'corrupt'>): void {
-    const alarms = `${noSpace} ${corrupt}`;
-    const isNew = (noSpace || corrupt) && alarms !== this.#alarms;
+  /** Schedules a doctor run soon after an alarm is raised or quorum is lost, and when the cause on this host may be gone. */
+  onSignals({ noSpace, corrupt, noQuorum }: Pick<ClusterSignals, 'noSpace' | 'corrupt' | 'noQuorum'>): void {
+    const alarms = `${noSpace} ${corrupt} ${noQuorum}`;
+    const isNew = (noSpace || corrupt || noQuorum || this.#hasCause) && alarms !== this.#alarms;
     this.#alarms = alarms;
     if (!isNew) return;
     this.#runSoon = true;
@@ -71,12 +73,18 @@ export class DoctorSchedule {
 
   /** @returns when to call this again */
   tick(nowMs: number, stored: StoredBackups): number {
-    return this.#work.tick(nowMs, (slotMs = -Infinity) => {
+    const nextMs = this.#work.tick(nowMs, (slotMs = -Infinity) => {
       if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined || !this.#config.backup.enabled)) return undefined;
       this.#startedMs = nowMs;
       this.#runSoon = false;
       return () => this.#runDoctor(stored.newest?.id);
     });
+    const againMs = this.#startedMs + CAUSE_INTERVAL_MS;
+    return this.#hasCause && againMs > nowMs ? Math.min(nextMs, againMs) : nextMs;
+  }
+
+  get #hasCause(): boolean {
+    return findingsIn(this.#last).some(({ role }) => role === 'cause');
   }
 
   close(): Promise<void> {
@@ -86,7 +94,7 @@ export class DoctorSchedule {
   #isDue(nowMs: number, slotMs: number, isListed: boolean): boolean {
     const { clock, leadership } = this.#context;
     if (leadership() === undefined) return false;
-    if (this.#runSoon) return true;
+    if (this.#runSoon || (this.#hasCause && nowMs - this.#startedMs >= CAUSE_INTERVAL_MS)) return true;
     if (this.#startedMs === -Infinity) return isListed || clock.monotonicMs() - this.#openedMs >= INVENTORY_WAIT_MS;
     // The clock was set back.
     if (this.#startedMs > nowMs) return true;

@@ -5,6 +5,7 @@
 import { failureText } from '../../doctor/backups/facts.ts';
 import { evaluateAttempts, evaluateBackups } from '../../doctor/backups/evaluate.ts';
 import { forWatchedCluster } from '../../doctor/backups/watched-cluster.ts';
+import { deferToCauses } from '../../doctor/host/symptoms.ts';
 import { conditionsOf } from '../../doctor/members/evaluate.ts';
 import { CUT_OFF, foreignMembers } from '../../doctor/members/presence.ts';
 import type { DoctorRun, Finding } from '../../doctor/types.ts';
@@ -77,7 +78,9 @@ export function findingsOf(
     ...(status.succession?.findings ?? []),
     ...deferred([...current, ...doctorFindings.filter(({ code }) => !DAEMON_EVALUATED_CODES.has(code) && !isObserved(code))], status),
   ];
-  return all.toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'));
+  const causes = causesOf(status);
+  const others = deferToCauses(all, causes).filter(({ role }) => role !== 'cause');
+  return [...causes, ...others.toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'))];
 }
 
 function deferred(findings: readonly Finding[], { observation, succession }: ClusterStatus): Finding[] {
@@ -95,7 +98,11 @@ export function currentFindings(status: ClusterStatus, nowMs: number): Finding[]
     ...(status.isDiscovered ? backupFindings.map((each) => forWatchedCluster(each, status.cluster, status.file)) : backupFindings),
     ...alarmFindings(status.maintenance),
   ];
-  return deferred(findings, status);
+  return deferToCauses(deferred(findings, status), causesOf(status));
+}
+
+function causesOf({ doctorRun }: ClusterStatus): Finding[] {
+  return doctorRun?.checks.flatMap(({ findings }) => findings.filter(({ role }) => role === 'cause')) ?? [];
 }
 
 /** Returns problems that often resolve without intervention. Does not depend on the time. */

@@ -2,6 +2,7 @@
 import { BACKUP_FINDINGS } from './backups.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
+import { HOST_FINDINGS } from './host.ts';
 import { LEADERSHIP_FINDINGS } from './leadership.ts';
 import { LOG_FINDINGS } from './log.ts';
 import { MEMBER_FINDINGS } from './members.ts';
@@ -13,6 +14,7 @@ import { UPGRADE_FINDINGS } from './upgrade.ts';
 const TABLE = {
   ...LEADERSHIP_FINDINGS,
   ...MEMBER_FINDINGS,
+  ...HOST_FINDINGS,
   ...RECOVERY_FINDINGS,
   ...QUOTA_FINDINGS,
   ...CERTIFICATE_FINDINGS,
@@ -33,6 +35,7 @@ export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   Backups: BACKUP_FINDINGS,
   Leadership: LEADERSHIP_FINDINGS,
   Members: MEMBER_FINDINGS,
+  'The host of a member': HOST_FINDINGS,
   'After a recovery': RECOVERY_FINDINGS,
   'Size and quota': QUOTA_FINDINGS,
   Certificates: CERTIFICATE_FINDINGS,

@@ -1,0 +1,61 @@
+/** Decides whether a recovery on this host is unfinished, and names the ways out. Pure. */
+import type { OpenJournal } from '../../platform/recovery-journal.ts';
+import type { Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
+import type { Finding } from '../types.ts';
+
+/** This step only waits for other hosts. */
+const WAITING_STEP = 'stop-others';
+const UNDO = 'etcd-warden recover --undo';
+
+/**
+ * A journal in which nothing was changed binds no one.
+ * @param isHeld etcd or its clients are kept stopped. The journal lacks that step if the run ended within it
+ */
+export function hasChangedHost({ state, done, wasStopped }: OpenJournal, isHeld: boolean): boolean {
+  return isHeld || state === 'undoing' || wasStopped === true || done.some((step) => step !== WAITING_STEP);
+}
+
+export function unfinishedFinding(journal: OpenJournal): Finding {
+  const { member, state, done, stamp, isLocked } = journal;
+  const what = `${state === 'undoing' ? 'the undo of ' : ''}the recovery of ${member.name}`;
+  const position = done.length === 0 ? 'in its first step' : `after the step ${done.at(-1)}`;
+  const started = stamp.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ$/, '$1-$2-$3 $4:$5 UTC');
+  return {
+    code: 'recovery-unfinished',
+    subject: member.name,
+    measured: `${what} from ${started} ${isLocked ? `is in progress, ${position}` : `was interrupted ${position}`}`,
+    steps: isLocked ? [{ title: 'wait until `etcd-warden recover` ends on this host', commands: [], decision: true }] : waysOut(journal),
+  };
+}
+
+function waysOut({ state, rebuild, joining }: OpenJournal): Step[] {
+  const answer = 'what is left to do, then a question';
+  if (state === 'undoing') return [{ title: 'finish the undo', commands: [UNDO], answer }];
+  const source = joining === undefined ? (rebuild?.named ?? '') : command('--join', joining.host);
+  return [
+    { title: 'continue the recovery', commands: [`etcd-warden recover ${source}`.trim()], answer },
+    { title: 'or take it back, which restores the old data and settings', commands: [UNDO], decision: true },
+  ];
+}
+
+/**
+ * For a user who may not read the journal.
+ * @param trace what the recovery has left on this host, as a sentence
+ */
+export function tracedFinding(name: string | undefined, trace: string, path: string): Finding {
+  return {
+    code: 'recovery-unfinished',
+    subject: name,
+    measured: `a recovery is unfinished or in progress: ${trace}`,
+    evidence: [`this user cannot read its journal in ${path}`],
+    steps: [
+      {
+        title: 'as root, run the same `etcd-warden recover` command again. `doctor` prints it',
+        commands: ['sudo etcd-warden doctor'],
+        decision: true,
+      },
+      { title: 'or take it back, which restores the old data and settings', commands: [`sudo ${UNDO}`], decision: true },
+    ],
+  };
+}
