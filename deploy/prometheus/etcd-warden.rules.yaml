@@ -775,6 +775,15 @@ groups:
           summary: '{{ $labels.cluster }}: backups are on the same disk as etcd'
           description: Backups are on the same disk as etcd. Writing a backup delays etcd's WAL writes, which can trigger a leader election. If the disk fails, both the data and these backups are lost.
           runbook: docs/findings.md#shared-device
+      - alert: EtcdDoctorRecoveryUnfinished
+        expr: max by (cluster) (etcd_warden_finding{code="recovery-unfinished"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.cluster }}: a recovery on this host is unfinished'
+          description: A recovery on this host is unfinished. Until it ends, `recover` can keep etcd and its clients stopped, or etcd on a private port.
+          runbook: docs/findings.md#recovery-unfinished
       - alert: EtcdDoctorStoredMembersDiffer
         expr: max by (cluster) (etcd_warden_finding{code="stored-members-differ"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

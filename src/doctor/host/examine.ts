@@ -32,7 +32,8 @@ export async function examineHost(subject: HostSubject, signal: AbortSignal): Pr
     if (await isOfCluster({ peerUrls, clientUrls: [localUrl, clientUrl] }, subject, signal)) found.push(await findInJournal(journal));
   }
   if (journals.unreadable.length > 0)
-    for (const instance of await findMembers(subject, signal)) found.push(await findUnfinished(instance, { ...journals, open: [] }, signal));
+    for (const instance of await findMembers(subject, signal))
+      found.push(await findUnfinished(instance, { ...journals, open: [] }, signal));
   return { causes: found.flatMap((finding) => (finding === undefined ? [] : [{ ...finding, role: 'cause' as const }])), gaps: [] };
 }
 

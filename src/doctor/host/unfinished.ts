@@ -32,9 +32,9 @@ export function unfinishedFinding(journal: OpenJournal): Finding {
 function waysOut({ state, rebuild, joining }: OpenJournal): Step[] {
   const answer = 'what is left to do, then a question';
   if (state === 'undoing') return [{ title: 'finish the undo', commands: [UNDO], answer }];
-  const source = joining === undefined ? (rebuild?.named ?? '') : command('--join', joining.host);
+  const same = [command('etcd-warden', 'recover', ...(joining === undefined ? [] : ['--join', joining.host])), rebuild?.named];
   return [
-    { title: 'continue the recovery', commands: [`etcd-warden recover ${source}`.trim()], answer },
+    { title: 'continue the recovery', commands: [same.join(' ').trim()], answer },
     { title: 'or take it back, which restores the old data and settings', commands: [UNDO], decision: true },
   ];
 }
