@@ -42,10 +42,13 @@ const ZONES: Readonly<Record<string, number>> = {
 const BEFORE_TIME = String.raw`(?:[_ -]at[_ -]|[t_ .,@-]{1,3}|(?<=\d{8}))`;
 /** An hour of one digit is a time only with minutes after a colon or an `h`, or with AM or PM. */
 const HOUR = String.raw`(?<hour>[01]\d|2[0-3]|\d(?=[:h]\d\d|(?:[-_.]\d\d){0,2}[_ -]?[ap]m))`;
-const SECOND = String.raw`(?:(?:\k<colon>|m)(?<second>[0-5]\d)(?:[.,]\d{1,9}|\d{3}(?:\d{3}){0,2})?)?`;
+const ZONE_NAME = `(?:${Object.keys(ZONES).join('|')})(?![a-z])`;
+/** Tools that replace colons also replace the decimal point. Only a zone after it tells such a fraction from a counter. */
+const FRACTION = String.raw`[.,]\d{1,9}|\d{3}(?:\d{3}){0,2}|[-_:]\d{1,9}(?=${ZONE_NAME}|\+\d\d)|[-_:](?:\d{3}){1,3}(?=[_ -]${ZONE_NAME})`;
+const SECOND = String.raw`(?:(?:\k<colon>|m)(?<second>[0-5]\d)(?:${FRACTION})?)?`;
 const CLOCK = String.raw`${HOUR}(?:(?<colon>[-:_.h]?)(?<minute>[0-5]\d)${SECOND})?(?:[hms](?![a-z]))?(?:[_ -]?(?<half>[ap])m(?![a-z]))?`;
-const OFFSET = String.raw`(?<offset>\+(?:0\d|1[0-4])(?::?[0-5]\d)?|-(?:0\d|1[0-2]):?(?:00|30)|(?<=:\d\d)-(?:0\d|1[0-2]))`;
-const ZONE = String.raw`(?:[_ -]?(?<zone>${Object.keys(ZONES).join('|')})(?![a-z]))?(?:[_ ]?${OFFSET})?`;
+const OFFSET = String.raw`(?<offset>\+(?:0\d|1[0-4])(?::?[0-5]\d|[-_.](?:30|45))?|-(?:0\d|1[0-2]):?(?:00|30)|(?<=:\d\d)-(?:0\d|1[0-2]))`;
+const ZONE = String.raw`(?:[_ -]?(?<zone>${ZONE_NAME}))?(?:[_ ]?${OFFSET})?`;
 const TIME = `(?:${BEFORE_TIME}${CLOCK}${ZONE})?`;
 const MONTH_NAME = String.raw`(?<!\p{L})(?<word>\p{L}{3,12})`;
 const DAY = String.raw`(?<day>\d{1,2})(?:st|nd|rd|th)?`;
@@ -176,6 +179,6 @@ function onDay(noon: Date, modified: Date): number {
 }
 
 function hoursOf(offset: string): number {
-  const [hours, minutes] = [Number(offset.slice(1, 3)), Number(offset.slice(3).replace(':', '') || 0)];
+  const [hours, minutes] = [Number(offset.slice(1, 3)), Number(offset.slice(3).replace(/\D/, '') || 0)];
   return (offset.startsWith('-') ? -1 : 1) * (hours + minutes / 60);
 }
