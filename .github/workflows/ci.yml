@@ -17,9 +17,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      # Setup unpacks Debian packages. The test nodes need root and namespaces, and test data is in /dev/shm.
+      # Setup unpacks Debian packages. The test nodes need root and namespaces. Docker's own /dev/shm is noexec, so
+      # tests would not use it.
       image: node:24-bookworm
-      options: --privileged --init --shm-size=6g
+      options: --privileged --init --tmpfs /dev/shm:rw,exec,size=6g
     steps:
       - uses: actions/checkout@v7
         with:

@@ -1,8 +1,8 @@
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 
 /**
@@ -71,12 +71,22 @@ export function removeDirectory(directory: string): void {
 
 /**
  * Returns a memory-backed directory if it is large enough. A container has only 64 MiB there by default, and each etcd
- * preallocates twice that for its WAL.
+ * preallocates twice that for its WAL. Tests also run scripts from their directories, and Docker mounts it `noexec`.
  */
 export function memoryDirectory(): string {
-  if (!existsSync('/dev/shm')) return tmpdir();
+  if (!existsSync('/dev/shm') || isNoexec(realpathSync('/dev/shm'))) return tmpdir();
   const { blocks, bsize } = statfsSync('/dev/shm');
   return blocks * bsize >= MEMORY_BYTES ? '/dev/shm' : tmpdir();
+}
+
+/** The last line for a mount point is the mount that is visible. */
+function isNoexec(directory: string): boolean {
+  const mounts = readFileSync('/proc/self/mounts', 'utf8')
+    .split('\n')
+    .map((line) => line.split(' '));
+  const mountOn = (path: string): string[] | undefined =>
+    mounts.findLast(([, point]) => point === path) ?? (path === '/' ? undefined : mountOn(dirname(path)));
+  return mountOn(directory)?.[3]?.split(',').includes('noexec') === true;
 }
 
 function send(command: string): void {
