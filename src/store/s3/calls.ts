@@ -37,7 +37,12 @@ const MAX_RENEWALS = 2;
 export function createS3Calls(config: S3StoreConfig, clients: Clients, target: Target, explain: Attempt<unknown>): S3Calls {
   async function send<T>(attempt: Attempt<T>, signal: AbortSignal): Promise<T> {
     const { client, service } = await clients.current();
-    return attempt((command, abortSignal = signal) => client.send(command, { abortSignal }), service, signal);
+    const sendCommand: Send = async (command, abortSignal = signal) => {
+      const output = await client.send(command, { abortSignal });
+      if (output.$metadata.requestId === undefined) service.mayIgnoreCondition = true;
+      return output;
+    };
+    return attempt(sendCommand, service, signal);
   }
 
   /** Without a body, expired access keys, a wrong host name and a missing permission look the same. */

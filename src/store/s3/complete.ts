@@ -6,6 +6,7 @@ import { CompleteMultipartUploadCommand, type CompletedPart } from '@aws-sdk/cli
 import { createObject } from '../create.ts';
 import type { Bucket } from './bucket.ts';
 import { findObject, type SentObject } from './head.ts';
+import { rejectsOverwrites } from './service-features.ts';
 
 export interface Upload {
   readonly key: string;
@@ -22,9 +23,9 @@ export async function completeUpload(bucket: Bucket, { key, id, parts }: Upload,
   const call = (isDone: (signal: AbortSignal, isSafe: boolean) => Promise<boolean>): Promise<void> =>
     bucket.call(
       `completion of ${key}`,
-      async (send, { conditional }, inner) => {
-        if (await isDone(inner, conditional)) return;
-        await send(new CompleteMultipartUploadCommand({ ...input, ...(conditional ? { IfNoneMatch: '*' } : {}) }));
+      async (send, service, inner) => {
+        if (await isDone(inner, rejectsOverwrites(service))) return;
+        await send(new CompleteMultipartUploadCommand({ ...input, ...(service.conditional ? { IfNoneMatch: '*' } : {}) }));
       },
       {
         signal,

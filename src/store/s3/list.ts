@@ -18,7 +18,8 @@ export async function* listObjects(
   { startAfter = '', signal }: CallOptions & { readonly startAfter?: string },
 ): AsyncGenerator<ObjectInfo> {
   const fullPrefix = bucket.prefix + validPrefix(prefix);
-  const after = startAfter === '' ? '' : bucket.prefix + startAfter;
+  // Garage lists nothing if StartAfter lies before the prefix.
+  const after = compareKeys(startAfter, prefix) < 0 || startAfter === '' ? '' : bucket.prefix + startAfter;
   const misbehaves = (how: string): WardenError => new WardenError('store-misbehaves', `${bucket.location}: LIST ${how}`);
   let token: string | undefined;
   let last = after;

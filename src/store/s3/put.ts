@@ -8,7 +8,7 @@ import type { CallOptions, StoredObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { deleteQuietly } from './delete.ts';
 import { confirmObject, findObject, toBase64, type SentObject } from './head.ts';
-import type { Service } from './service-features.ts';
+import { rejectsOverwrites, type Service } from './service-features.ts';
 
 /**
  * Writes a small object, unless the key already exists. The body is a Buffer, because the SDK sends a stream in chunks
@@ -26,7 +26,7 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
       bucket.call(
         `PUT of ${key}`,
         async (send, service, signal) => {
-          if (await isDone(signal, service.conditional)) return;
+          if (await isDone(signal, rejectsOverwrites(service))) return;
           const condition = service.conditional ? { IfNoneMatch: '*' } : {};
           await send(new PutObjectCommand({ ...input, ...checksumOf(body, service), ...condition }));
         },

@@ -6,8 +6,13 @@ import type { S3StoreConfig } from '../../config/types.ts';
 import type { Diagnosis } from '../faults.ts';
 
 export interface Service {
-  /** Supports `If-None-Match: *`. Otherwise the store must check first whether the object exists. */
+  /** Supports `If-None-Match: *`. */
   readonly conditional: boolean;
+  /**
+   * The service may accept `If-None-Match` and overwrite anyway. Garage does, and shows itself only by responses without
+   * a request ID.
+   */
+  mayIgnoreCondition?: boolean;
   /** How the service checks a received body. */
   readonly checksum: 'crc32' | 'md5';
   /** Over TLS, accepts bodies whose SHA-256 is not part of the signature. */
@@ -16,6 +21,11 @@ export interface Service {
   readonly pathStyle: boolean;
   /** @returns true if the rejection reveals a missing feature, so that the same call may succeed without it */
   learn(rejection: Diagnosis, used: Features): boolean;
+}
+
+/** Otherwise the store must check first whether the object exists. */
+export function rejectsOverwrites({ conditional, mayIgnoreCondition }: Service): boolean {
+  return conditional && mayIgnoreCondition !== true;
 }
 
 /** Features that a request used. */
