@@ -31,6 +31,8 @@ export type EtcdCommand = 'etcd' | 'etcdctl' | 'etcdutl';
 export type OtherCommand =
   | 'versitygw'
   | 'weed'
+  | 'minio'
+  | 'garage'
   | 'age'
   | 'age-keygen'
   | 'bbolt'

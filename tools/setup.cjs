@@ -24,7 +24,7 @@ const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROG
   demo    the same, and one etcd; with --s3 VersityGW too
   test    the same, and every binary that the tests run
   nodes   the same as unit, and what a kubeadm cluster of test nodes runs
-  stores  the same as unit, and SeaweedFS, which the store tests run
+  stores  the same as unit, and MinIO, Garage and SeaweedFS, which the store tests run
   bench   packages, Node, and what the benchmarks run and compare with
 
   PROGRAM is one of ${Object.keys(PROGRAMS).join(', ')}

@@ -90,6 +90,12 @@ describe('setup', () => {
     expect(find('3.5.99')).toBeNull();
   });
 
+  test('without micromamba, says what to install for a store from conda-forge', () => {
+    const { code, stderr } = runSetup(['garage'], { PATH: home });
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/install micromamba, or garage \d+\.\d+\.\d+\n/);
+  });
+
   test('the error for a missing binary names the command that sets it up', () => {
     const script = "import('../programs.ts').then(({ program }) => program('etcd', '3.5')).catch((error) => console.log(error.message))";
     const output = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });

@@ -17,9 +17,11 @@ function cacheFolder() {
 /** Searches the directories in ETCD_WARDEN_TOOLS, then PATH, then the cache. */
 function find(name) {
   const configured = (process.env.ETCD_WARDEN_TOOLS || '').split(path.delimiter).filter(Boolean);
-  const searched = PROGRAMS[name].static
-    ? []
-    : (process.env.PATH || '').split(path.delimiter).filter((directory) => path.isAbsolute(directory));
+  // The tests of a store state what one release of it does.
+  const searched =
+    PROGRAMS[name].static || PROGRAMS[name].conda
+      ? []
+      : (process.env.PATH || '').split(path.delimiter).filter((directory) => path.isAbsolute(directory));
   const cached = cachedToolDirectory(name);
   return (
     findFirst(
@@ -36,6 +38,8 @@ function find(name) {
 function findFirst(name, from, directories, oldest) {
   for (const directory of directories) {
     const found = probeDirectory(name, directory);
+    // These builds do not report the version of their package.
+    if (found && from === 'cache' && PROGRAMS[name].conda) return { from, ...found, version: PROGRAMS[name].conda.version };
     if (found && !olderThan(found.version, oldest)) return { from, ...found };
   }
   return undefined;
@@ -67,7 +71,8 @@ function olderThan(version, wanted) {
 
 /** The name includes a hash of the pinned versions, so a changed go.sum causes a new build next to the old one. */
 function cachedToolDirectory(name) {
-  const suffix = PROGRAMS[name].go ? `${pinnedVersion(name)}-${hashPins(moduleOf(name))}` : 'debian';
+  const { go, conda } = PROGRAMS[name];
+  const suffix = go ? `${pinnedVersion(name)}-${hashPins(moduleOf(name))}` : conda ? conda.version : 'debian';
   return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[5-8]$/, '')}-${suffix}`);
 }
 
@@ -102,7 +107,9 @@ function manifestFile() {
 function readManifest() {
   try {
     const { chosenFolders, programs } = JSON.parse(fs.readFileSync(manifestFile(), 'utf8'));
-    return chosenFolders === (process.env.ETCD_WARDEN_TOOLS || '') ? programs : {};
+    if (chosenFolders !== (process.env.ETCD_WARDEN_TOOLS || '')) return {};
+    const isOutdated = ([name, { from, version }]) => from === 'cache' && PROGRAMS[name]?.conda && PROGRAMS[name].conda.version !== version;
+    return Object.fromEntries(Object.entries(programs).filter((entry) => !isOutdated(entry)));
   } catch {
     return {};
   }

@@ -2,7 +2,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { cachedToolDirectory, find, probeDirectory, manifestFile, readManifest, usable, writeManifest } = require('./find.cjs');
-const { buildWithGo, unpackDebian } = require('./make.cjs');
+const { buildWithGo, installFromConda, unpackDebian } = require('./make.cjs');
 const { makeRootFileSystem } = require('./root-file-system.cjs');
 const { plainError, createAtomically, log, step, withLock } = require('./support.cjs');
 const { PROGRAMS } = require('./table.cjs');
@@ -41,11 +41,12 @@ async function ensurePrograms(wanted) {
 }
 
 async function make(name) {
-  const { go, debian, rootFileSystem } = PROGRAMS[name];
+  const { go, debian, conda, rootFileSystem } = PROGRAMS[name];
   const directory = cachedToolDirectory(name);
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
     debian && ['from Debian', (partial) => fromDebian(name, partial)],
+    conda && ['from conda-forge', (partial) => installFromConda(conda, partial)],
     rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(rootFileSystem, partial)],
     name === 'etcd-any' && ['with Go', (partial) => buildWithGo(FASTEST_BUILD, partial)],
   ].filter(Boolean);

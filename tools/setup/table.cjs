@@ -1,6 +1,7 @@
 'use strict';
 // Lists the external tools by name, with their commands and how to obtain them if the host lacks them. tools/go pins
-// the versions that Go builds. `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
+// the versions that Go builds, and `conda` those from conda-forge.
+// `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
 // that compile time dominates.
 
 const GO = 'Go 1.21 or newer, or';
@@ -38,6 +39,8 @@ const PROGRAMS = {
   'etcd-any': { commands: ['etcd', 'etcdctl'], debian: ['etcd-server', 'etcd-client'], install: `${GO} etcd` },
   versitygw: { commands: ['versitygw'], go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' }, install: `${GO} VersityGW` },
   seaweedfs: { commands: ['weed'], go: { weed: 'github.com/seaweedfs/seaweedfs/weed' }, install: 'Go 1.26 or newer, or SeaweedFS' },
+  minio: conda('minio', 'minio-server', '2025.01.20.14.49.07'),
+  garage: conda('garage', 'garage', '2.2.0'),
   age: {
     commands: ['age', 'age-keygen'],
     go: { age: 'filippo.io/age/cmd/age', 'age-keygen': 'filippo.io/age/cmd/age-keygen' },
@@ -193,13 +196,17 @@ const MODES = {
   demo: ['one-etcd'],
   test: TESTED,
   nodes: ['ip', 'busybox', 'containerd', 'etcd-3.6', 'etcd-3.7', 'versitygw', 'age', 'helm', 'kube-apiserver', 'kubeadm', 'coredns'],
-  stores: ['seaweedfs'],
+  stores: ['minio', 'garage', 'seaweedfs'],
   bench: ['etcd-3.6', 'versitygw', 'age', 'zstd', 'aws', 'ip'],
 };
 
 function etcd(minor) {
   const commands = { etcd: 'go.etcd.io/etcd/server/v3', etcdctl: 'go.etcd.io/etcd/etcdctl/v3', etcdutl: 'go.etcd.io/etcd/etcdutl/v3' };
   return { commands: Object.keys(commands), minor, go: commands, install: `${GO} etcd ${minor}` };
+}
+
+function conda(command, name, version) {
+  return { commands: [command], conda: { name, version }, install: `micromamba, or ${name} ${version}` };
 }
 
 module.exports = { MODES, PROGRAMS, VERSION };

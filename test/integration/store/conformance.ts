@@ -1,4 +1,4 @@
-/** The conformance suite for all stores. It runs against a directory, a real S3 server and Azurite. */
+/** The conformance suite for all stores. It runs against a directory, real S3 servers and Azurite. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,8 @@ export interface StoreUnderTest {
 const LARGE = 20 * 1024 * 1024 + 12_345;
 const signal = new AbortController().signal;
 
-export function describeStore(kind: string, open: () => Promise<StoreUnderTest>): void {
+/** @param conditionalWrites false if the store must check whether a key exists, and write it in a second request */
+export function describeStore(kind: string, open: () => Promise<StoreUnderTest>, { conditionalWrites = true } = {}): void {
   describe(`a ${kind} store`, () => {
     let store: Store;
     let leftovers: () => Promise<string[]>;
@@ -87,7 +88,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect((await store.get('basic/once', { signal })).toString()).toBe('first');
     });
 
-    test('exactly one of two concurrent writers of a key succeeds', async () => {
+    test.runIf(conditionalWrites)('exactly one of two concurrent writers of a key succeeds', async () => {
       const outcomes = await Promise.allSettled(['a', 'b'].map((text) => store.put('basic/race', Buffer.from(text), { signal })));
       expect(outcomes.filter((outcome) => outcome.status === 'fulfilled')).toHaveLength(1);
     });
