@@ -13,8 +13,9 @@ import { findProcessUsing } from './in-use.ts';
 import { mountIn, readMounts } from './mounts.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
+import { findExisting } from './paths.ts';
 import { Renames } from './renames.ts';
-import { type Identity, identityIn, WAL_HEAD_BYTES } from './wal.ts';
+import { type Identity, identityIn, WAL_FILE_BYTES, WAL_HEAD_BYTES } from './wal.ts';
 
 export interface DataPaths {
   /** An absolute path. */
@@ -200,8 +201,8 @@ export interface Refusal {
   readonly hint: string;
 }
 
-/** etcd preallocates its first two WAL files, 64 MB each. */
-const NEW_WAL_BYTES = 128_000_000;
+/** etcd preallocates its first two WAL files. */
+const NEW_WAL_BYTES = 2 * WAL_FILE_BYTES;
 
 /**
  * @param bytes the size of the database that the other members will send
@@ -227,7 +228,7 @@ async function findTrapped(paths: DataPaths, needed: readonly NeededPath[]): Pro
 async function findObstacle({ dataDir, walDir }: DataPaths, bytes: number): Promise<Refusal | undefined> {
   const walObstacle = walDir === undefined ? undefined : await findNewWalObstacle(walDir);
   if (walObstacle !== undefined) return walObstacle;
-  const free = await readFreeBytes((await exists(dataDir)) ? dataDir : dirname(dataDir));
+  const free = await readFreeBytes((await findExisting(dataDir)).path);
   const needed = bytes + (walDir === undefined ? NEW_WAL_BYTES : 0);
   if (free === undefined || free >= needed) return undefined;
   return {

@@ -28,12 +28,10 @@ export function parseMounts(text: string): readonly Mount[] {
     const [, , device, source, path, ...rest] = line.split(' ');
     const numbers = /^(\d+):(\d+)$/.exec(device ?? '');
     if (numbers === null || path === undefined) return [];
-    const unescaped = (text = ''): string =>
-      text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
     return [
       {
-        path: unescaped(path),
-        source: unescaped(source),
+        path: unescapeMountPath(path),
+        source: unescapeMountPath(source),
         device: formatDevice(Number(numbers[1]), Number(numbers[2])),
         type: rest[rest.indexOf('-') + 1] ?? '',
         ...(source?.endsWith('//deleted') === true ? { isDeleted: true as const } : {}),
@@ -41,6 +39,10 @@ export function parseMounts(text: string): readonly Mount[] {
       },
     ];
   });
+}
+
+export function unescapeMountPath(text = ''): string {
+  return text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
 }
 
 export function formatDevice(major: number, minor: number): string {

@@ -6,6 +6,9 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import { updateCrc32c } from '../mvcc/crc32c/crc32c.ts';
 import { BYTES, expectWire, readBytes, readFields, readUint64, readUnsigned, skipValue, VARINT } from '../mvcc/protobuf.ts';
 
+/** etcd's SegmentSizeBytes: the length of every WAL file. Zeros follow the last record. */
+export const WAL_FILE_BYTES = 64_000_000;
+
 /** Record types (walpb). */
 export const METADATA = 1;
 export const ENTRY = 2;

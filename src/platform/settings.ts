@@ -112,7 +112,7 @@ export async function withConfigFile(
 }
 
 /**
- * The file is YAML or JSON. Of the nested settings, only those for client TLS are read.
+ * The file is YAML or JSON. Of the nested settings, only those for TLS are read, under the names of their flags.
  * @returns undefined if it is neither
  */
 async function settingsInFile(content: string): Promise<Setting[] | undefined> {
@@ -121,7 +121,9 @@ async function settingsInFile(content: string): Promise<Setting[] | undefined> {
   // etcd converts the file to JSON, and Go matches JSON keys in any case.
   return Object.entries(found).flatMap(([key, value]: [string, unknown]): Setting[] => {
     const name = key.toLowerCase();
-    const nested = name === 'client-transport-security' && typeof value === 'object' && value !== null ? Object.entries(value) : [];
+    const prefix = { 'client-transport-security': '', 'peer-transport-security': 'peer-' }[name];
+    const entries = typeof prefix === 'string' && typeof value === 'object' && value !== null ? Object.entries(value) : [];
+    const nested = entries.map(([flag, text]) => [`${prefix}${flag.toLowerCase()}`, text] as const);
     return [[name, value] as const, ...nested].map(([flag, text]) => ({ name: flag, value: plain(text), source: 'file' }));
   });
 }

@@ -40,6 +40,7 @@ export async function readLaunch(command: EtcdCommand): Promise<Launch> {
     listenClientUrls: urls('listen-client-urls'),
     ...(opaque === undefined ? directoriesOf(used, view, gap) : unknownDirectories(opaque)),
     certificates: certificatesOf(value, command),
+    tlsFiles: tlsFilesOf(value, view),
     binary: command.binary,
     image: command.image,
   };
@@ -89,6 +90,18 @@ export function directoriesIn({ toHost, toReadable }: FileView, data: string, wa
 function absoluteIn({ cwd }: FileView, path: string, convert: (path: string) => string | undefined): string | undefined {
   if (unknownIn(path) !== undefined || (cwd === undefined && !isAbsolute(path))) return undefined;
   return convert(resolve(cwd ?? '/', path));
+}
+
+const TLS_FILE_FLAGS = ['cert-file', 'key-file', 'trusted-ca-file', 'client-cert-file', 'client-key-file'];
+
+function tlsFilesOf(value: (name: string) => string | undefined, view: FileView): Record<string, string> {
+  const found = [...TLS_FILE_FLAGS, ...TLS_FILE_FLAGS.map((flag) => `peer-${flag}`)].flatMap((flag): [string, string][] => {
+    const written = value(flag);
+    const path = written && absoluteIn(view, written, view.toHost);
+    // systemd provides credentials only while the unit runs.
+    return path && !path.startsWith('/run/credentials/') ? [[flag, path]] : [];
+  });
+  return Object.fromEntries(found);
 }
 
 /** The client certificates of kubeadm, of RKE2 and k3s, and of k0s, relative to the directory of etcd's CA. */

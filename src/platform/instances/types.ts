@@ -62,6 +62,8 @@ export interface Launch extends UsedSettings {
   readonly readAt: Directories | undefined;
   /** Possible client credentials, best first, as paths of the host. The files may not exist. */
   readonly certificates: readonly Certificates[];
+  /** The files that etcd loads for TLS, by flag, as paths of the host. */
+  readonly tlsFiles?: Readonly<Record<string, string>>;
   /** The binary as the command names it. Undefined behind a shell, and for a running process. */
   readonly binary?: string | undefined;
   /** The container image that holds the binary. */

@@ -18,6 +18,14 @@ export function serviceDirectives(texts: readonly string[]): ReadonlyMap<string,
   return found;
 }
 
+/** Returns the conditions and assertions of a unit, such as `ConditionPathExists=/x`. An empty one discards all earlier ones of its kind. */
+export function conditionsIn(texts: readonly string[]): string[] {
+  return texts.flatMap(logicalLines).reduce<string[]>((found, line) => {
+    const [, name, kind = '', value] = /^((Condition|Assert)\w+)\s*=\s*(.*)$/s.exec(line) ?? [];
+    return name === undefined ? found : value === '' ? found.filter((each) => !each.startsWith(kind)) : [...found, `${name}=${value}`];
+  }, []);
+}
+
 /** A trailing backslash stands for a space, and comment lines after it are skipped. */
 function logicalLines(text: string): string[] {
   const lines: string[] = [];

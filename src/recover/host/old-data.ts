@@ -1,18 +1,17 @@
 /** Finds the data that a recovery has moved aside, and puts it back. Nothing is deleted, and every move can be repeated. */
-import { mkdir, readdir, readlink, realpath, rm, rmdir, stat } from 'node:fs/promises';
-import { basename, dirname, join, resolve as resolvePath } from 'node:path';
+import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../local-data/data-dir.ts';
 import { exists, readFileHead } from '../../local-data/files.ts';
 import { isWithin } from '../../local-data/mounts.ts';
 import { isMovedAway } from '../../local-data/moved-away.ts';
+import { resolveLinks } from '../../local-data/paths.ts';
 import { Renames } from '../../local-data/renames.ts';
 import { identityIn, WAL_HEAD_BYTES } from '../../local-data/wal.ts';
 import { BLOCKER } from '../../restore/directory/location.ts';
 
 const ROLLED_BACK = '.rolled-back-';
-/** As in Linux. */
-const MAX_LINKS = 40;
 
 export interface MovedData {
   readonly member: DataPaths & { readonly hasData: boolean };
@@ -29,7 +28,7 @@ export async function listMovedData({ dataDir, walDir }: DataPaths): Promise<str
 
 /** Returns the oldest first. */
 async function listMovedFrom(directory: string): Promise<string[]> {
-  const real = await resolve(directory);
+  const real = await resolveLinks(directory);
   const beside = (await list(dirname(real))).filter((name) => name.startsWith(`${basename(real)}.`));
   const paths = [...beside.map((name) => join(dirname(real), name)), ...(await list(real)).map((name) => join(real, name))];
   const timeOf = (path: string): string => /\d{8}T\d+Z(?:-\d+)?$/.exec(path)?.[0] ?? '';
@@ -54,8 +53,8 @@ export async function putOldDataBack(moved: MovedData): Promise<string[]> {
   const renames = new Renames('the old data was being put back');
   const { dataDir, walDir } = moved.member;
   // A WAL inside the data directory moves with it, unless only `member` is moved.
-  await putDataBack(moved, await resolve(dataDir), renames);
-  if (walDir !== undefined && !isWithin(walDir, join(dataDir, 'member'))) await putWalBack(moved, await resolve(walDir), renames);
+  await putDataBack(moved, await resolveLinks(dataDir), renames);
+  if (walDir !== undefined && !isWithin(walDir, join(dataDir, 'member'))) await putWalBack(moved, await resolveLinks(walDir), renames);
   return renames.kept;
 }
 
@@ -65,7 +64,7 @@ async function putDataBack({ member, movedBefore, stamp, successor }: MovedData,
     else if (await exists(path)) await rmdir(path);
   };
   const own = join(dataDir, 'member');
-  const walDir = member.walDir === undefined ? undefined : await resolve(member.walDir);
+  const walDir = member.walDir === undefined ? undefined : await resolveLinks(member.walDir);
   const candidates = (await listMovedFrom(dataDir)).filter(
     (path) => isNew(path, movedBefore) && (walDir === undefined || !path.startsWith(`${walDir}.`)),
   );
@@ -119,15 +118,6 @@ async function listWalOf(directory: string, clusterId: string | undefined): Prom
     if (identity.kind === 'known' && hex(identity.clusterId) === clusterId) found.push(name);
   }
   return found;
-}
-
-/** The directory itself may have been moved away, which leaves a symlink to it dangling. */
-async function resolve(path: string, links = 0): Promise<string> {
-  const real = await realpath(path).catch(() => undefined);
-  if (real !== undefined) return real;
-  const parent = await realpath(dirname(path)).catch(() => dirname(path));
-  const target = links < MAX_LINKS ? await readlink(path).catch(() => undefined) : undefined;
-  return target === undefined ? join(parent, basename(path)) : resolve(resolvePath(parent, target), links + 1);
 }
 
 function list(directory: string): Promise<string[]> {

@@ -12,8 +12,7 @@ import { updateCrc32c } from '../../mvcc/crc32c/crc32c.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { bytesField, memberJson, numberField } from './encoding.ts';
 
-/** etcd's SegmentSizeBytes: the length of every WAL file. Zeros follow the last record. */
-export const WAL_FILE_BYTES = 64_000_000;
+export { WAL_FILE_BYTES } from '../../local-data/wal.ts';
 
 /** Sequence number and index of the first entry, both 0, in hex. */
 export const WAL_FILE_NAME = `${'0'.repeat(16)}-${'0'.repeat(16)}.wal`;

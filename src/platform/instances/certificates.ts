@@ -1,0 +1,30 @@
+/** Checks certificates as etcd and its clients do. Pure. */
+import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+
+/** The object identifier of the extended key usage `clientAuth` (RFC 5280). */
+const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
+
+export function certificatesIn(pem: string): X509Certificate[] {
+  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).flatMap((block) => {
+    try {
+      return [new X509Certificate(block)];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** @param host an IPv6 address has no brackets */
+export function isNamed(certificate: X509Certificate, host: string): boolean {
+  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
+}
+
+/** A certificate without extended key usages has all of them. */
+export function isForClients({ keyUsage }: X509Certificate): boolean {
+  return (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH) !== false;
+}
+
+export function isIssuedBy(chain: readonly X509Certificate[], cas: readonly X509Certificate[]): boolean {
+  return cas.some((ca) => chain.some((each) => each.verify(ca.publicKey) || each.raw.equals(ca.raw)));
+}
