@@ -32,10 +32,13 @@ export async function chooseEtcd({ flags, env, ask }: InitRequest, signal: Abort
   const given = mergeGiven(OPTIONS.cluster, { etcdctl, env, flags });
   const endpoints = [given.get('endpoints')?.value ?? []].flat().flatMap((each) => String(each).split(','));
   const instances = await listInstances(signal);
+  // Certificates would turn an endpoint without a scheme into https.
+  const isPlain = ({ effective }: EtcdInstance): boolean =>
+    effective.listenClientUrls.some((url) => url.startsWith('http:') && endpoints.some((each) => addressOf(each) === addressOf(url)));
   const running = await Promise.all(
     instances
       .filter((each) => each.running !== undefined)
-      .map(async (instance) => ({ instance, ...(await findLocalConnection(instance)) })),
+      .map(async (instance) => ({ instance, ...(await findLocalConnection(instance, '/', isPlain(instance) ? false : undefined)) })),
   );
   type Found = (typeof running)[number];
   const serves = ({ instance: { effective }, connection }: Found, endpoint: string): boolean =>

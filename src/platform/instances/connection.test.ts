@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { findLocalConnection } from './connection.ts';
@@ -59,4 +59,33 @@ test('the address is one that the server certificate names, and a certificate of
   expect(await connect()).toEqual({ obstacle: 'no client certificate of etcd.service was found' });
   issue('/pki/own', ['etcd.test']);
   expect((await connect()).connection).toMatchObject({ endpoints: ['https://etcd.test:2379'], certFile: '/pki/own.crt' });
+});
+
+describe('a member with TLS at its address and plain HTTP on loopback', () => {
+  function install(advertised = 'https://10.0.0.1:2379'): void {
+    const urls = `--listen-client-urls=https://10.0.0.1:2379,http://127.0.0.1:2379 --advertise-client-urls=${advertised}`;
+    const tls = '--trusted-ca-file=/pki/ca.crt --cert-file=/pki/own.crt --key-file=/pki/own.key';
+    host.write({ '/etc/systemd/system/etcd.service': unitOf(`ExecStart=/usr/bin/etcd ${urls} ${tls}`), '/pki/ca.crt': ca.certificate });
+    issue('/pki/own', ['10.0.0.1']);
+    issue('/pki/client');
+  }
+
+  test('is reached with TLS, like the other members', async () => {
+    install();
+    expect((await connect()).connection).toMatchObject({ endpoints: ['https://10.0.0.1:2379'], caFile: '/pki/ca.crt' });
+  });
+
+  test.each<[string, () => void]>([
+    ['it advertises plain HTTP', () => install('http://10.0.0.1:2479')],
+    ['its certificate lacks the address', () => issue('/pki/own', ['other'])],
+    ['its certificate is of another CA than its clients', () => issue('/pki/own', ['10.0.0.1'], createCa('other'))],
+    [
+      'the client certificate has expired',
+      () => host.write({ '/pki/client.crt': ca.issue({ commonName: 'test', notAfter: new Date(Date.now() - 60_000) }).certificate }),
+    ],
+  ])('is reached on loopback if %s', async (_, change) => {
+    install();
+    change();
+    expect(await connect()).toEqual({ connection: { endpoints: ['http://127.0.0.1:2379'] } });
+  });
 });

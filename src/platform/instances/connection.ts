@@ -1,8 +1,8 @@
 /** Finds how a client on this host connects to an instance. */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
-import { valueOf } from '../settings.ts';
+import { certificatesIn, isForClients, isIssuedBy, isNamed } from './certificates.ts';
 import { isInOwnNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
 import type { Certificates, EtcdInstance } from './types.ts';
@@ -14,24 +14,37 @@ export interface LocalConnection {
   readonly keyFile?: string;
 }
 
-/** The object identifier of the extended key usage `clientAuth` (RFC 5280). */
-const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
+type Found =
+  | { readonly connection: LocalConnection; readonly obstacle?: undefined }
+  | { readonly connection?: undefined; readonly obstacle: string };
 
 /**
+ * A member may serve plain HTTP on loopback and TLS at its address, as with kubeasz. Clients reach the other members
+ * only with the scheme that those advertise, so TLS is preferred then, if its files work.
  * @param root replaces `/` in tests
  * @returns the connection, or why there is none
  */
-export async function findLocalConnection(
-  instance: EtcdInstance,
-  root = '/',
-): Promise<
-  { readonly connection: LocalConnection; readonly obstacle?: undefined } | { readonly connection?: undefined; readonly obstacle: string }
-> {
-  const { effective, label } = instance;
+export async function findLocalConnection(instance: EtcdInstance, root = '/', prefersTls = advertisesTls(instance)): Promise<Found> {
   const urls = await listClientUrls(instance, root);
-  const plain = urls.find((url) => url.startsWith('http:'));
-  if (urls.length === 0) return { obstacle: `the client URLs of ${label} are unknown` };
-  if (plain !== undefined) return { connection: { endpoints: [plain] } };
+  if (urls.length === 0) return { obstacle: `the client URLs of ${instance.label} are unknown` };
+  const [plain, secure] = ['http:', 'https:'].map((scheme) => urls.find((url) => url.startsWith(scheme)));
+  if (plain === undefined) return findCertificates(instance, secure!, root);
+  const { connection } = prefersTls && secure !== undefined ? await findCertificates(instance, secure, root) : {};
+  return { connection: connection !== undefined && (await verifies(instance, connection, root)) ? connection : { endpoints: [plain] } };
+}
+
+function advertisesTls({ effective }: EtcdInstance): boolean {
+  return effective.clientUrls.some((url) => url.startsWith('https:'));
+}
+
+async function verifies({ effective }: EtcdInstance, { endpoints, caFile, certFile }: LocalConnection, root: string): Promise<boolean> {
+  const served = await readCertificates(effective.tlsFiles?.['cert-file'], root);
+  const [cas, own] = await Promise.all([readCertificates(caFile, root), readCertificates(certFile, root)]);
+  const isCurrent = [...served, ...own].every(({ validToDate }) => validToDate.getTime() > Date.now());
+  return isCurrent && isIssuedBy(served, cas) && namesHost(served, endpoints[0]!);
+}
+
+async function findCertificates({ effective, label }: EtcdInstance, url: string, root: string): Promise<Found> {
   let denied: string | undefined;
   for (const candidate of effective.certificates) {
     const { ca, cert, key } = candidate;
@@ -46,8 +59,8 @@ export async function findLocalConnection(
       ),
     );
     if (readable.includes(false)) denied ??= paths[readable.indexOf(false)];
-    else if (await isForClients(candidate, root))
-      return { connection: { endpoints: urls.slice(0, 1), caFile: ca, ...(cert && key ? { certFile: cert, keyFile: key } : {}) } };
+    else if (await isAccepted(candidate, root))
+      return { connection: { endpoints: [url], caFile: ca, ...(cert && key ? { certFile: cert, keyFile: key } : {}) } };
   }
   return {
     obstacle: denied === undefined ? `no client certificate of ${label} was found` : `this user may not read ${denied}: run as root`,
@@ -55,7 +68,7 @@ export async function findLocalConnection(
 }
 
 /** Returns the URLs at which this host reaches the instance, loopback first. With TLS, the server certificate must name the host. */
-async function listClientUrls({ effective, pid }: EtcdInstance, root: string): Promise<string[]> {
+export async function listClientUrls({ effective, pid }: EtcdInstance, root = '/'): Promise<string[]> {
   // A container with its own network has its own loopback address.
   const listening = pid !== undefined && !(await isInOwnNetwork(pid, root)) ? [] : effective.listenClientUrls;
   const isLoopback = (url: string): boolean => /\/\/(?:127\.|localhost\b|\[::1\])/.test(url);
@@ -63,36 +76,23 @@ async function listClientUrls({ effective, pid }: EtcdInstance, root: string): P
   const own = listening.map((url) => (isWildcard(url) ? url.replace(/\/\/.*:/, '//127.0.0.1:') : url));
   const advertised = effective.clientUrls.filter((url) => !isWildcard(url) && !isLoopback(url));
   const urls = [...new Set([...own.filter(isLoopback), ...own, ...advertised])].filter((url) => /^https?:/.test(url) && URL.canParse(url));
-  const served = effective.certificates.findLast(({ cert }) => cert?.endsWith(valueOf(effective, 'cert-file')?.split('/').at(-1) ?? '\0'));
-  const certificate = await readCertificate(served?.cert, root);
-  const isNamed = (url: string): boolean => {
-    const host = new URL(url).hostname.replaceAll(/[[\]]/g, '');
-    return (/^[\d.]+$|:/.test(host) ? certificate?.checkIP(host) : certificate?.checkHost(host)) !== undefined;
-  };
-  return [...new Set([...urls.filter((url) => url.startsWith('http:') || isNamed(url)), ...urls])];
+  const served = await readCertificates(effective.tlsFiles?.['cert-file'], root);
+  return [...new Set([...urls.filter((url) => url.startsWith('http:') || namesHost(served, url)), ...urls])];
+}
+
+function namesHost([certificate]: readonly X509Certificate[], url: string): boolean {
+  return certificate !== undefined && isNamed(certificate, new URL(url).hostname.replaceAll(/[[\]]/g, ''));
 }
 
 /** A server certificate works for a client only if it says so, and a file with the usual name can belong to another CA. */
-async function isForClients({ ca, cert }: Certificates, root: string): Promise<boolean> {
+async function isAccepted({ ca, cert }: Certificates, root: string): Promise<boolean> {
   if (cert === undefined) return true;
-  const [certificate, bundle = ''] = await Promise.all([readCertificate(cert, root), readText(join(root, ca))]);
-  if (certificate === undefined || (certificate.keyUsage as string[] | undefined)?.includes(CLIENT_AUTH) === false) return false;
-  const chain = certificatesIn((await readText(join(root, cert))) ?? '');
-  return certificatesIn(bundle).some((issuer) => chain.some((each) => each.verify(issuer.publicKey)));
+  const [chain, cas] = await Promise.all([readCertificates(cert, root), readCertificates(ca, root)]);
+  return chain[0] !== undefined && isForClients(chain[0]) && isIssuedBy(chain, cas);
 }
 
-async function readCertificate(path: string | undefined, root: string): Promise<X509Certificate | undefined> {
-  return path === undefined ? undefined : certificatesIn((await readText(join(root, path))) ?? '')[0];
-}
-
-function certificatesIn(pem: string): X509Certificate[] {
-  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).flatMap((block) => {
-    try {
-      return [new X509Certificate(block)];
-    } catch {
-      return [];
-    }
-  });
+async function readCertificates(path: string | undefined, root: string): Promise<X509Certificate[]> {
+  return path === undefined ? [] : certificatesIn((await readText(join(root, path))) ?? '');
 }
 
 export function tlsFlagsOf({ caFile, certFile, keyFile }: LocalConnection): string[] {
