@@ -4,6 +4,7 @@ import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { supersededBy } from '../format/succession.ts';
+import { hasV2Data } from '../local-data/v2-data.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { DEFAULT_REVISION_BUMP } from '../restore/database/revision-bump.ts';
 import { refused } from '../restore/errors.ts';
@@ -20,7 +21,7 @@ import { readPrivateChanges } from './host/private-address.ts';
 import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/service.ts';
 import { checkLogin } from './login.ts';
 import { isRunning, othersOf } from './old-cluster.ts';
-import { checkScratchSpace, fillsQuota, quotaOf } from './room.ts';
+import { checkDiskSpace, fillsQuota, quotaOf } from './room.ts';
 import { mustBeDeclared } from './rules.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import { chooseSource, revisionReached, type SourceRequest } from './source.ts';
@@ -46,6 +47,8 @@ export interface Proposal {
   readonly dropped: { readonly entries: number; readonly reason: string } | undefined;
   /** What is damaged or missing in the raft log. */
   readonly flaws: readonly string[];
+  /** The old cluster has data of the v2 API, which no source contains. */
+  readonly losesV2: boolean;
   /** The files with settings that will change. */
   readonly edits: readonly string[];
   readonly notes: readonly string[];
@@ -94,8 +97,7 @@ export function refuseEmptied({ member, disk, quorum, stored, current }: Situati
 }
 
 /** @returns the files with settings that will change */
-async function checkSettings({ member }: Situation, { signal, now }: RecoverContext): Promise<string[]> {
-  await checkHost(member, now(), signal);
+async function checkSettings({ member }: Situation, { signal }: RecoverContext): Promise<string[]> {
   const changes = await readMembershipChanges(member, alone(member), signal);
   await checkEdits(member, [...changes, ...(await readPrivateChanges(member, signal))], signal);
   return checkEdits(member, changes, signal);
@@ -110,6 +112,7 @@ export async function proposeRebuild(
   const { member, quorum } = situation;
   const { signal, cluster } = context;
   const planner = request.controlPlane && new ControlPlanePlanner(context);
+  const hostWarnings = planner === undefined ? await checkHost(member, { joins: false }, context) : [];
   const edits = planner === undefined ? await checkSettings(situation, context) : [];
   await refuseWritingCluster(situation, context);
   const { prepared, source, ranked, skipped } = await chooseSource(situation, { ...request, sink: planner?.sink }, context).catch(
@@ -125,11 +128,12 @@ export async function proposeRebuild(
     const login = await checkLogin(summary, accessOf(cluster), { mayChange: (survivor?.log?.unapplied ?? 0) > entries });
     const clusters = await listSuperseded(situation, prepared);
     const bytes = built.source.databaseBytes;
-    if (source.kind === 'disk' && survivor?.noEtcd === undefined)
-      await checkScratchSpace(member.dataDir, request.applier.directory, {
-        database: bytes,
-        scratch: source.onto === undefined ? bytes : 2 * bytes,
-      });
+    const appliesLog = source.kind === 'disk' && survivor?.noEtcd === undefined;
+    await checkDiskSpace(planned?.member ?? member, {
+      bytes,
+      defragments: planner === undefined && fillsQuota(bytes, quotaOf(await serviceOf(member).readLaunch(signal))),
+      scratch: appliesLog ? { directory: request.applier.directory, bytes: source.onto === undefined ? bytes : 2 * bytes } : undefined,
+    });
     const obstacles = planner === undefined ? await findLaterObstacles(situation, clusters, bytes, signal) : [];
     const access = await situation.probe.accessTo(situation.current.clusterId);
     const previewOptions = { keyPrefix: cluster.keyPrefix, names: 0, timeoutMs: PREVIEW_TIMEOUT_MS, store: request.options.store };
@@ -171,10 +175,13 @@ export async function proposeRebuild(
       revisions,
       dropped: entries === 0 ? undefined : { entries, reason: survivor!.noEtcd!.reason },
       flaws: survivor?.log?.warnings ?? [],
+      losesV2:
+        built.source.backup?.manifest.warnings.some(({ code }) => code === 'v2-data-not-backed-up') || (await hasV2Data(member, signal)),
       edits,
       notes: prepared.notes,
       warnings: [
         ...skipped,
+        ...hostWarnings,
         ...obstacles,
         ...login,
         ...(planned?.controlPlane.warnings ?? (await describeLackingKeys(built.source.backup, cluster, signal))),

@@ -57,6 +57,7 @@ export interface JoinProposal {
   /** What this member has that the new cluster lacks. */
   readonly newer: string | undefined;
   readonly edits: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /**
@@ -153,7 +154,7 @@ export async function proposeJoin(
     const refusal = await findJoinRefusal(reach, target.succession, context);
     if (refusal !== undefined) throw refusal;
   }
-  await checkHost(member, context.now(), signal);
+  const warnings = await checkHost(member, { joins: true, databaseBytes: disk?.databaseBytes }, context);
   const edits = await checkJoinEdits(member, signal);
   const [obstacle] = await findObstacles(member, managerOf(journal), signal);
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');
@@ -167,6 +168,7 @@ export async function proposeJoin(
     endsQuorum: healthy.some((each) => situation.probe.isSelf(each)) && healthy.length <= majorityOf(quorum!.view.members),
     newer: succession && (await describeNewer(member, succession, signal)),
     edits,
+    warnings,
   };
 }
 

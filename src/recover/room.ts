@@ -1,12 +1,12 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
-import { stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
+import type { DataPaths } from '../local-data/data-dir.ts';
+import { findExisting } from '../local-data/paths.ts';
+import { WAL_FILE_BYTES } from '../local-data/wal.ts';
 import { DEFAULT_QUOTA } from '../maintenance/observe/quota.ts';
 import { type UsedSettings, valueOf } from '../platform/settings.ts';
-import { WAL_FILE_BYTES } from '../restore/directory/wal.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatBytes } from '../util/units.ts';
@@ -15,6 +15,7 @@ import { START_TIMEOUT_MS } from './host/service.ts';
 
 /** Above this share of the quota, the first writes of the clients could raise NOSPACE again. */
 const FULL = 0.8;
+const SCRATCH = 'the copy to which the raft log is applied';
 
 /** A negative value turns the quota off. */
 export function quotaOf(used: UsedSettings): number {
@@ -26,27 +27,48 @@ export function fillsQuota(bytes: number, quota: number): boolean {
   return bytes > FULL * quota;
 }
 
-/**
- * The raft log is applied to a scratch copy, which exists until the new database is complete.
- * @throws WardenError `disk-full`
- */
-export async function checkScratchSpace(dataDir: string, scratch: string, bytes: { database: number; scratch: number }): Promise<void> {
-  const [data, copy] = await Promise.all([findExisting(dataDir), findExisting(scratch)]);
-  const needed = bytes.scratch + (data.device === copy.device ? bytes.database + WAL_FILE_BYTES : 0);
-  const free = await readFreeBytes(copy.path);
-  if (free !== undefined && free < needed)
-    throw new WardenError(
-      'disk-full',
-      `not enough disk space in ${copy.path}: ${formatBytes(free)} are free, ${formatBytes(needed)} are needed`,
-      {
-        hint: 'the raft log is applied to a copy of the database there. Free up space, or set drill.folder to another disk',
-      },
-    );
+interface NewDatabase {
+  readonly bytes: number;
+  readonly defragments: boolean;
+  /** Where a raft log is applied to a copy of the database, which exists until the new database is complete. */
+  readonly scratch: { readonly directory: string; readonly bytes: number } | undefined;
 }
 
-async function findExisting(path: string): Promise<{ readonly path: string; readonly device: number }> {
-  const found = await stat(path).catch(() => undefined);
-  return found === undefined ? findExisting(dirname(path)) : { path, device: found.dev };
+/** @throws WardenError `disk-full` */
+export async function checkDiskSpace({ dataDir, walDir }: DataPaths, { bytes, defragments, scratch }: NewDatabase): Promise<void> {
+  // Each etcd preallocates the WAL file that it writes to, and the next one.
+  const building = [
+    { path: dataDir, bytes, what: 'the database' },
+    { path: walDir ?? dataDir, bytes: WAL_FILE_BYTES, what: 'the WAL' },
+  ];
+  const phases = [
+    [
+      ...building,
+      ...(scratch === undefined ? [] : [{ path: scratch.directory, bytes: scratch.bytes + 2 * WAL_FILE_BYTES, what: SCRATCH }]),
+    ],
+    [
+      ...building,
+      { path: walDir ?? dataDir, bytes: WAL_FILE_BYTES, what: 'the next WAL file' },
+      ...(defragments ? [{ path: dataDir, bytes, what: 'its defragmentation' }] : []),
+    ],
+  ];
+  for (const needs of phases) {
+    const located = await Promise.all(needs.map(async (need) => ({ ...need, ...(await findExisting(need.path)) })));
+    for (const onDisk of Map.groupBy(located, ({ device }) => device).values()) {
+      const { path } = onDisk.at(-1)!;
+      const [free, needed] = [await readFreeBytes(path), onDisk.reduce((sum, each) => sum + each.bytes, 0)];
+      if (free === undefined || free >= needed) continue;
+      const parts = onDisk.map((each) => `${formatBytes(each.bytes)} for ${each.what}`).join(', ');
+      const elsewhere = onDisk.some(({ what }) => what === SCRATCH) ? ', or set drill.folder to another disk' : '';
+      throw new WardenError(
+        'disk-full',
+        `not enough disk space in ${path}: ${formatBytes(free)} are free, ${formatBytes(needed)} are needed`,
+        {
+          hint: `${parts}. Free up space${elsewhere}`,
+        },
+      );
+    }
+  }
 }
 
 /**

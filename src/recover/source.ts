@@ -217,7 +217,7 @@ async function openAndRead(
 ): Promise<Pick<ChosenSource, 'prepared' | 'source'>> {
   const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst: true as const } } : source;
   const running = sightings.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
-  const etcdVersion = options.etcdVersion ?? running;
+  const etcdVersion = options.etcdVersion ?? member.etcdVersion ?? running;
   const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
   try {
     const corrupt = prepared.summary?.head.alarms.find(({ type }) => type === 'CORRUPT');

@@ -30,7 +30,7 @@ export async function join(call: Call): Promise<CommandResult> {
     return healthyResult(call, `nothing to do: ${member.name} has already joined cluster ${current.clusterId}`, [
       `for a new recovery, start \`recover\` on ${host} first, then run this command again`,
     ]);
-  const { succession, endsQuorum, newer, edits } = proposal;
+  const { succession, endsQuorum, newer, edits, warnings } = proposal;
   return confirmAndJoin(call, journal, {
     action: 'join',
     headline: `Join ${member.name}, which runs as ${member.label}, to the cluster that is recovered at ${endpoint}.`,
@@ -48,7 +48,10 @@ export async function join(call: Call): Promise<CommandResult> {
       ['lost', newer === undefined ? undefined : `${newer}. The old data is kept`],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
     ],
-    warnings: endsQuorum ? [`stopping ${member.name} ENDS THE QUORUM of the old cluster, which then accepts no writes`] : [],
+    warnings: [
+      ...warnings,
+      ...(endsQuorum ? [`stopping ${member.name} ENDS THE QUORUM of the old cluster, which then accepts no writes`] : []),
+    ],
     steps: joinSteps(member, endpoint),
     json: { joins: endpoint, oldClusters: [clusterJson(current)], quorum: quorum !== undefined, endsQuorum, edits },
   });

@@ -12,6 +12,9 @@ import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
 import { type Call, clusterJson, membersText, type Screen } from './call.ts';
 
+const V2_LOSS =
+  'ALL DATA OF THE v2 API, which only the old data directory keeps. If an old member still responds, save it first: `curl ENDPOINT/v2/keys?recursive=true`';
+
 export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly RecoveryStep[]): Screen {
   const { invocation, context, member } = call;
   const { rebuild, ranked, revisions, dropped, edits, undeclared } = proposal;
@@ -42,7 +45,7 @@ export function rebuildScreen(call: Call, proposal: Proposal, steps: readonly Re
           ranked !== undefined && ranked.sources.length > 1 && isBest(ranked, rebuild.source) && ranked.why,
         ],
       ],
-      ['lost', [lossText(proposal, member.dataDir, context.now()), filterText(rebuild)]],
+      ['lost', [lossText(proposal, member.dataDir, context.now()), filterText(rebuild), proposal.losesV2 && V2_LOSS]],
       ['kubeadm', controlPlane && describeRebuild(controlPlane)],
       ['clients', clientsText(call, proposal)],
       ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
@@ -117,7 +120,11 @@ function filterText({ only, without }: Pick<Rebuild, 'only' | 'without'>): Text 
   return [only.length > 0 && `all keys outside ${only.join(', ')}`, without.length > 0 && `all keys under ${without.join(', ')}`];
 }
 
-function lossText({ rebuild: { source, clusters }, dropped, preview, flaws, revisions }: Proposal, dataDir: string, now: Date): Text {
+function lossText(
+  { rebuild: { source, clusters }, dropped, preview, flaws, revisions, losesV2 }: Proposal,
+  dataDir: string,
+  now: Date,
+): Text {
   if (source.kind === 'file' && source.identity === undefined) return 'the last writes, which were only in the unreadable raft log';
   if (source.kind === 'file') return `all writes since the file was saved${preview?.compared === undefined ? '' : '; see below'}`;
   if (source.kind !== 'disk') {
@@ -134,7 +141,7 @@ function lossText({ rebuild: { source, clusters }, dropped, preview, flaws, revi
       `all writes after revision ${revisions.source}${revisions.seen > revisions.source ? `; the cluster has reached ${revisions.seen}` : ', if there were any'}`,
     !isOlder && others.length > 0 && `writes that reached ${others.join(', ')} but not this member, if there were any`,
   ].filter(Boolean);
-  return losses.length > 0 ? losses : 'no write';
+  return losses.length > 0 || losesV2 ? losses : 'no write';
 }
 
 function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean {

@@ -7,7 +7,14 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { type RecoverContext, withCluster } from '../../recover/context.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, readNewHostMember } from '../../recover/control-plane.ts';
-import { chooseInstance, findConnection, isManaged, readLocalMember } from '../../recover/host/local-member.ts';
+import {
+  chooseInstance,
+  findConnection,
+  isManaged,
+  readLocalMember,
+  refuseMaskedUnit,
+  withLocalTls,
+} from '../../recover/host/local-member.ts';
 import { readJournal, withHostLock } from '../../recover/journal.ts';
 import { refused } from '../../restore/errors.ts';
 import type { RestoreInputs } from '../../restore/prepare.ts';
@@ -86,6 +93,7 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
   );
   const mayRebuild = options['join'] === undefined && textOption(invocation, 'platform')?.toLowerCase() !== 'systemd';
   const newHost = instance === undefined && mayRebuild && (await hasKubeadm()) ? await readNewHostMember() : undefined;
+  if (newHost === undefined) await refuseMaskedUnit(instance, signal);
   if (instance !== undefined && !isManaged(instance)) return printPlan(invocation, `etcd runs as ${instance.label}`);
   const own = instance ?? newHost;
   if (own === undefined) return printPlan(invocation, 'this host has no etcd unit or static pod');
@@ -93,7 +101,7 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
   const needsControlPlane =
     mayRebuild && own.platform === 'kubeadm' && own.unit === 'etcd' && (own === newHost || (await isControlPlaneUnusable()));
   const { connection = needsControlPlane ? connectionIn() : undefined, obstacle } =
-    instance === undefined ? {} : await findConnection(instance);
+    instance === undefined ? {} : await findConnection(instance, settings);
   const hasTls = settings.tls?.caFile !== undefined || settings.tls?.certFile !== undefined;
   if (connection === undefined && !loaded.hasConnection)
     throw refused(`cannot connect to ${own.label}, because ${obstacle}`, 'add --endpoints, --cacert, --cert and --key');
@@ -105,6 +113,7 @@ async function onHost(invocation: Invocation, settings: ClusterConfig | undefine
     ...settings,
     ...((!loaded.hasConnection || isDefault) && endpoints !== undefined && { endpoints }),
     ...(!hasTls && loaded.config.file === undefined && { tls: { ...settings.tls, ...tls } }),
+    ...withLocalTls(settings, connection),
     backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) },
   };
   const ask = invocation.json || options['yes'] === true ? undefined : invocation.prompt;

@@ -11,6 +11,7 @@ import type { Situation } from '../../recover/situation.ts';
 import { refused } from '../../restore/errors.ts';
 import type { CommandResult } from '../command.ts';
 import { confirmAndReplace } from '../member/replace.ts';
+import { printNote } from '../output/terminal.ts';
 import { type Call, healthyResult } from './call.ts';
 
 /** @returns `healthy` if this member works; `alone` if it is broken, and no other voter has its data */
@@ -39,7 +40,9 @@ export async function repair(call: Call, situation: Situation): Promise<CommandR
   );
   const verdict = own === undefined ? undefined : verdictOf(task.preview, { hasData: member.hasData, voters: view.voters });
   try {
-    if (verdict === undefined) await checkHost(member, context.now(), context.signal);
+    const databaseBytes = Math.max(...view.members.map(({ status }) => status?.dbSize ?? 0));
+    const warnings = verdict === undefined ? await checkHost(member, { joins: true, databaseBytes }, context) : [];
+    for (const warning of warnings) printNote(invocation.output, warning, 'warning');
   } catch (error) {
     await task.close();
     throw error;

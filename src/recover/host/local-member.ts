@@ -1,23 +1,27 @@
 /** Finds the member that a recovery works on, and checks that this host can stop and start it. */
-import { X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { isIP } from 'node:net';
 import { resolve } from 'node:path';
-import { asError, WardenError } from '../../errors.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { hasData } from '../../local-data/data-dir.ts';
 import { exists } from '../../local-data/files.ts';
 import { findLocalApiServer } from '../../platform/instances/api-server.ts';
-import { findLocalConnection, type LocalConnection } from '../../platform/instances/connection.ts';
+import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
 import { isInOwnNetwork } from '../../platform/instances/endpoints.ts';
 import { isSameFile } from '../../platform/instances/files.ts';
 import { describeInstance } from '../../platform/instances/list.ts';
-import { isAnyOnThisHost, matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
+import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
+import { findStartObstacles } from '../../platform/start/obstacles.ts';
+import { readTlsFile } from '../../platform/start/tls-files.ts';
+import type { StartObstacleCode } from '../../platform/start/types.ts';
+import { listMaskedUnits } from '../../platform/start/unit.ts';
 import { refused } from '../../restore/errors.ts';
 import { command } from '../../util/quote.ts';
+import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost, readJournal } from '../journal.ts';
+import { rehearseHandshake } from './handshake.ts';
 import { serviceOf } from './service.ts';
 import { CONTROL_PLANE, findPodsObstacle, locateManifest } from './static-pods.ts';
 import { listDependents, readUnitUser } from './systemd.ts';
@@ -65,19 +69,49 @@ export async function chooseInstance(
   );
 }
 
+/**
+ * systemd hides the settings of a masked unit, so its etcd looks like a bare process, or like none.
+ * @throws WardenError `refused`
+ */
+export async function refuseMaskedUnit(instance: EtcdInstance | undefined, signal: AbortSignal): Promise<void> {
+  const [unit] = instance === undefined || instance.platform === 'plain' ? await listMaskedUnits(signal) : [];
+  if (unit === undefined) return;
+  const unmask = command('systemctl', 'unmask', unit);
+  throw refused(
+    `${unit} is masked`,
+    `if it is the unit of this etcd, run \`${unmask}\`. Otherwise follow \`etcd-warden restore --latest --plan\``,
+  );
+}
+
 export type ManagedInstance = EtcdInstance & { readonly platform: LocalMember['platform']; readonly unit: string; readonly next: Launch };
 
 export function isManaged(instance: EtcdInstance): instance is ManagedInstance {
   return ['kubeadm', 'systemd'].includes(instance.platform) && instance.unit !== undefined && instance.next !== undefined;
 }
 
-/** Prefers TLS, because the other members can be reached only with the same scheme. */
-export async function findConnection(instance: ManagedInstance): ReturnType<typeof findLocalConnection> {
-  const { next } = instance;
-  const isSecure = (url: string): boolean => url.startsWith('https:');
-  const secure = { ...next, listenClientUrls: next.listenClientUrls.filter(isSecure), clientUrls: next.clientUrls.filter(isSecure) };
-  const found = secure.listenClientUrls.length > 0 ? await findLocalConnection({ ...instance, effective: secure }) : undefined;
-  return found?.connection === undefined ? findLocalConnection({ ...instance, effective: next }) : found;
+type Configured = Pick<ClusterConfig, 'endpoints' | 'tls'>;
+
+function hasTlsFiles({ tls }: Configured): boolean {
+  return (tls?.caFile ?? tls?.certFile) !== undefined;
+}
+
+/** Chooses the scheme with which the other members can be reached too. */
+export async function findConnection(instance: ManagedInstance, configured: Configured): ReturnType<typeof findLocalConnection> {
+  const next = { ...instance, effective: instance.next };
+  const endpoints = configured.endpoints.map((url) => parseEndpoint(url, hasTlsFiles(configured)));
+  const isPlain = endpoints.every(({ secure }) => !secure);
+  if (isPlain && !endpoints.every(isLoopback)) return findLocalConnection(next, '/', false);
+  const found = await findLocalConnection(next, '/', isPlain ? undefined : true);
+  const secure = (await listClientUrls(next)).find((url) => url.startsWith('https:'));
+  const bringsOwn = !isPlain && found.connection?.caFile === undefined && secure !== undefined;
+  return bringsOwn ? { connection: { endpoints: [secure] } } : found;
+}
+
+/** A configuration with only plain loopback endpoints cannot reach members that advertise TLS. @returns what replaces them */
+export function withLocalTls(configured: Configured, { endpoints, ...files }: LocalConnection = { endpoints: [] }): Partial<Configured> {
+  const given = configured.endpoints.map((url) => parseEndpoint(url, hasTlsFiles(configured)));
+  if (files.caFile === undefined || !given.every((each) => !each.secure && isLoopback(each))) return {};
+  return { endpoints, tls: hasTlsFiles(configured) ? configured.tls : { ...configured.tls, ...files } };
 }
 
 /**
@@ -112,6 +146,7 @@ export async function readLocalMember(
     clientUrl: advertised ?? withHostOf(peerUrls[0]!, localUrl),
     hasData: await hasData(dataDir),
     owner: platform === 'systemd' && !(await exists(dataDir)) ? await readUnitUser(unit, signal) : undefined,
+    etcdVersion: platform === 'systemd' ? await readEtcdVersion(instance, signal) : undefined,
     identity,
     pods: hasApiServer ? CONTROL_PLANE.filter((_, index) => manifests[index] !== undefined) : [],
     dependents: platform === 'systemd' ? await listDependents(unit, signal) : [],
@@ -125,57 +160,46 @@ export function withHostOf(peerUrl: string, clientUrl: string): string {
   return `${secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
+export interface HostCheck {
+  /** The member starts empty, and gets its data from the others: a join or a repair. */
+  readonly joins: boolean;
+  /** The size of the new database, if it is known already. */
+  readonly databaseBytes?: number | undefined;
+  /** The recovery may have moved the old data, and written the new data. */
+  readonly isResumed?: boolean;
+}
+
+/** A recovery resets the unit's failures, creates the data directory, and replaces the files in it. */
+const REMOVED: readonly StartObstacleCode[] = ['unit-start-limit', 'directory-missing', 'data-denied'];
+const API_SERVER_CERTIFICATES = ['apiserver', 'apiserver-etcd-client'].map((name) => `/etc/kubernetes/pki/${name}.crt`);
+
 /**
- * Finds what would keep etcd from stopping, or from starting again.
- * @throws WardenError `refused`
+ * Finds what would keep etcd from stopping, from starting again, or from being verified. Changes nothing.
+ * @returns warnings
+ * @throws WardenError `refused`; `disk-full` for a rebuild, as its restore would
  */
-export async function checkHost(member: LocalMember, now: Date, signal: AbortSignal): Promise<void> {
+export async function checkHost(
+  member: LocalMember,
+  { joins, databaseBytes = 0, isResumed = false }: HostCheck,
+  { cluster, signal, now }: Pick<RecoverContext, 'cluster' | 'signal' | 'now'>,
+): Promise<string[]> {
   const service = serviceOf(member);
   const obstacle = (await service.findObstacle(signal)) ?? (await findPodsObstacle(member.pods, signal));
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, or follow `etcd-warden restore --latest --plan`');
-  const launch = await service.readLaunch(signal);
-  for (const flag of ['listen-peer-urls', 'listen-client-urls'])
-    for (const url of (valueOf(launch, flag) ?? '').split(',').filter((each) => /^https?:/.test(each))) {
-      const { host } = parseEndpoint(url, false);
-      if (isIP(host) !== 0 && !['0.0.0.0', '::'].includes(host) && !(await isAnyOnThisHost([url], signal)))
-        throw refused(`${member.label} has ${flag}=${url}, but this host does not have that address`, 'correct the URLs in its settings');
-    }
-  // In another container than kubeadm's, the paths need not be those of the host.
-  const isHostPath = (path: string): boolean =>
-    member.platform === 'kubeadm' ? path.startsWith('/etc/kubernetes/') : path.startsWith('/');
-  for (const flag of ['cert-file', 'key-file', 'trusted-ca-file'].flatMap((each) => [each, `peer-${each}`])) {
-    const path = valueOf(launch, flag) ?? '';
-    if (isHostPath(path) && (member.platform === 'kubeadm' || launch.inside?.dataDir === launch.dataDir))
-      await checkPemFile(path, { isLeaf: flag.endsWith('cert-file'), platform: member.platform }, now);
+  const facts = await readStartFacts({ ...member, next: await service.readLaunch(signal) }, now(), signal);
+  const clients = await Promise.all(
+    (member.pods.length === 0 ? [] : API_SERVER_CERTIFICATES).map((path) => readTlsFile('cert-file', path)),
+  );
+  const tlsFiles = [...facts.tlsFiles, ...clients.filter((each) => each !== undefined)];
+  const found = findStartObstacles({ ...facts, tlsFiles }, isResumed ? undefined : { databaseBytes, joins })
+    // A symlink dangles while its target is being replaced.
+    .filter(({ code }) => !REMOVED.includes(code) && !(isResumed && code === 'link-dangling'));
+  const [first, ...more] = found.filter(({ blocks }) => blocks === 'start' || (blocks === 'peers' && joins));
+  if (first !== undefined) {
+    const hint = [first.hint, ...more.map(({ message }) => message)].join('. Also, ');
+    throw new WardenError(first.code === 'disk-full' && !joins ? 'disk-full' : 'refused', first.message, { hint });
   }
-  if (member.pods.length === 0) return;
-  for (const name of ['apiserver', 'apiserver-etcd-client'])
-    await checkPemFile(`/etc/kubernetes/pki/${name}.crt`, { isLeaf: true, isOptional: true, platform: 'kubeadm' }, now);
-}
-
-async function checkPemFile(
-  path: string,
-  { isLeaf, isOptional, platform }: { readonly isLeaf: boolean; readonly isOptional?: true; readonly platform: LocalMember['platform'] },
-  now: Date,
-): Promise<void> {
-  const text = await readFile(path, 'utf8').catch(asError);
-  if (text instanceof Error) {
-    if (isOptional) return;
-    throw refused(
-      `etcd needs ${path}, which cannot be read: ${text.message}`,
-      'put the file back; `etcd-warden show latest` lists the files of a backup',
-    );
-  }
-  if (!isLeaf) return;
-  const renew = platform === 'kubeadm' ? `renew it with \`${command('kubeadm', 'certs', 'renew', 'all')}\`` : 'renew it';
-  let certificate: X509Certificate;
-  try {
-    certificate = new X509Certificate(text);
-  } catch (error) {
-    throw new WardenError('refused', `${path} is not a certificate`, { hint: renew, cause: error });
-  }
-  const { validFromDate: from, validToDate: to } = certificate;
-  if (to < now)
-    throw refused(`the certificate ${path} expired at ${to.toISOString()}`, `${renew}, and restart etcd: that may be all it needs`);
-  if (from > now) throw refused(`the certificate ${path} is not valid before ${from.toISOString()}`, "check this host's clock");
+  // A member that joins is reached at its advertised address, like the one that it joins.
+  await rehearseHandshake(facts.next, joins ? member.clientUrl : member.localUrl, cluster.tls ?? {}, signal);
+  return found.map(({ message, hint }) => `${message}: ${hint}`);
 }

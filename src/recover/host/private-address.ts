@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
-import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { valueOf } from '../../platform/settings.ts';
 import { accessAt, type RecoverContext } from '../context.ts';
@@ -25,7 +25,11 @@ export async function readPrivateChanges(member: LocalMember, signal: AbortSigna
   const ports = servers.map((server) => (server.address() as AddressInfo).port);
   await Promise.all(servers.map((server) => once(server.close(), 'close')));
   const base = `${local.secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}`;
-  return flags.map((flag, index) => ({ flag, value: `${base}:${ports[index]}` }));
+  // With listen-client-urls, etcd no longer has a default for the advertised URLs.
+  const advertised = valueOf(launch, 'advertise-client-urls')
+    ? []
+    : [{ flag: 'advertise-client-urls', value: launch.clientUrls.join(',') }];
+  return [...flags.map((flag, index) => ({ flag, value: `${base}:${ports[index]}` })), ...advertised];
 }
 
 /** etcd must be stopped. @returns the access to the private address */
@@ -41,8 +45,7 @@ export async function enterPrivateAddress(journal: Journal, context: RecoverCont
   const access = accessAt(context, changes[0]!.value!);
   const local = parseEndpoint(member.localUrl, false);
   // The certificate names the usual address, which need not be the loopback address.
-  const isNamed = !local.secure || (isLoopback(local) && local.host !== 'localhost');
-  return isNamed ? access : { ...access, tls: { ...access.tls, serverName: access.tls?.serverName ?? local.host } };
+  return local.secure ? { ...access, tls: { ...access.tls, serverName: access.tls?.serverName ?? local.host } } : access;
 }
 
 /** etcd must be stopped. */

@@ -8,6 +8,7 @@ import { runCommand } from '../../member/replace/local/run-command.ts';
 import type { ServiceManager } from '../../member/replace/local/service-manager.ts';
 import { startConfig } from '../../member/replace/manifest/start-config.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { createDirectories } from '../../platform/start/create-directories.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 import { type Journal, keepOriginal, writeEdit } from '../journal.ts';
@@ -112,7 +113,10 @@ export function managerOf(journal: Journal): ServiceManager {
     },
     configure: async ({ initialCluster }, signal) => void (await configure(journal, initialCluster, signal)),
     setExisting: () => Promise.resolve(undefined),
-    start: (signal) => service.start(signal),
+    async start(signal) {
+      if (member.platform === 'systemd') await createDirectories(`${member.unit}.service`, member, signal);
+      await service.start(signal);
+    },
     readLog: (signal) => service.readLog(signal),
   };
 }

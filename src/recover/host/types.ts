@@ -18,6 +18,8 @@ export interface LocalMember extends DataPaths {
   readonly hasData: boolean;
   /** The user of the unit, if there is no directory whose owner the new one could get. */
   readonly owner: string | undefined;
+  /** The release of the binary that the unit starts, if it can be run here. */
+  readonly etcdVersion?: string | undefined;
   /** From its WAL, in hex. */
   readonly identity: { readonly clusterId: string; readonly memberId: string } | undefined;
   /** The static pods of a control plane that keeps its data in this etcd. */
