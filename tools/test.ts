@@ -17,8 +17,10 @@ const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 const MAX_RETRIED_FILES = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORIES = /^test\/(integration|nodes)\//;
-/** The short form of `npm run test:nodes`. These files share one cluster, and none of them resets it. */
-const SHORT_NODES_FILES = ['network', 'control-plane', 'cronjob', 'statefulset-restore'].map((name) => `test/nodes/${name}.test.ts`);
+/** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
+const SHORT_NODES_FILES = ['network', 'control-plane', 'cronjob', 'statefulset-restore', 'recover-kubeasz'].map(
+  (name) => `test/nodes/${name}.test.ts`,
+);
 
 interface Check {
   name: string;
