@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { WardenError } from '../errors.ts';
 import { command } from '../util/quote.ts';
-import { makeDirectory } from './files.ts';
+import { makeDirectory } from '../store/local/atomic-write.ts';
 import type { UsedPath } from './units.ts';
 
 const USER = 'etcd-warden';

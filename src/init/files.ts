@@ -1,8 +1,8 @@
 /** Creates files without ever replacing one. A file that already has the right content is left from an earlier run. */
-import { randomBytes } from 'node:crypto';
-import { chmod, link, lstat, mkdir, open, readFile, readlink, rm, symlink } from 'node:fs/promises';
+import { lstat, readFile, readlink, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 
 export type NewFile =
   /** Only root can read a secret. */
@@ -27,38 +27,12 @@ export function exists(path: string): Promise<boolean> {
  */
 export async function createFile(file: NewFile): Promise<void> {
   const { path } = file;
-  const temporary = `${path}.${randomBytes(6).toString('hex')}.tmp`;
+  const write = (temporary: string): Promise<void> =>
+    'target' in file ? symlink(file.target, temporary) : writeWithMode(temporary, file.content, file.secret === true ? 0o600 : 0o644);
   try {
     await makeDirectory(dirname(path), dirname(path) === '/etc/credstore' ? 0o700 : 0o755);
-    if ('target' in file) await symlink(file.target, path);
-    else {
-      const handle = await open(temporary, 'wx', 0o600);
-      try {
-        await handle.writeFile(file.content);
-        await handle.chmod(file.secret === true ? 0o600 : 0o644);
-        await handle.sync();
-      } finally {
-        await handle.close();
-      }
-      await link(temporary, path);
-    }
-    const directory = await open(dirname(path));
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await writeAtomically(path, write, { exclusive: true });
   } catch (error) {
     throw new WardenError('disk-failed', `cannot create ${path}: ${(error as Error).message}`, { cause: error });
-  } finally {
-    await rm(temporary, { force: true }).catch(() => undefined); // its directory may be missing
   }
-}
-
-/** The modes do not depend on the umask, because the service must be able to enter the parent directories. */
-export async function makeDirectory(path: string, mode: number): Promise<void> {
-  if (await exists(path)) return;
-  await makeDirectory(dirname(path), 0o755);
-  await mkdir(path, { mode });
-  await chmod(path, mode);
 }

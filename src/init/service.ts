@@ -1,12 +1,11 @@
 /** Plans the files and directories of the systemd service. */
-import { execFile } from 'node:child_process';
 import { readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { pathsOfFiles } from '../config/formats/file-sets.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import { WardenError } from '../errors.ts';
+import { runCommand } from '../platform/service/run-command.ts';
 import { isStateDirectory, readServiceUser, readUsedPath, requireUsableDirectory } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { exists, type NewFile } from './files.ts';
@@ -139,8 +138,5 @@ async function existsIn(directories: readonly string[], name: string): Promise<b
 
 /** @returns undefined if systemctl is missing or fails */
 function systemctl(args: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  return promisify(execFile)('systemctl', args, { signal, timeout: SYSTEMCTL_TIMEOUT_MS }).then(
-    ({ stdout }) => stdout,
-    () => undefined,
-  );
+  return runCommand('systemctl', args, AbortSignal.any([signal, AbortSignal.timeout(SYSTEMCTL_TIMEOUT_MS)])).catch(() => undefined);
 }

@@ -1,7 +1,8 @@
 /** Inspects etcd's files and edits configuration files. */
-import { access, constants, copyFile, lstat, open, rename, rm, stat, writeFile } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { access, constants, copyFile, lstat, open, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { asError } from '../errors.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 
@@ -53,11 +54,15 @@ export async function keepCopy(path: string, wanted: string): Promise<string> {
   return to;
 }
 
-/** Preserves the owner, mode and SELinux label. A crash leaves either the old or the new file. */
-export async function replaceFile(path: string, text: string, signal: AbortSignal): Promise<void> {
-  await writeAtomically(path, path, async (next) => {
-    await writeFile(next, text, { flag: 'wx', mode: 0o600 });
-    await copySelinuxLabel(path, next, { signal, hint: LABEL_HINT });
+/** Keeps the owner, mode and SELinux label of a file that exists. Every user may read a new one. */
+export async function writeEdit({ path, text }: { readonly path: string; readonly text: string }, signal: AbortSignal): Promise<void> {
+  const isNew = !(await exists(path));
+  await makeDirectory(dirname(path));
+  await writeAtomically(path, async (temporary) => {
+    await writeWithMode(temporary, text, isNew ? 0o644 : 0o600);
+    if (isNew) return;
+    await copySelinuxLabel(path, temporary, { signal, hint: LABEL_HINT });
+    await copyPermissions(path, temporary);
   });
 }
 
@@ -67,31 +72,12 @@ export async function moveFile(from: string, to: string): Promise<void> {
     await rename(from, to);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
-    await writeAtomically(to, from, (next) => copyFile(from, next));
+    await writeAtomically(to, (temporary) => copyFile(from, temporary).then(() => copyPermissions(from, temporary)));
     await rm(from);
   }
 }
 
-/** The kubelet ignores the temporary file, because its name starts with a dot. */
-async function writeAtomically(path: string, template: string, write: (next: string) => Promise<void>): Promise<void> {
-  const before = await stat(template);
-  const next = join(dirname(path), `.${basename(path)}.${process.pid}.next`);
-  try {
-    await write(next);
-    await changeOwner(next, replacementOwner(before), before);
-    await syncFile(next);
-    await rename(next, path);
-  } catch (error) {
-    await rm(next, { force: true });
-    throw error;
-  }
-}
-
-async function syncFile(path: string): Promise<void> {
-  const file = await open(path, 'r+');
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+async function copyPermissions(from: string, to: string): Promise<void> {
+  const before = await stat(from);
+  await changeOwner(to, replacementOwner(before), before);
 }

@@ -4,7 +4,7 @@ import type { Step } from '../step.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
 import type { NewSetting, SettingsFile } from './settings.ts';
 import { kubectlFor } from './statefulset/hosts.ts';
-import { changeManifest, MANIFESTS, parkPods, PODS_GONE, stopPods, unparkPods } from './static-pods.ts';
+import { changeManifest, MANIFESTS, parkPods, POD_LOG, PODS_GONE, stopPods, unparkPods } from './static-pods.ts';
 import { changeUnit } from './systemd-change.ts';
 import { startWithTimeout } from './wait-commands.ts';
 
@@ -91,9 +91,6 @@ const byUnit = {
   restart: (unit: string) => [command('systemctl', 'restart', '--no-block', unit)],
   log: (unit: string) => command('journalctl', '-o', 'cat', '--since', '-1h', '-u', unit),
 };
-
-/** The kubelet writes one file per start of the container. */
-const POD_LOG = 'cat "$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)"';
 
 function rancherRow(rancher: Rancher): PlatformRow {
   const { name, product, unit, kill, crictl, server } = rancher;

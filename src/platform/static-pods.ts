@@ -10,6 +10,12 @@ export const MANIFESTS = '/etc/kubernetes/manifests';
 /** This is outside `manifests`, because some kubelets also read its subdirectories. */
 export const PARKED = '/etc/kubernetes/manifests.before-restore';
 
+/** A manifest has this suffix, one directory up, while its pod is stopped. */
+export const HELD = '.held-by-etcd-warden';
+
+/** The kubelet writes one file per start of the container. */
+export const POD_LOG = 'cat "$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)"';
+
 /** The expected output of {@link parkPods}. */
 export const PODS_GONE = 'nothing; the last commands wait until the processes have exited';
 

@@ -7,8 +7,8 @@ import { createScratch } from '../archive/scratch.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import { hasData } from '../local-data/data-dir.ts';
-import { exists } from '../local-data/files.ts';
-import { runCommand } from '../member/replace/local/run-command.ts';
+import { exists, writeEdit } from '../local-data/files.ts';
+import { runCommand } from '../platform/service/run-command.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import type { LocalConnection } from '../platform/instances/connection.ts';
 import { readIdentity } from '../platform/instances/list.ts';
@@ -18,9 +18,16 @@ import { refused } from '../restore/errors.ts';
 import type { DatabaseSink } from '../restore/types.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
-import { CONTROL_PLANE, controlKubelet, findPodsObstacle, heldPathOf, locateManifest, manifestOf } from './host/static-pods.ts';
+import {
+  CONTROL_PLANE,
+  controlKubelet,
+  findPodsObstacle,
+  heldPathOf,
+  locateManifest,
+  manifestOf,
+} from '../platform/service/static-pods.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal, keepOriginal, writeEdit } from './journal.ts';
+import { copiesDirectoryOf, type Journal, keepOriginal } from './journal.ts';
 import { urlOf } from './kubeadm/client.ts';
 import { dataReaderOf } from './kubeadm/cluster-data.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';

@@ -9,13 +9,12 @@ import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
 import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';
-import { exists, findUnusedName, keepCopy, moveFile, replaceFile } from '../local-data/files.ts';
+import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../local-data/files.ts';
 import { stampOf } from '../local-data/moved-away.ts';
 import { JOURNAL_DIRECTORY } from '../platform/recovery-journal.ts';
-import { syncDirectory } from '../store/local/directories.ts';
-import { replaceFile as writeSmallFile } from '../store/local/small-file.ts';
+import type { FileEdit } from '../platform/service/settings-text.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 import { listMovedData } from './host/old-data.ts';
-import type { FileEdit } from './host/settings-text.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Joining, Rebuild } from './types.ts';
 
@@ -131,13 +130,6 @@ export async function keepOriginal(journal: Journal, path: string): Promise<void
   await saveJournal(journal);
 }
 
-/** Keeps the owner, mode and SELinux label of a file that exists. */
-export async function writeEdit({ path, text }: FileEdit, signal: AbortSignal): Promise<void> {
-  if (!(await exists(path))) return writeDurably(path, text, 0o644, 0o755);
-  await replaceFile(path, text, signal);
-  await syncDirectory(dirname(path));
-}
-
 /** Puts the originals back. What the files hold now is kept next to the copies. */
 export async function putFilesBack(journal: Journal, signal: AbortSignal): Promise<void> {
   for (const { path, copy } of journal.files.toReversed()) {
@@ -147,10 +139,9 @@ export async function putFilesBack(journal: Journal, signal: AbortSignal): Promi
   }
 }
 
-async function writeDurably(path: string, text: string, mode: number, directoryMode = 0o700): Promise<void> {
-  if ((await mkdir(dirname(path), { recursive: true, mode: directoryMode })) !== undefined) await syncDirectory(dirname(dirname(path)));
-  await writeSmallFile(path, text, { synced: true, mode });
-  await syncDirectory(dirname(path));
+async function writeDurably(path: string, text: string, mode: number): Promise<void> {
+  for (const directory of [JOURNAL_DIRECTORY, dirname(path)]) await makeDirectory(directory, 0o700);
+  await writeAtomically(path, (temporary) => writeWithMode(temporary, text, mode));
 }
 
 /**

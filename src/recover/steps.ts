@@ -3,7 +3,7 @@ import { errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from '../member/procedure.ts';
 import { crashPoint } from '../runtime/crash-points.ts';
 import type { RecoverContext } from './context.ts';
-import { controlKubelet } from './host/static-pods.ts';
+import { controlKubelet } from '../platform/service/static-pods.ts';
 import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { hasStoppedHost, type Journal, saveJournal } from './journal.ts';

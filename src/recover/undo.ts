@@ -16,7 +16,7 @@ import { accessAt, type RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
-import { reloadUnits, serviceOf } from './host/service.ts';
+import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
 import { type Journal, putFilesBack } from './journal.ts';
 import { locationOf } from './next-steps.ts';
 import { AddressProbe, isRunning, majorityOf } from './old-cluster.ts';
@@ -145,13 +145,14 @@ async function startOld(journal: Journal, lost: readonly string[], context: Reco
   const { member, joining } = journal;
   const service = serviceOf(member);
   if (!member.hasData) {
-    await service.release(context.signal);
+    await service.release?.(context.signal);
     return [];
   }
   if (joining !== undefined) await refuseSecondQuorum(journal, lost, context);
-  // Without a quorum, etcd may not listen for clients.
-  await service.start(context.signal);
-  return [`started the old member ${member.name}`];
+  const failure = await tryStart(member, context.signal);
+  return [
+    failure === undefined ? `started the old member ${member.name}` : { warning: `the old member ${member.name} is down: ${failure}` },
+  ];
 }
 
 /** The old members must not regain their quorum while the new cluster runs. */

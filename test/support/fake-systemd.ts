@@ -47,7 +47,7 @@ export async function fakeSystemd(directory: string): Promise<FakeSystemd> {
       const environmentFile = join(directory, `${unit}.env`);
       writeFileSync(
         environmentFile,
-        `# etcd\nETCD_NAME="${member.name}"\nETCD_INITIAL_CLUSTER="${initialClusterOf(cluster)}"\n# joins only with existing\nETCD_INITIAL_CLUSTER_STATE="new"\nETCD_HEARTBEAT_INTERVAL=100\n`,
+        `# etcd\nETCD_NAME="${member.name}"\nETCD_INITIAL_ADVERTISE_PEER_URLS="${member.peer}"\nETCD_INITIAL_CLUSTER="${initialClusterOf(cluster)}"\n# joins only with existing\nETCD_INITIAL_CLUSTER_STATE="new"\nETCD_HEARTBEAT_INTERVAL=100\n`,
       );
       units.set(unit, (argv) => runUnitCommand(argv, environmentFile, cluster, member, flags));
       return { unit, environmentFile };

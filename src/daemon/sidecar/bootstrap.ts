@@ -11,6 +11,7 @@ import { fetchVolumes, readVolume, volumeFile } from '../../platform/sidecar/vol
 import { syncTree, writeNew } from '../../restore/directory/durable.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/directory/wal.ts';
 import { newCluster, parseInitialCluster } from '../../restore/identity.ts';
+import { writeAtomically } from '../../store/local/atomic-write.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -138,9 +139,5 @@ async function forgetId(dataDir: string): Promise<void> {
 }
 
 async function writeLines(path: string, lines: readonly string[]): Promise<void> {
-  const next = `${path}.new`;
-  await rm(next, { force: true });
-  await writeNew(next, Buffer.from(`${lines.join('\n')}\n`));
-  await rename(next, path);
-  await syncDirectory(dirname(path));
+  await writeAtomically(path, (temporary) => writeNew(temporary, Buffer.from(`${lines.join('\n')}\n`)));
 }

@@ -2,10 +2,9 @@
 import { dirname } from 'node:path';
 import { probePort } from '../../etcd/cluster/port-state.ts';
 import { listNames } from '../../platform/instances/files.ts';
-import { HELD } from '../../platform/instances/pods.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import type { OpenJournal, OpenJournals } from '../../platform/recovery-journal.ts';
-import { MANIFESTS } from '../../platform/static-pods.ts';
+import { HELD, MANIFESTS } from '../../platform/static-pods.ts';
 import type { Finding } from '../types.ts';
 import { hasChangedHost, tracedFinding, unfinishedFinding } from './unfinished.ts';
 

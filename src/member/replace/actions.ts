@@ -1,5 +1,10 @@
 /** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { exists, keepCopy } from '../../local-data/files.ts';
+import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
+import { membershipChanges } from '../../platform/service/settings-text.ts';
+import { startWatched } from '../../platform/service/start.ts';
+import { HELD } from '../../platform/static-pods.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { crashPoint } from '../../runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -17,8 +22,8 @@ import { transferLeadershipFrom } from '../leadership-transfer.ts';
 import { joinProgress, joinInstructions, joinSettings, type JoinSettings } from '../join.ts';
 import type { StepNote } from '../procedure.ts';
 import { stopIfRefused } from '../rules.ts';
-import { symptomsOfLog } from './diagnose.ts';
-import { settingsProblems } from './manifest/start-config.ts';
+import type { LocalService } from './local/service-manager.ts';
+import { settingsProblems, startConfig } from './local/start-config.ts';
 import { nextStep, isRunning } from './next-step.ts';
 import { moveCommand, moveDataCommand } from './step-text.ts';
 import { nameOf, subjectOf } from './subject.ts';
@@ -150,6 +155,8 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
 async function moveDataAside(step: Step, name: string, run: StepContext): Promise<StepNote[]> {
   const { manager, dataPaths, runState } = run;
   if (dataPaths !== undefined && manager !== undefined) {
+    // A unit that had failed was not stopped, and would start at the next boot.
+    await manager.hold?.(run.context.signal);
     const needed = neededPathsOf(run.context.config);
     const moved = await moveData(dataPaths, stampOf(run.now()), run.context.signal, needed);
     crashPoint('after-move-data');
@@ -188,41 +195,62 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
     return waitForNextStep(step, name, run, () => `waiting until etcd on ${name} is started`);
   }
   const notes: string[] = [];
-  let running = await manager.isRunning(signal);
+  let running = await manager.isStarted(signal);
   // systemd or an operator started etcd too early: with these settings it exits repeatedly and never joins.
-  if (running && state.data?.data === 'none' && settingsProblems(await manager.readConfig(signal), settings).length > 0) {
+  if (running && state.data?.data === 'none' && (await findSettingsProblems(settings, manager, signal)).length > 0) {
     await manager.stop(signal);
     running = false;
   }
   if (!running) {
-    await manager.configure?.(settings, signal);
-    const edit = await manager.setExisting(stampOf(run.now()), signal);
+    notes.push(...(await configure(settings, manager, run)));
     crashPoint('after-edit');
-    if (edit !== undefined) notes.push(`line ${edit.line} of ${edit.path} is now ${edit.after?.trim()}; the old file is ${edit.copy}`);
     await waitUntilConfigured(settings, manager, run);
-    context.progress({ step: 'start', subject: name, message: `starting ${manager.name}` });
-    await manager.start(signal);
-    crashPoint('after-start');
   }
-  return [...notes, ...(await waitForNextStep(step, name, run, () => `waiting until ${name} joins`, true))];
+  context.progress({ step: 'start', subject: name, message: `starting ${manager.name}` });
+  if (run.dataPaths !== undefined) await manager.createDirectories?.(run.dataPaths, signal);
+  run.runState.findStartFailure = await startWatched(manager, signal);
+  crashPoint('after-start');
+  return [...notes, ...(await waitForNextStep(step, name, run, () => `waiting until ${name} joins`))];
+}
+
+/** @returns notes about the changed files */
+async function configure(settings: JoinSettings, manager: LocalService, { context: { signal }, now }: StepContext): Promise<string[]> {
+  const copies: string[] = [];
+  const keepBeside = async (path: string): Promise<void> => {
+    if (await exists(path)) copies.push(await keepCopy(path, `${path.replace(HELD, '')}.replaced-${stampOf(now())}`));
+  };
+  try {
+    const changes = membershipChanges(settings.peerUrls, settings.initialCluster, await manager.readLaunch(signal));
+    await tryEdits(manager, changes, signal);
+    const paths = await applyEdits(manager, changes, manager.keepOriginal ?? keepBeside, signal);
+    const set = changes.map(({ flag }) => flag).join(', ');
+    return paths.length === 0 ? [] : [`changed ${set} in ${paths.join(', ')}`, ...copies.map((copy) => `the old file is ${copy}`)];
+  } catch (error) {
+    // The operator is asked next.
+    if (manager.allowsManualEdit === true && error instanceof WardenError && error.code === 'refused') return [];
+    throw error;
+  }
+}
+
+function findSettingsProblems(settings: JoinSettings, manager: LocalService, signal: AbortSignal): Promise<string[]> {
+  return manager.readLaunch(signal).then(
+    (launch) => settingsProblems(startConfig(manager.name, launch), settings),
+    (error: unknown) => [asError(error).message],
+  );
 }
 
 /** With wrong settings the member would form its own cluster or exit immediately, so it is not started until they are correct. */
-async function waitUntilConfigured(settings: JoinSettings, manager: NonNullable<StepContext['manager']>, run: StepContext): Promise<void> {
+async function waitUntilConfigured(settings: JoinSettings, manager: LocalService, run: StepContext): Promise<void> {
   const { context, timing } = run;
   const { name } = settings;
   const deadlineMs = performance.now() + timing.waitMs;
   let last = '';
   for (;;) {
-    const faults = await manager.readConfig(context.signal).then(
-      (config) => settingsProblems(config, settings),
-      (error: unknown) => [asError(error).message],
-    );
+    const faults = await findSettingsProblems(settings, manager, context.signal);
     context.signal.throwIfAborted();
     if (faults.length === 0) return;
     const text = faults.join('\n');
-    if (text !== last)
-      run.print(`${name} will not be started until you fix these settings (etcd-warden changes only initial-cluster-state):\n\n${text}`);
+    if (text !== last) run.print(`${name} will not be started until you fix these settings, which etcd-warden cannot edit:\n\n${text}`);
     last = text;
     if (performance.now() > deadlineMs)
       throw new WardenError('refused', `${name} was not started: ${faults.join('; ')}`, {
@@ -256,18 +284,14 @@ async function check(member: Member, name: string, state: ReplaceState, run: Ste
   ];
 }
 
-/**
- * Polls until a different step is due.
- * @param managed fail if the unit or static pod no longer runs the member
- */
+/** Polls until a different step is due. Fails if an etcd that this run has started exits. */
 async function waitForNextStep(
   step: Step,
   name: string,
   run: StepContext,
   messageOf: (state: ReplaceState) => string,
-  managed = false,
 ): Promise<StepNote[]> {
-  const { context, timing, manager } = run;
+  const { context, timing, runState } = run;
   const deadlineMs = performance.now() + timing.waitMs;
   let message = `waiting for ${name}`;
   for (;;) {
@@ -280,12 +304,8 @@ async function waitForNextStep(
       const next = nextStep(state);
       if (next === undefined || keyOf(next) !== keyOf(step)) return [];
       message = messageOf(state);
-      if (managed && manager !== undefined && state.process.managed === 'stopped') {
-        const why = symptomsOfLog(await manager.readLog(context.signal)).map((symptom) => symptom.message);
-        throw new WardenError('surprise', [`${manager.name} exited before ${name} had joined`, ...why].join('; '), {
-          hint: 'check its log; running the same command starts it again',
-        });
-      }
+      const exit = state.process.peerPort === 'open' ? undefined : await runState.findStartFailure?.(context.signal);
+      if (exit !== undefined) throw exit;
     }
     if (performance.now() > deadlineMs)
       throw new WardenError('timeout', `${message}: timed out after ${formatDurationShort(timing.waitMs)}${failure}`, {

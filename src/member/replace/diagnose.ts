@@ -6,7 +6,7 @@ import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../local-data/data-dir.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
-import type { StartConfig } from './manifest/start-config.ts';
+import type { StartConfig } from './local/start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 import { isUnknown } from '../../etcd/cluster/presence.ts';
 
@@ -42,8 +42,14 @@ export function symptomsOfLog(lines: readonly string[]): Symptom[] {
   return [...foreign, { code, message: quotes ? `${message}: ${exit.text}` : message }];
 }
 
-/** `manual`: this command cannot set initial-cluster-state, and waits for an operator to do it. */
-export type EditTrial = 'complete' | 'possible' | 'manual' | Error;
+export interface EditTrial {
+  /** The files that would change. */
+  readonly paths: readonly string[];
+  /** Why they cannot be edited. */
+  readonly failure?: string;
+  /** The replacement waits for an operator to edit them. */
+  readonly isManual?: boolean;
+}
 
 /** Evidence is gathered once, before the first step. */
 export interface Evidence {

@@ -6,13 +6,12 @@ import type { DetectedPlatform } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
 import { isPossible } from '../gates.ts';
 import { pendingGates, quorumGate, quorumRecoveryHint, reachGates } from '../quorum-gates.ts';
-import { joinSettings } from '../join.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import { countText, hasMajority, isHealthy, votersOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
-import { settingsProblems } from './manifest/start-config.ts';
+import { settingsProblems } from './local/start-config.ts';
 import { joinRoleOf } from './next-step.ts';
-import { nameOf, subjectOf, type Subject } from './subject.ts';
+import { expectedSettingsOf, nameOf, subjectOf, type Subject } from './subject.ts';
 import type { ReplaceState } from './types.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 
@@ -46,7 +45,6 @@ export function replaceGates(state: ReplaceState, options: GateOptions): MemberG
     }),
     ...joiningGates(state, subject),
     ...localAccessGates(state, subject, options.evidence),
-    ...editGates(subject, options.evidence),
     ...settingsGates(state, subject, options.evidence),
   ];
 }
@@ -254,30 +252,22 @@ function localAccessGates(
 }
 
 /** Otherwise the command would remove the member, and only then find that it cannot start it again. */
-function editGates({ fresh }: Subject, { edit, managed }: Evidence): MemberGate[] {
-  if (fresh !== undefined || edit === undefined || edit === 'possible' || edit === 'complete') return [];
-  if (edit === 'manual')
+function settingsGates(state: ReplaceState, { fresh }: Subject, { edit, managed }: Evidence): MemberGate[] {
+  const expected = expectedSettingsOf(state);
+  if (edit === undefined || expected === undefined) return [];
+  const { paths, failure, isManual = false } = edit;
+  if (failure === undefined)
     return [
-      gate('start-settings', 'warned', `this command cannot set initial-cluster-state to existing for ${managed?.where ?? 'this unit'}`, {
-        hint: 'set it manually: the member will not be started until then. If an environment file of the unit defines it, use --environment-file',
-      }),
+      gate(
+        'start-settings',
+        'passed',
+        paths.length === 0 ? 'its settings need no change' : `its settings can be changed in ${paths.join(', ')}`,
+      ),
     ];
-  const manually = 'run the command without --unit, --environment-file and --static-pod, and follow the manual steps';
-  const hint = managed === undefined ? manually : `set initial-cluster-state to existing there manually, or ${manually}`;
-  return [gate('start-settings', 'refused', edit.message, { hint })];
-}
-
-/** Warns about settings that only the operator can change. */
-function settingsGates(state: ReplaceState, { old, fresh, peerUrls }: Subject, { managed, edit }: Evidence): MemberGate[] {
-  if (managed === undefined || peerUrls === undefined || edit === 'complete') return [];
-  const name = nameOf(state);
-  const others = state.view.members.filter((member) => member !== old && member !== fresh);
-  const settings = joinSettings(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);
-  const faults = settingsProblems({ ...managed, initialClusterState: 'existing' }, settings);
-  if (faults.length === 0) return [gate('start-settings', 'passed', `${managed.where} lists the current members`)];
-  return faults.map((fault) =>
-    gate('start-settings', 'warned', fault, {
-      hint: `fix this manually, because etcd-warden changes only initial-cluster-state; ${name} will not be started until then`,
-    }),
-  );
+  const fix = [failure, ...(managed === undefined ? [] : settingsProblems(managed, expected))].join('; ');
+  if (isManual || fresh !== undefined)
+    return [gate('start-settings', 'warned', fix, { hint: `fix that manually: ${expected.name} will not be started until then` })];
+  const hint =
+    'fix that manually, or run `member replace` without --unit, --environment-file and --static-pod, and follow the manual steps';
+  return [gate('start-settings', 'refused', fix, { hint })];
 }

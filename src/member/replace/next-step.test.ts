@@ -11,7 +11,7 @@ import { quorumRecoveryHint } from '../quorum-gates.ts';
 import { chooseJoinRole } from '../join-role.ts';
 import { symptomsOf, symptomsOfLog, type Evidence } from './diagnose.ts';
 import { openShiftGates, replaceGates } from './gates.ts';
-import type { StartConfig } from './manifest/start-config.ts';
+import type { StartConfig } from './local/start-config.ts';
 import { nextStep } from './next-step.ts';
 import { rancherReplacement } from './rancher.ts';
 import { plannedSteps } from './step-text.ts';
@@ -210,23 +210,28 @@ describe('the rules', () => {
     initialClusterState: 'new',
   });
 
-  test('warn about an initial-cluster that differs from the member list, but not about settings that the command changes', () => {
-    const verdict = (managed: StartConfig, one = state([...TWO, down(3)])): string | undefined =>
-      replaceGates(one, { healthy: false, degraded: false, evidence: { ...EVIDENCE, managed } }).find(
-        ({ rule }) => rule === 'start-settings',
-      )?.verdict;
-    expect(verdict(unit('m3'))).toBe('passed');
-    expect(verdict(unit(undefined, 'm3=http://10.0.0.3:2380'))).toBe('warned');
-    expect(verdict(unit('m3'), state(TWO, { record: RECORD }))).toBe('passed');
-    expect(verdict(unit('m9'), state(TWO, { name: 'm9' }))).toBeUndefined();
+  test('tell an operator who must edit the settings which ones are wrong', () => {
+    const evidence = {
+      ...EVIDENCE,
+      managed: unit('m3', 'm3=http://10.0.0.3:2380'),
+      edit: { paths: [], failure: 'read-only', isManual: true },
+    };
+    const gates = replaceGates(state([...TWO, down(3)]), { healthy: false, degraded: false, evidence });
+    expect(gates.find(({ rule }) => rule === 'start-settings')?.message).toMatch(
+      /^read-only; .* set it to existing; .* exactly the current members/,
+    );
   });
 
   test('refuse before the removal if the settings cannot be edited, and warn if an operator must edit them', () => {
     const broken = state([...TWO, down(3)]);
-    expect(refusals(broken, { evidence: { edit: new Error('cannot change etcd.yaml') } })).toEqual(['start-settings']);
-    expect(replaceGates(broken, { healthy: false, degraded: false, evidence: { ...EVIDENCE, edit: 'manual' } })).toContainEqual(
-      expect.objectContaining({ rule: 'start-settings', verdict: 'warned' }),
-    );
+    expect(refusals(broken, { evidence: { edit: { paths: [], failure: 'cannot change etcd.yaml' } } })).toEqual(['start-settings']);
+    expect(
+      replaceGates(broken, {
+        healthy: false,
+        degraded: false,
+        evidence: { ...EVIDENCE, edit: { paths: [], failure: 'read-only', isManual: true } },
+      }),
+    ).toContainEqual(expect.objectContaining({ rule: 'start-settings', verdict: 'warned' }));
   });
 
   test('refuse if this command cannot stop the process or move the data', () => {

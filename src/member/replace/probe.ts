@@ -12,16 +12,19 @@ import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { inspectDataDir, type DataPaths, findFreshStartObstacle } from '../../local-data/data-dir.ts';
 import { findStayingNames, neededPathsOf } from '../../local-data/other-files.ts';
 import { isSameFile } from '../../platform/instances/files.ts';
-import { symptomsOf, symptomsOfLog, type Evidence } from './diagnose.ts';
-import type { ServiceManager } from './local/service-manager.ts';
+import { tryEdits } from '../../platform/service/edits.ts';
+import { membershipChanges } from '../../platform/service/settings-text.ts';
+import { symptomsOf, symptomsOfLog, type EditTrial, type Evidence } from './diagnose.ts';
+import type { LocalService } from './local/service-manager.ts';
 import { findObstacles } from './local/obstacles.ts';
-import { subjectOf, validRecord } from './subject.ts';
+import { type StartConfig, startConfig } from './local/start-config.ts';
+import { expectedSettingsOf, subjectOf, validRecord } from './subject.ts';
 import type { StepContext } from './step-context.ts';
 import type { ProcessState, ReplaceState } from './types.ts';
 
 export interface ProbeOptions {
   readonly access: ClusterAccess;
-  readonly manager: ServiceManager | undefined;
+  readonly manager: LocalService | undefined;
   readonly runState: StepContext['runState'];
   readonly now: () => Date;
 }
@@ -38,7 +41,7 @@ export async function probeReplaceState(
   const [view, data, running] = await Promise.all([
     probeCluster(access, { signal, reads: true }),
     dataPaths === undefined ? undefined : inspectDataDir(dataPaths, signal),
-    manager?.isRunning(signal),
+    manager?.isStarted(signal),
   ]);
   const record = validRecord(runState.record, name, view.clusterId, now().getTime());
   const strays = record === undefined ? [] : await probeStrays(record.clientUrls, access, view.clusterId, signal);
@@ -94,15 +97,13 @@ export async function probePeers(urls: readonly string[], signal: AbortSignal): 
 export async function gatherEvidence(
   state: ReplaceState,
   access: ClusterAccess,
-  { manager, dataPaths }: { readonly manager: ServiceManager | undefined; readonly dataPaths: DataPaths | undefined },
+  { manager, dataPaths }: { readonly manager: LocalService | undefined; readonly dataPaths: DataPaths | undefined },
   context: JobContext,
 ): Promise<Evidence> {
   const { view } = state;
   const { signal } = context;
   const log = symptomsOfLog(subjectOf(state).old === undefined ? [] : ((await manager?.readLog(signal)) ?? []));
-  // The trial reports an unreadable configuration.
-  const managed = await manager?.readConfig(signal).catch(() => undefined);
-  const edit = await manager?.tryEdit(signal).catch(asError);
+  const { managed, edit } = manager === undefined ? {} : await trySettings(state, manager, signal);
   const needed = neededPathsOf(context.config);
   const staying = dataPaths === undefined ? [] : await findStayingNames(dataPaths.dataDir, needed);
   const obstacles = manager === undefined || dataPaths === undefined ? [] : await findObstacles(dataPaths, manager, signal, needed);
@@ -120,4 +121,22 @@ export async function gatherEvidence(
   const { kind, wrong, evidence } = evaluateMemberData({ view, hashes: await compareHashes(view, { access, context }) });
   if (kind === 'unknown') return { ...known, differing: undefined, uncertainty: evidence[0] };
   return { ...known, differing: wrong.map(({ id }) => id) };
+}
+
+/** Edits the settings in memory. */
+async function trySettings(
+  state: ReplaceState,
+  manager: LocalService,
+  signal: AbortSignal,
+): Promise<{ managed?: StartConfig; edit: EditTrial }> {
+  const launch = await manager.readLaunch(signal).catch(asError);
+  if (launch instanceof Error) return { edit: { paths: [], failure: launch.message } };
+  const managed = startConfig(manager.name, launch);
+  const expected = expectedSettingsOf(state);
+  const changes = expected === undefined ? [] : membershipChanges(expected.peerUrls, expected.initialCluster, launch);
+  const paths = await tryEdits(manager, changes, signal).catch(asError);
+  return {
+    managed,
+    edit: paths instanceof Error ? { paths: [], failure: paths.message, isManual: manager.allowsManualEdit === true } : { paths },
+  };
 }

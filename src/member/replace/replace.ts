@@ -12,6 +12,8 @@ import { inspectDataDir, type DataPaths } from '../../local-data/data-dir.ts';
 import { detectPlatform } from '../../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
+import { locateManifest, staticPodService } from '../../platform/service/static-pods.ts';
+import { unitService } from '../../platform/service/systemd.ts';
 import { sidecarPodOf, type SidecarPod } from '../../platform/sidecar/pod.ts';
 import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
 import { command } from '../../util/quote.ts';
@@ -23,9 +25,7 @@ import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText } from './diagnose.ts';
 import { openShiftGates, replaceGates } from './gates.ts';
 import { podManager } from './local/pod-manager.ts';
-import type { ServiceManager } from './local/service-manager.ts';
-import { staticPodManager } from './local/static-pod-manager.ts';
-import { unitManager } from './local/systemd-manager.ts';
+import type { LocalService } from './local/service-manager.ts';
 import { gatherEvidence, probeReplaceState } from './probe.ts';
 import { openRecordStore } from './record.ts';
 import { rancherReplacement } from './rancher.ts';
@@ -48,7 +48,7 @@ export interface ReplaceRequest {
   readonly managedBy:
     | { readonly unit: string; readonly environmentFile: string | undefined }
     | { readonly staticPod: string }
-    | { readonly manager: ServiceManager }
+    | { readonly manager: LocalService }
     | undefined;
   readonly healthy: boolean;
   readonly degraded: boolean;
@@ -99,7 +99,7 @@ export async function openReplace(
   const { keyPrefix, name } = cluster;
   const access = accessOf(cluster);
   const pod = sidecarPodOf(cluster, config);
-  const { request, manager } = inOwnPod(wanted, pod) ?? { request: wanted, manager: managerOf(wanted) };
+  const { request, manager } = inOwnPod(wanted, pod) ?? { request: wanted, manager: await findManager(wanted) };
   const runState: StepContext['runState'] = { record: undefined, dataMoved: request.dataMoved, checked: false };
   const probe = (inner: AbortSignal): Promise<ReplaceState> => probeReplaceState(request, { access, manager, runState, now }, inner);
   const initialState = await probe(signal).catch(async (error: unknown) => {
@@ -237,10 +237,14 @@ function inOwnPod(
   return { request: { ...request, dataPaths: { dataDir: pod.dataDir, walDir: undefined } }, manager: podManager(pod, pod.dataDir) };
 }
 
-function managerOf({ managedBy }: ReplaceRequest): StepContext['manager'] {
+async function findManager({ managedBy, dataPaths }: ReplaceRequest): Promise<StepContext['manager']> {
   if (managedBy === undefined) return undefined;
   if ('manager' in managedBy) return managedBy.manager;
-  return 'unit' in managedBy ? unitManager(managedBy.unit, managedBy.environmentFile) : staticPodManager(managedBy.staticPod);
+  if ('unit' in managedBy)
+    return { ...unitService(managedBy.unit, managedBy.environmentFile), allowsManualEdit: managedBy.environmentFile === undefined };
+  if ((await locateManifest(managedBy.staticPod)) === undefined)
+    throw new WardenError('usage', `there is no manifest at ${managedBy.staticPod}`);
+  return staticPodService(managedBy.staticPod, dataPaths?.dataDir);
 }
 
 function healthyEndpoints(state: ReplaceState, access: ClusterAccess): readonly string[] {

@@ -1,9 +1,10 @@
 import type { JobContext } from '../../context.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataPaths } from '../../local-data/data-dir.ts';
+import type { StartWatch } from '../../platform/service/start.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { MemberGate } from '../rules.ts';
-import type { ServiceManager } from './local/service-manager.ts';
+import type { LocalService } from './local/service-manager.ts';
 import type { ReplaceRecordStore } from './record.ts';
 import type { ReplaceRecord, ReplaceState } from './types.ts';
 
@@ -20,8 +21,8 @@ export interface StepContext {
   readonly probe: (signal: AbortSignal) => Promise<ReplaceState>;
   readonly gates: (state: ReplaceState) => readonly MemberGate[];
   /** State that lasts for one run. The next run can observe or prompt for all of it again. */
-  readonly runState: { record: ReplaceRecord | undefined; dataMoved: boolean; checked: boolean };
-  readonly manager: ServiceManager | undefined;
+  readonly runState: { record: ReplaceRecord | undefined; dataMoved: boolean; checked: boolean; findStartFailure?: StartWatch };
+  readonly manager: LocalService | undefined;
   readonly dataPaths: DataPaths | undefined;
   readonly recordStore: ReplaceRecordStore;
   readonly lock: <T>(purpose: string, work: () => Promise<T>) => Promise<T>;

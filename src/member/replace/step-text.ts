@@ -84,7 +84,7 @@ function textOf(
     case 'start':
       return manager === undefined
         ? [`start etcd on ${name} with an empty data directory and the settings that are printed at that step`, undefined]
-        : ['set initial-cluster-state to existing, and start etcd', manager.commands.start];
+        : ['set initial-cluster to the current members and initial-cluster-state to existing, and start etcd', manager.commands.start];
     case 'catch-up':
       return ['wait until the member has received all data', undefined];
     case 'promote':

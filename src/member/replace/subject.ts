@@ -1,6 +1,7 @@
 /** Finds the member list entries that a replacement involves: the old member, and the new member that replaces it. */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
+import { type JoinSettings, joinSettings } from '../join.ts';
 import type { ReplaceRecord, ReplaceState } from './types.ts';
 
 export interface Subject {
@@ -53,4 +54,12 @@ export function nameOf(state: Known): string {
 
 function overlaps(a: readonly string[], b: readonly string[]): boolean {
   return a.some((url) => b.includes(url));
+}
+
+/** Returns the settings with which the member will join, if the other members stay as they are. */
+export function expectedSettingsOf(state: ReplaceState): JoinSettings | undefined {
+  const { old, fresh, peerUrls } = subjectOf(state);
+  const name = nameOf(state);
+  const others = state.view.members.filter((member) => member !== old && member !== fresh);
+  return peerUrls && joinSettings(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);
 }

@@ -5,14 +5,11 @@ import type { JsonObject } from '../../kubernetes/types.ts';
 import { parseYaml } from '../settings.ts';
 import { withReferences } from '../statefulset/environment.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
-import { MANIFESTS, PARKED } from '../static-pods.ts';
+import { HELD, MANIFESTS, PARKED } from '../static-pods.ts';
 import { inImage } from './command-line.ts';
 import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch, unknownLaunch } from './launch.ts';
 import type { FileView, FoundDefinition, Launch } from './types.ts';
-
-/** `member replace` and `recover` keep a manifest under this suffix, one directory up, while its pod is stopped. */
-export const HELD = '.held-by-etcd-warden';
 
 export interface ManifestFile {
   /** Where the kubelet reads it. */
@@ -21,10 +18,14 @@ export interface ManifestFile {
   readonly text: string | undefined;
 }
 
-export async function readManifestFiles(root: string): Promise<ManifestFile[]> {
+export async function readManifestDirectory(root: string): Promise<string> {
   const kubelet = await readText(join(root, 'var/lib/kubelet/config.yaml'));
   const isMoved = kubelet !== undefined && kubelet.includes('staticPodPath') && !kubelet.includes(`staticPodPath: ${MANIFESTS}\n`);
-  const directory = (isMoved && textOf(partOf(objectOf(await parseYaml(kubelet)), 'staticPodPath')).replace(/\/$/, '')) || MANIFESTS;
+  return (isMoved && textOf(partOf(objectOf(await parseYaml(kubelet)), 'staticPodPath')).replace(/\/$/, '')) || MANIFESTS;
+}
+
+export async function readManifestFiles(root: string): Promise<ManifestFile[]> {
+  const directory = await readManifestDirectory(root);
   const paths = new Map<string, string>();
   for (const [from, suffix] of [
     [PARKED, ''],

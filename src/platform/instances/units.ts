@@ -5,7 +5,7 @@ import { readFileHead } from '../../local-data/files.ts';
 import { configFileOf, type SettingsFile } from '../settings.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
 import { assignmentOf, findEtcdCommand, isEtcdBinary } from './command-line.ts';
-import { isMissing, isSameFile, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
+import { isMissing, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
 import { readLaunch } from './launch.ts';
 import { listLoadedInstances, showUnit } from './systemctl.ts';
 import type { EtcdCommand, FoundDefinition, Launch } from './types.ts';
@@ -28,8 +28,8 @@ export async function listUnits(root: string, signal: AbortSignal): Promise<Foun
 interface UnitOptions {
   /** The user says that the unit starts etcd. */
   readonly isEtcd?: boolean;
-  /** Tries out new content for an environment file. */
-  readonly replaced?: { readonly path: string; readonly text: string } | undefined;
+  /** Tries out new content for environment files, by their path relative to the root. */
+  readonly replaced?: ReadonlyMap<string, string> | undefined;
 }
 
 /**
@@ -135,7 +135,7 @@ async function readCommand(
     const pattern = join(root, written.replace(/^-/, ''));
     const matches = /[*?[]/.test(pattern) ? (await Array.fromAsync(glob(pattern))).toSorted() : [];
     for (const path of matches.length === 0 ? [pattern] : matches) {
-      const text = replaced !== undefined && (await isSameFile('/', path, replaced.path)) ? replaced.text : await readText(path);
+      const text = replaced?.get(relative(root, path)) ?? (await readText(path));
       if (text !== undefined) {
         files.push({ kind: 'environment', path: relative(root, path), text: withoutComments(text) });
         for (const [name, value] of parseEnvironmentFile(text)) environment.set(name, value);

@@ -23,8 +23,8 @@ import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost, readJournal } from '../journal.ts';
 import { rehearseHandshake } from './handshake.ts';
 import { serviceOf } from './service.ts';
-import { CONTROL_PLANE, findPodsObstacle, locateManifest } from './static-pods.ts';
-import { listDependents, readUnitUser } from './systemd.ts';
+import { CONTROL_PLANE, findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
+import { listDependents, readUnitUser } from '../../platform/service/systemd.ts';
 import type { LocalMember } from './types.ts';
 
 export interface MemberChoice extends WantedCluster {

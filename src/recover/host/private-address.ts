@@ -4,11 +4,12 @@ import { readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
+import { writeEdit } from '../../local-data/files.ts';
 import { valueOf } from '../../platform/settings.ts';
 import { accessAt, type RecoverContext } from '../context.ts';
-import { type Journal, saveJournal, writeEdit } from '../journal.ts';
+import { type Journal, saveJournal } from '../journal.ts';
 import { reloadUnits, serviceOf } from './service.ts';
-import type { SettingChange } from './settings-text.ts';
+import type { SettingChange } from '../../platform/service/settings-text.ts';
 import type { LocalMember } from './types.ts';
 
 /** The second serves the same API over HTTP, if it is set. */

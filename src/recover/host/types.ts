@@ -1,6 +1,4 @@
 import type { DataPaths } from '../../local-data/data-dir.ts';
-import type { Launch } from '../../platform/instances/types.ts';
-import type { FileEdit, SettingChange } from './settings-text.ts';
 
 /** The member of this host, as it was before a recovery changed anything. It goes into the journal. */
 export interface LocalMember extends DataPaths {
@@ -26,27 +24,4 @@ export interface LocalMember extends DataPaths {
   readonly pods: readonly string[];
   /** The active units that systemd stops together with etcd. */
   readonly dependents: readonly string[];
-}
-
-/** Stops, configures and starts the etcd of this host. Every call can be repeated. */
-export interface EtcdService {
-  readonly commands: { readonly stop: string; readonly start: string };
-  /** Returns why this host cannot do that. Changes nothing. */
-  findObstacle(signal: AbortSignal): Promise<string | undefined>;
-  /** Whether etcd is supposed to run, even if it crashes. */
-  isStarted(signal: AbortSignal): Promise<boolean>;
-  /** Returns the settings of the next start. */
-  readLaunch(signal: AbortSignal): Promise<Launch>;
-  /**
-   * Returns the edits that give etcd these settings, after checking that they have this effect. Changes nothing.
-   * @throws WardenError `refused`
-   */
-  planEdits(changes: readonly SettingChange[], signal: AbortSignal): Promise<FileEdit[]>;
-  /** Returns when the process has exited. It stays stopped after a reboot. */
-  stop(signal: AbortSignal): Promise<void>;
-  /** Returns before etcd serves clients. */
-  start(signal: AbortSignal): Promise<void>;
-  /** Lets etcd start at the next boot, without starting it now. */
-  release(signal: AbortSignal): Promise<void>;
-  readLog(signal: AbortSignal): Promise<readonly string[]>;
 }

@@ -3,11 +3,11 @@
  * crash. The directory of that copy has the planned files in `new`, those that they replace in `old`, and after an undo
  * their last state in `undone`.
  */
-import { chmod, copyFile, lstat, mkdir, open, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { copyFile, lstat, mkdir, readFile, readlink, rm, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { exists } from '../../platform/instances/files.ts';
-import { writeNew } from '../../restore/directory/durable.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../../store/local/atomic-write.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 
 export type PlannedFile =
@@ -23,11 +23,11 @@ export async function saveFiles(files: readonly PlannedFile[], directory: string
   await mkdir(directory, { recursive: true, mode: 0o700 });
   for (const file of files) {
     await replace(join(directory, 'new', file.path), (temporary) =>
-      'link' in file ? symlink(file.link, temporary) : writeNew(temporary, file.content).then(() => chmod(temporary, file.mode)),
+      'link' in file ? symlink(file.link, temporary) : writeWithMode(temporary, file.content, file.mode),
     );
     await copyIfPresent(join(root, file.path), join(directory, 'old', file.path));
   }
-  await replace(join(directory, LIST), (temporary) => writeNew(temporary, Buffer.from(JSON.stringify(files.map(({ path }) => path)))));
+  await replace(join(directory, LIST), (temporary) => writeWithMode(temporary, JSON.stringify(files.map(({ path }) => path)), 0o600));
   await syncDirectory(dirname(directory));
 }
 
@@ -71,29 +71,14 @@ async function copyIfPresent(from: string, to: string): Promise<boolean> {
 
 function copy(from: string, to: string): Promise<void> {
   return replace(to, async (temporary) => {
-    if ((await lstat(from)).isSymbolicLink()) return symlink(await readlink(from), temporary);
-    await copyFile(from, temporary);
-    const handle = await open(temporary);
-    try {
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
+    await ((await lstat(from)).isSymbolicLink() ? symlink(await readlink(from), temporary) : copyFile(from, temporary));
   });
 }
 
-/** The temporary file is hidden, because the kubelet would run any other file among its manifests. */
 async function replace(path: string, write: (temporary: string) => Promise<void>): Promise<void> {
-  const temporary = join(dirname(path), `.${basename(path)}.etcd-warden`);
   try {
-    const created = await mkdir(dirname(path), { recursive: true, mode: 0o755 });
-    await rm(temporary, { force: true });
-    await write(temporary);
-    await rename(temporary, path);
-    for (let each = dirname(path); ; each = dirname(each)) {
-      await syncDirectory(each);
-      if (created === undefined || each === dirname(created)) break;
-    }
+    await makeDirectory(dirname(path));
+    await writeAtomically(path, write);
   } catch (error) {
     throw await diskError(error, 'write', path, 0);
   }

@@ -1,8 +1,9 @@
 /** Reads and replaces small files outside the stores, such as those in the state directory. */
-import { open, readFile, rename, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { copyOwner, makeOwnedDirectory } from '../../util/owner.ts';
 import { Semaphore } from '../semaphore.ts';
+import { writeAtomically, writeWithMode } from './atomic-write.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
 /** These files are caches. The daemon continues without them if their disk hangs. */
@@ -31,31 +32,15 @@ export async function replaceSmallFile(path: string, text: string, { synced }: {
   });
 }
 
-/** Counts the replacements by this process, for unique temporary names. */
-let replaced = 0;
-
 /** Like {@link replaceSmallFile}, but in an existing directory. */
 export async function replaceFile(
   path: string,
   text: string,
   { synced, mode }: { readonly synced: boolean; readonly mode: number },
 ): Promise<void> {
-  // A command may run concurrently with the daemon, and one process records the change logs of many clusters.
-  const next = `${path}.${process.pid}-${(replaced += 1)}.next`;
-  try {
-    const file = await open(next, 'w', mode);
-    try {
-      // The umask may have removed the permissions of other users.
-      if ((mode & 0o077) !== 0) await file.chmod(mode);
-      await file.writeFile(text);
-      if (synced) await file.sync();
-    } finally {
-      await file.close();
-    }
-    await copyOwner(dirname(path), next);
-    await rename(next, path);
-  } catch (error) {
-    await rm(next, { force: true });
-    throw error;
-  }
+  const write = async (temporary: string): Promise<void> => {
+    await writeWithMode(temporary, text, mode);
+    await copyOwner(dirname(path), temporary);
+  };
+  await writeAtomically(path, write, { synced });
 }

@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.7
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -80,13 +80,13 @@ test.concurrent('a member of 3.4 on a different host is replaced through instruc
   });
 });
 
-test.concurrent('a member of 3.5 in a static pod is replaced: one manifest line is changed automatically, and another is left to the operator', async () => {
+test.concurrent('a member of 3.5 in a static pod is replaced: the manifest gets its join settings, and keeps all other lines', async () => {
   await withBrokenMember('3.5', 'its disk is gone', async (cluster, subject) => {
     const member = cluster.members[2]!;
     const own = join(directory, 'kubernetes');
     mkdirSync(own);
     const template = readFileSync(join(import.meta.dirname, '../../support/static-pod.yaml'), 'utf8')
-      .replace('NAME', member.name)
+      .replace('NAME', `${member.name}\n    - --initial-advertise-peer-urls=${member.peer}`)
       .replace('      path: /var/lib/etcd', `      path: ${member.dataDir}`);
     // This is how kubeadm configures the first control plane node: with an empty disk, the kubelet starts the member as a new cluster.
     const alone = template.replace('INITIAL_CLUSTER', `m3=${member.peer}`);
@@ -97,15 +97,11 @@ test.concurrent('a member of 3.5 in a static pod is replaced: one manifest line 
       product: subject,
       member: 'm3',
       request: { dataPaths: { dataDir: member.dataDir, walDir: undefined }, managedBy: { staticPod: kubelet.manifest } },
-      print(text) {
-        instructions.push(text);
-        const held = join(own, 'etcd.yaml.held-by-etcd-warden');
-        writeFileSync(held, readFileSync(held, 'utf8').replace(`m3=${member.peer}`, /initial-cluster=(m1\S+)/.exec(text)![1]!));
-      },
+      print: (text) => instructions.push(text),
     });
     expect(task.preview.symptoms.map(({ code }) => code)).toContain('other-cluster');
-    expect(task.preview.gates.find(({ rule }) => rule === 'start-settings')).toMatchObject({ verdict: 'warned' });
-    expect(instructions).toEqual([expect.stringMatching(/not be started until you fix these settings.*exactly the current members/s)]);
+    expect(task.preview.gates.find(({ rule }) => rule === 'start-settings')).toMatchObject({ verdict: 'passed' });
+    expect(instructions).toEqual([]);
     expect(result.steps.map(({ step }) => step)).toEqual(expect.arrayContaining(['remove', 'stop', 'move-data', 'add', 'start', 'check']));
     const after = readFileSync(kubelet.manifest, 'utf8').split('\n');
     // kubeadm writes the flag only for members that joined, so the manifest gains a line.

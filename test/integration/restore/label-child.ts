@@ -3,7 +3,7 @@
  * a JSON argument.
  */
 import { moveData } from '../../../src/local-data/data-dir.ts';
-import { replaceFile } from '../../../src/local-data/files.ts';
+import { writeEdit } from '../../../src/local-data/files.ts';
 
 export interface LabelSpec {
   readonly dataDir: string;
@@ -14,5 +14,5 @@ if (import.meta.main) {
   const { dataDir, file } = JSON.parse(process.argv[2]!) as LabelSpec;
   const signal = AbortSignal.timeout(30_000);
   await moveData({ dataDir, walDir: undefined }, 'NOW', signal);
-  await replaceFile(file, 'changed\n', signal);
+  await writeEdit({ path: file, text: 'changed\n' }, signal);
 }

@@ -41,10 +41,7 @@ export const definition: CommandDefinition = {
       'etcd-warden member replace m3 --dry-run --endpoints https://10.0.0.1:2379',
       'show the diagnosis and each step; use the address of a healthy member',
     ],
-    [
-      'etcd-warden member replace m3 --unit etcd.service --environment-file /etc/default/etcd --data-dir /var/lib/etcd',
-      'on the host of m3, with systemd',
-    ],
+    ['etcd-warden member replace m3 --unit etcd.service --data-dir /var/lib/etcd', 'on the host of m3, with systemd'],
     [
       'etcd-warden member replace m3 --static-pod /etc/kubernetes/manifests/etcd.yaml --data-dir /var/lib/etcd',
       'on the host of m3, with kubeadm',
@@ -57,7 +54,7 @@ export const definition: CommandDefinition = {
     ['--no-wait', 'do not wait until the member has caught up, and do not compare the data'],
     ['--start-timeout <time>', 'timeout for the member to start and catch up (default: 30m; with `replace` 1h)'],
     ['--unit <unit>', 'with `replace`: systemd unit used to stop and start etcd on this host'],
-    ['--environment-file <path>', 'with --unit: file in which to change ETCD_INITIAL_CLUSTER_STATE'],
+    ['--environment-file <path>', 'with --unit: environment file for the settings that the unit does not define yet'],
     ['--static-pod <path>', 'with `replace`: static pod manifest used to stop and start etcd on this host'],
     ['--data-dir <path>', 'with `replace`: data directory on this host, which is moved to NAME.replaced-TIME'],
     ['--wal-dir <path>', 'with `replace`: WAL directory, if etcd runs with --wal-dir'],

@@ -1,12 +1,12 @@
 /** Checks, before a member is removed, whether this command can stop its process and move its data. */
 import { type DataPaths, findMoveObstacle } from '../../../local-data/data-dir.ts';
 import { findStayingNames, type NeededPath } from '../../../local-data/other-files.ts';
-import type { ServiceManager } from './service-manager.ts';
+import type { EtcdService } from '../../../platform/service/types.ts';
 
 /** @returns the reasons why it cannot; empty if there are none */
 export async function findObstacles(
   { dataDir, walDir }: DataPaths,
-  manager: ServiceManager,
+  manager: EtcdService,
   signal: AbortSignal,
   needed: readonly NeededPath[] = [],
 ): Promise<string[]> {

@@ -2,8 +2,8 @@
 import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { readUnit } from '../../platform/instances/units.ts';
-import { type SettingsFile, type UsedSettings, variableOf, withConfigFile } from '../../platform/settings.ts';
+import { readUnit } from '../instances/units.ts';
+import { type SettingsFile, type UsedSettings, variableOf, withConfigFile } from '../settings.ts';
 import { cannotSetError, type FileEdit, isApplied, type SettingChange, withConfigValue, withFlag, withVariable } from './settings-text.ts';
 
 /** The name sorts after the drop-ins that it overrides. */
@@ -11,23 +11,41 @@ const OWN_DROP_IN = 'zz-etcd-warden.conf';
 
 type Texts = ReadonlyMap<string, string>;
 
+interface Sources {
+  readonly unit: string;
+  readonly files: readonly SettingsFile[];
+  readonly environmentFile: string | undefined;
+}
+
 /**
  * @param unit the full name, such as `etcd.service`
- * @param root replaces `/` in tests
+ * @param options.environmentFile is preferred for a setting that no file defines
+ * @param options.root replaces `/` in tests
  * @throws WardenError `refused` if no edit has the wanted effect
  */
-export async function planUnitEdits(unit: string, changes: readonly SettingChange[], signal: AbortSignal, root = '/'): Promise<FileEdit[]> {
+export async function planUnitEdits(
+  unit: string,
+  changes: readonly SettingChange[],
+  signal: AbortSignal,
+  { environmentFile, root = '/' }: { readonly environmentFile?: string | undefined; readonly root?: string } = {},
+): Promise<FileEdit[]> {
   const { files = [], next } = (await readUnit(unit, root, signal, { isEtcd: true })) ?? {};
   const config = files.find(({ kind }) => kind === 'config');
   const read = async ({ path }: SettingsFile): Promise<[string, string]> => [path, await readFile(join(root, path), 'utf8')];
   const before: Texts = new Map(await Promise.all((config === undefined ? files : [config]).map(read)));
+  const tryTexts = async (edited: Texts): Promise<UsedSettings | undefined> => {
+    if (config !== undefined) return tryConfig(edited.get(config.path)!);
+    const isEnvironment = (path: string): boolean => files.some((file) => file.kind === 'environment' && file.path === path);
+    const isSameUnit = [...edited].every(([path, text]) => isEnvironment(path) || before.get(path) === text);
+    return isSameUnit ? (await readUnit(unit, root, signal, { isEtcd: true, replaced: edited }))?.next : tryUnit(unit, edited, signal);
+  };
   let texts = before;
   for (const change of changes.filter((each) => next === undefined || !isApplied(next, each))) {
     const earlier = changes.slice(0, changes.indexOf(change) + 1);
     let found: Texts | undefined;
-    for (const { path, text } of candidatesFor(change, unit, files, texts)) {
+    for (const { path, text } of candidatesFor(change, { unit, files, environmentFile }, texts)) {
       const edited = new Map([...texts, [path, text]]);
-      const used = await (config === undefined ? tryUnit(unit, edited, signal) : tryConfig(text));
+      const used = await tryTexts(edited);
       if (used !== undefined && earlier.every((each) => isApplied(used, each))) {
         found = edited;
         break;
@@ -42,22 +60,23 @@ export async function planUnitEdits(unit: string, changes: readonly SettingChang
 }
 
 /** Returns the possible edits, best first. Their paths are relative to the root. */
-function candidatesFor(change: SettingChange, unit: string, files: readonly SettingsFile[], texts: Texts): FileEdit[] {
+function candidatesFor(change: SettingChange, { unit, files, environmentFile }: Sources, texts: Texts): FileEdit[] {
   const textOf = (path: string): string => texts.get(editablePathOf(path)) ?? texts.get(path) ?? '';
   const edit = (path: string, how: (text: string, change: SettingChange) => string): FileEdit => ({
     path: editablePathOf(path),
     text: how(textOf(path), change),
   });
   const config = files.find(({ kind }) => kind === 'config');
-  if (config !== undefined) return [edit(config.path, withConfigValue)];
+  if (config !== undefined) return [{ path: config.path, text: withConfigValue(textOf(config.path), change) }];
   const lastFirst = files.toReversed();
   const environments = lastFirst.filter(({ kind }) => kind === 'environment');
   const defining = environments.filter(({ text }) => text.includes(variableOf(change.flag)));
+  const preferred = environments.filter(({ path }) => `/${path}` === environmentFile);
   const dropIn = `etc/systemd/system/${unit}.d/${OWN_DROP_IN}`;
   return [
     ...defining.map(({ path }) => edit(path, withVariable)),
     ...lastFirst.map(({ path }) => edit(path, withFlag)).filter(({ path, text }) => text !== textOf(path)),
-    ...environments.slice(0, 1).map(({ path }) => edit(path, withVariable)),
+    ...[...preferred, ...environments.slice(0, 1)].map(({ path }) => edit(path, withVariable)),
     edit(dropIn, (text) => withVariable(text || '[Service]\n', change, 'Environment=')),
   ];
 }

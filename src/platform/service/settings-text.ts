@@ -1,7 +1,7 @@
 /** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
 import { isMap, isScalar, isSeq, parseDocument, Scalar, type YAMLMap, type YAMLSeq } from 'yaml';
 import { WardenError } from '../../errors.ts';
-import { type UsedSettings, valueOf, variableOf } from '../../platform/settings.ts';
+import { type UsedSettings, valueOf, variableOf } from '../settings.ts';
 
 export interface SettingChange {
   /** Without its dashes. */
@@ -32,13 +32,20 @@ const BOOTSTRAP_FLAGS = ['force-new-cluster', 'discovery', 'discovery-srv', 'dis
 /** With `existing`, a member that loses its data fails to start, instead of serving an empty database. */
 export function membershipChanges(peerUrls: readonly string[], initialCluster: string, used: UsedSettings): SettingChange[] {
   const advertised = valueOf(used, 'initial-advertise-peer-urls') ?? 'http://localhost:2380';
-  const isAdvertised = advertised.split(',').toSorted().join() === peerUrls.toSorted().join();
+  const isAdvertised = isSameList(advertised, peerUrls.join(','));
+  const isListed = isSameList(valueOf(used, 'initial-cluster') ?? '', initialCluster);
   return [
     ...(isAdvertised ? [] : [{ flag: 'initial-advertise-peer-urls', value: peerUrls.join(',') }]),
-    { flag: 'initial-cluster', value: initialCluster },
+    ...(isListed ? [] : [{ flag: 'initial-cluster', value: initialCluster }]),
     { flag: 'initial-cluster-state', value: 'existing' },
     ...BOOTSTRAP_FLAGS.filter((flag) => valueOf(used, flag) !== 'false').map((flag) => ({ flag, value: undefined })),
   ].filter((change) => !isApplied(used, change));
+}
+
+/** Compares comma-separated lists in any order. */
+export function isSameList(left: string, right: string): boolean {
+  const itemsOf = (list: string): string[] => list.match(/[^\s,]+/g)?.toSorted() ?? [];
+  return itemsOf(left).join() === itemsOf(right).join();
 }
 
 /**
@@ -103,6 +110,10 @@ export function withPodFlag(text: string, { flag, value }: SettingChange): strin
   const container = isSeq(containers) ? containers.items.filter(isMap).find(runsEtcd) : undefined;
   if (document.errors.length > 0 || container === undefined) return text;
   const lists = ['command', 'args'].flatMap((field) => listIn(container, field) ?? []);
+  const env = listIn(container, 'env');
+  const isVariable = (item: unknown): boolean => isMap(item) && item.get('name') === variableOf(flag);
+  const spliced = value === undefined || env?.items.some(isVariable) === true ? undefined : withOneLine(text, lists, flag, value);
+  if (spliced !== undefined) return spliced;
   let position: { readonly list: YAMLSeq; readonly index: number } | undefined;
   for (const list of lists)
     for (let index = list.items.length - 1; index >= 0; index--) {
@@ -112,11 +123,25 @@ export function withPodFlag(text: string, { flag, value }: SettingChange): strin
       list.items.splice(index, hasSeparateValue ? 2 : 1);
       position = { list, index };
     }
-  const env = listIn(container, 'env');
-  if (env !== undefined) env.items = env.items.filter((item) => !isMap(item) || item.get('name') !== variableOf(flag));
+  if (env !== undefined) env.items = env.items.filter((item) => !isVariable(item));
   const { list = lists.at(-1), index = list?.items.length ?? 0 } = position ?? {};
   if (value !== undefined) list?.items.splice(index, 0, new Scalar(`--${flag}=${value}`));
   return document.toString(YAML_OUTPUT);
+}
+
+/** Keeps the layout of all other lines. Returns undefined unless the flag is one line of a block list, or would be. */
+function withOneLine(text: string, lists: readonly YAMLSeq[], flag: string, value: string): string | undefined {
+  const args = lists.flatMap(({ items }) => items.filter((item) => isScalar(item)));
+  const [own, another] = args.filter((arg) => new RegExp(`^--?${flag}(?:=|$)`).test(String(arg.value)));
+  const [start = 0, end = 0] = (own ?? args.at(-1))?.range ?? [];
+  const lead = text.slice(text.lastIndexOf('\n', start) + 1, start);
+  const written = text.slice(start, end);
+  if (another !== undefined || !/^ *- +$/.test(lead) || written.includes('\n') || /[\s"'\\]/.test(value)) return undefined;
+  const quote = /^["']/.exec(written)?.[0] ?? '';
+  if (own !== undefined)
+    return written.includes('=') ? `${text.slice(0, start)}${quote}--${flag}=${value}${quote}${text.slice(end)}` : undefined;
+  const lineEnd = end + text.slice(end).search(/\r?\n|$/);
+  return `${text.slice(0, lineEnd)}${text.includes('\r\n') ? '\r\n' : '\n'}${lead}--${flag}=${value}${text.slice(lineEnd)}`;
 }
 
 function runsEtcd(container: YAMLMap): boolean {

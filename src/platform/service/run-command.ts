@@ -1,6 +1,6 @@
 /** Runs a tool of the service manager. */
 import { execFile } from 'node:child_process';
-import { asError, WardenError } from '../../../errors.ts';
+import { asError, WardenError } from '../../errors.ts';
 
 const COMMAND_TIMEOUT_MS = 120_000;
 

@@ -1,5 +1,6 @@
 /** The settings with which etcd joins a cluster. */
-import { type UsedSettings, valueOf } from '../../../platform/settings.ts';
+import { isSameList } from '../../../platform/service/settings-text.ts';
+import { configFileOf, type UsedSettings, valueOf } from '../../../platform/settings.ts';
 import type { JoinSettings } from '../../join.ts';
 
 /** An undefined setting is not set, so the etcd default applies. */
@@ -15,7 +16,7 @@ export interface StartConfig {
 
 export function startConfig(where: string, used: Pick<UsedSettings, 'settings'> & { readonly dataDir?: string | undefined }): StartConfig {
   return {
-    where,
+    where: configFileOf(used.settings) ?? where,
     ...(used.dataDir === undefined ? {} : { dataDir: used.dataDir }),
     name: valueOf(used, 'name'),
     initialCluster: valueOf(used, 'initial-cluster'),
@@ -34,7 +35,7 @@ export function settingsProblems(config: StartConfig, expected: Pick<JoinSetting
         : `sets initial-cluster-state to ${initialClusterState}`;
     found.push(`${where} ${state}, so etcd would start a new cluster; set it to existing`);
   }
-  if (initialCluster === undefined || listOf(initialCluster) !== listOf(expected.initialCluster)) {
+  if (initialCluster === undefined || !isSameList(initialCluster, expected.initialCluster)) {
     const given = initialCluster === undefined ? 'no initial-cluster' : `initial-cluster=${initialCluster}`;
     found.push(
       `${where} sets ${given}, but etcd joins only if it lists exactly the current members: initial-cluster=${expected.initialCluster}`,
@@ -43,13 +44,4 @@ export function settingsProblems(config: StartConfig, expected: Pick<JoinSetting
   if (name !== undefined && name !== expected.name)
     found.push(`${where} names the member ${name}, but initial-cluster names it ${expected.name}`);
   return found;
-}
-
-function listOf(initialCluster: string): string {
-  return initialCluster
-    .split(',')
-    .map((pair) => pair.trim())
-    .filter((pair) => pair !== '')
-    .toSorted()
-    .join(',');
 }

@@ -2,9 +2,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
-import { readPodLaunches } from '../../platform/instances/pods.ts';
-import { givenSettings, valueOf } from '../../platform/settings.ts';
-import { withLinesOf } from './private-address.ts';
+import { readPodLaunches } from '../instances/pods.ts';
+import { givenSettings, valueOf } from '../settings.ts';
 import { membershipChanges, withPodFlag } from './settings-text.ts';
 import { planUnitEdits } from './unit-edits.ts';
 
@@ -23,12 +22,17 @@ test('a member is set to join only its own cluster, and loses the flags that wou
   ]);
 });
 
+test('a member list in another order is left as it is', () => {
+  const args = ['--initial-advertise-peer-urls=a', '--initial-cluster=m2=b,m1=a', '--initial-cluster-state=existing'];
+  expect(membershipChanges(['a'], 'm1=a,m2=b', { settings: givenSettings(args, []), complete: true })).toEqual([]);
+});
+
 describe('the settings of a unit are changed where they are defined', () => {
   const host = useFakeHost();
   const UNIT = '/etc/systemd/system/etcd.service';
   const edit = async (files: Record<string, string>, changes: Parameters<typeof planUnitEdits>[1] = CHANGES) => {
     host.write(files);
-    const edits = await planUnitEdits('etcd.service', changes, new AbortController().signal, host.root);
+    const edits = await planUnitEdits('etcd.service', changes, new AbortController().signal, { root: host.root });
     return Object.fromEntries(edits.map(({ path, text }) => [path.slice(host.root.length), text]));
   };
 
@@ -95,6 +99,14 @@ describe('the manifest of a static pod', () => {
     },
   );
 
+  test.each(['\n', '\r\n'])('keeps its comments, quotes, spacing and the line end %j', (newline) => {
+    const before = readFileSync(join(import.meta.dirname, '../../../test/support/static-pod.yaml'), 'utf8').replaceAll('\n', newline);
+    const after = before
+      .replace('INITIAL_CLUSTER', ALONE)
+      .replace('=4294967296', `=4294967296${newline}    - --initial-cluster-state=existing`);
+    expect(CHANGES.reduce(withPodFlag, before)).toBe(after);
+  });
+
   test('can have a value as a separate argument or as a variable, and keeps octal numbers', async () => {
     const pod = `kind: Pod
 spec:
@@ -111,9 +123,4 @@ spec:
     expect(valueOf(launch!, 'initial-cluster')).toBe(ALONE);
     expect(text).toContain('defaultMode: 0400');
   });
-});
-
-test("leaving the private address keeps an operator's later edit", () => {
-  expect(withLinesOf('A=1\nLISTEN=real\n', 'A=1\nLISTEN=private\n', 'A=2\nLISTEN=private\nB=3\n')).toBe('A=2\nLISTEN=real\nB=3\n');
-  expect(withLinesOf('A=1\n', 'A=1\nLISTEN=private\n', 'A=2\nLISTEN=private\n')).toBe('A=2\n');
 });

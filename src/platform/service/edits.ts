@@ -1,0 +1,50 @@
+/** Changes the settings of an etcd, whichever service runs it. */
+import { dirname } from 'node:path';
+import { WardenError } from '../../errors.ts';
+import { exists, findWriteObstacle, writeEdit } from '../../local-data/files.ts';
+import type { SettingChange } from './settings-text.ts';
+import type { EtcdService } from './types.ts';
+
+/**
+ * Tries the edits without writing them.
+ * @param others more files that must be writable
+ * @returns the files that would change
+ * @throws WardenError `refused`
+ */
+export async function tryEdits(
+  service: EtcdService,
+  changes: readonly SettingChange[],
+  signal: AbortSignal,
+  others: readonly string[] = [],
+): Promise<string[]> {
+  const paths = (await service.planEdits(changes, signal)).map(({ path }) => path);
+  for (const path of [...paths, ...others]) {
+    const directory = (await exists(dirname(path))) ? dirname(path) : dirname(dirname(path));
+    const reason = await findWriteObstacle(directory);
+    if (reason !== undefined)
+      throw new WardenError('refused', `cannot change the settings of ${service.name}: ${directory} is not writable (${reason})`, {
+        hint: 'make it writable, or follow `etcd-warden restore --latest --plan`',
+      });
+  }
+  return paths;
+}
+
+/**
+ * A static pod must be stopped.
+ * @param keepOriginal is called before a file is changed or created
+ * @returns the files that were changed
+ */
+export async function applyEdits(
+  service: EtcdService,
+  changes: readonly SettingChange[],
+  keepOriginal: (path: string) => Promise<unknown>,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const edits = await service.planEdits(changes, signal);
+  for (const edit of edits) {
+    await keepOriginal(edit.path);
+    await writeEdit(edit, signal);
+  }
+  await service.reload?.(signal);
+  return edits.map(({ path }) => path);
+}

@@ -1,0 +1,70 @@
+/** Starts etcd, and notices when that fails. */
+import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { WardenError } from '../../errors.ts';
+import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import { formatDurationShort } from '../../util/units.ts';
+import { wait } from '../../util/waiting.ts';
+import type { EtcdService } from './types.ts';
+
+/** etcd reads its entire database before it serves. */
+export const START_TIMEOUT_MS = 10 * 60_000;
+const POLL_MS = 100;
+const EXIT_POLL_MS = 1_000;
+/** The service manager may not have logged the end of the process yet. */
+const LOG_DELAY_MS = 300;
+/** The HTTP/2 preface with empty settings. Every port of etcd responds to it, whether it serves gRPC or HTTP/1. */
+const GREETING = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u0004\0\0\0\0\0';
+
+/** Returns the error of a start that has failed. It polls the service at most once a second. */
+export type StartWatch = (signal: AbortSignal) => Promise<WardenError | undefined>;
+
+/** Also accepts an etcd that is running already. Returns before etcd serves clients. */
+export async function startWatched(service: EtcdService, signal: AbortSignal): Promise<StartWatch> {
+  const sinceMs = Date.now();
+  await service.start(signal);
+  let polledMs = performance.now();
+  return async (inner) => {
+    if (performance.now() - polledMs < EXIT_POLL_MS) return undefined;
+    polledMs = performance.now();
+    const exit = await service.findExit(sinceMs, inner);
+    if (exit === undefined) return undefined;
+    await wait(LOG_DELAY_MS, inner);
+    const reason = lastRunOf(await service.readLog(inner, sinceMs)).exit?.text;
+    return new WardenError('surprise', `${service.name} ${exit}${reason === undefined ? '' : `: ${reason}`}`, {
+      hint: `fix that (\`${service.commands.log}\` shows its log), then run the same command again`,
+    });
+  };
+}
+
+/**
+ * @param url a client URL, which responds only with a quorum, or a peer URL, which responds once the data is loaded
+ * @throws WardenError `surprise` with the last error of etcd, or `timeout`
+ */
+export async function startAndWait(service: EtcdService, url: string, signal: AbortSignal): Promise<void> {
+  const findFailure = await startWatched(service, signal);
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  while (!(await isServing(url, signal))) {
+    const failure = await findFailure(signal);
+    if (failure !== undefined) throw failure;
+    if (performance.now() > deadlineMs)
+      throw new WardenError('timeout', `${service.name} does not respond at ${url} after ${formatDurationShort(START_TIMEOUT_MS)}`, {
+        hint: `read its log with \`${service.commands.log}\`, then run the same command again`,
+      });
+    await wait(POLL_MS, signal);
+  }
+}
+
+/** An open port proves nothing, because etcd listens before it reads its data. This sends no credentials, and trusts no response. */
+function isServing(url: string, signal: AbortSignal): Promise<boolean> {
+  const { host, port, secure } = parseEndpoint(url, false);
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const options = { host, port, signal: AbortSignal.any([signal, AbortSignal.timeout(EXIT_POLL_MS)]) };
+  const socket = secure ? connectTls({ ...options, rejectUnauthorized: false }) : connect(options, () => socket.write(GREETING));
+  socket.once(secure ? 'secureConnect' : 'data', () => resolve(true));
+  // A TLS alert, as for the missing client certificate, is a response too.
+  socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code.startsWith('ERR_SSL_')));
+  socket.once('close', () => resolve(false));
+  return promise.finally(() => socket.destroy());
+}

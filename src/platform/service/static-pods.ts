@@ -1,0 +1,226 @@
+/**
+ * Stops and starts static pods without an API server. A kubelet that has not reached one since its start stops no pod
+ * (`deletePod` in pkg/kubelet/kubelet.go), and restarts a container that is killed. So the kubelet is stopped while the
+ * manifests are moved out and the processes are ended. Other pods keep running meanwhile.
+ */
+import { readFile } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { asError, WardenError } from '../../errors.ts';
+import { exists, findWriteObstacle, moveFile } from '../../local-data/files.ts';
+import { syncDirectory } from '../../store/local/directories.ts';
+import { command } from '../../util/quote.ts';
+import { wait } from '../../util/waiting.ts';
+import { isInOwnNetwork } from '../instances/endpoints.ts';
+import { isSameFile } from '../instances/files.ts';
+import { listRunningInstances } from '../instances/list.ts';
+import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../instances/pods.ts';
+import { listProcesses } from '../instances/processes.ts';
+import type { Launch } from '../instances/types.ts';
+import { givenSettings, valueOf } from '../settings.ts';
+import { HELD, IDENTIFYING_FLAGS, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { type PodLog, readPodLog } from './pod-log.ts';
+import { runCommand } from './run-command.ts';
+import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
+import type { EtcdService } from './types.ts';
+
+export const CONTROL_PLANE = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
+
+/** Without etcd, an API server would drain its requests for over a minute. It keeps no state. */
+const CONTROL_PLANE_GRACE_MS = 2_000;
+/** etcd hands over its leadership first. Its WAL makes a kill safe. */
+const ETCD_GRACE_MS = 10_000;
+/** The container runtime may still be starting a container for the stopped kubelet. */
+const QUIET_MS = 1_000;
+const EXIT_TIMEOUT_MS = 120_000;
+const POLL_MS = 100;
+/** A container without a process has ended if its log has been quiet for this long. An empty log precedes the process. */
+const EXITED_AFTER_MS = { logged: 2_000, empty: 20_000 };
+
+/** @param pod in all of this file, the name of a kubeadm manifest without `.yaml`, or the absolute path of any manifest */
+export function manifestOf(pod: string): string {
+  return isAbsolute(pod) ? pod : join(MANIFESTS, `${pod}.yaml`);
+}
+
+/** Returns where the manifest is while its pod is stopped. That is the same file system, so a move is a rename. */
+export function heldPathOf(pod: string): string {
+  const manifest = manifestOf(pod);
+  return join(dirname(dirname(manifest)), `${basename(manifest)}${HELD}`);
+}
+
+export async function locateManifest(pod: string): Promise<string | undefined> {
+  const manifest = manifestOf(pod);
+  const parked = dirname(manifest) === MANIFESTS ? [join(PARKED, basename(manifest))] : [];
+  for (const path of [manifest, heldPathOf(pod), ...parked]) if (await exists(path)) return path;
+  return undefined;
+}
+
+async function readManifest(pod: string): Promise<{ readonly path: string; readonly text: string }> {
+  const path = await locateManifest(pod);
+  if (path === undefined) throw new WardenError('refused', `${manifestOf(pod)} is missing`);
+  const text = await readFile(path, 'utf8').catch((error: Error) => {
+    throw new WardenError('disk-failed', `cannot read ${path}: ${error.message}`, { hint: 'run this command as root', cause: error });
+  });
+  return { path, text };
+}
+
+async function findMoveObstacle(pod: string): Promise<string | undefined> {
+  const [manifest, held] = [manifestOf(pod), heldPathOf(pod)];
+  if (!(await exists(manifest))) return undefined;
+  if (await exists(held)) return `both ${manifest} and ${held} exist: compare them, and remove the wrong one`;
+  for (const directory of [dirname(manifest), dirname(held)]) {
+    const reason = await findWriteObstacle(directory);
+    if (reason !== undefined)
+      return `${manifest} cannot be moved out of its directory to stop etcd: ${directory} is not writable (${reason})`;
+  }
+  return undefined;
+}
+
+async function findKubeletObstacle(signal: AbortSignal): Promise<string | undefined> {
+  // A disabled unit exits with 1.
+  const state = await runCommand('systemctl', ['is-enabled', 'kubelet'], signal, [1]).catch(asError);
+  signal.throwIfAborted();
+  if (state instanceof Error) return `systemctl cannot control the kubelet (${state.message})`;
+  return ['', 'masked', 'not-found'].includes(state.trim()) ? 'systemd has no usable kubelet.service' : undefined;
+}
+
+/** Returns why these pods could not be stopped without an API server. */
+export async function findPodsObstacle(pods: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+  const obstacles = await Promise.all(pods.map(findMoveObstacle));
+  return pods.length === 0 ? undefined : (obstacles.find(Boolean) ?? findKubeletObstacle(signal));
+}
+
+/** Whether kubelet.service runs these pods. Any other kubelet is left to notice that a manifest has moved. */
+async function hasKubeletUnit(pods: readonly string[], signal: AbortSignal): Promise<boolean> {
+  const directories = [MANIFESTS, await readManifestDirectory('/')];
+  return pods.every((pod) => directories.includes(dirname(manifestOf(pod)))) && (await findKubeletObstacle(signal)) === undefined;
+}
+
+export async function controlKubelet(verb: 'start' | 'stop' | 'restart', signal: AbortSignal): Promise<void> {
+  await runCommand('systemctl', [verb, 'kubelet'], signal);
+}
+
+async function moveManifests(pods: readonly string[], pathOf: (pod: string) => string): Promise<void> {
+  for (const pod of pods) {
+    const from = await locateManifest(pod);
+    if (from === undefined || from === pathOf(pod)) continue;
+    await moveFile(from, pathOf(pod));
+    for (const path of [from, pathOf(pod)]) await syncDirectory(dirname(path));
+  }
+}
+
+async function stopPods(pods: readonly string[], findPids: () => Promise<number[]>, graceMs: number, signal: AbortSignal): Promise<void> {
+  const obstacle = (await Promise.all(pods.map(findMoveObstacle))).find(Boolean);
+  if (obstacle !== undefined) throw new WardenError('surprise', obstacle);
+  const isOurs = await hasKubeletUnit(pods, signal);
+  try {
+    if (isOurs) await controlKubelet('stop', signal);
+    await moveManifests(pods, heldPathOf);
+    const signaledMs = new Map<number, number>();
+    const startedMs = performance.now();
+    for (let pids = await findPids(); pids.length > 0 || performance.now() - startedMs < QUIET_MS; pids = await findPids()) {
+      const nowMs = performance.now();
+      if (nowMs - startedMs > EXIT_TIMEOUT_MS)
+        throw new WardenError(
+          'timeout',
+          `process ${pids.join(', ')} of ${pods.join(', ')} has not exited${isOurs ? ', even after SIGKILL' : ''}`,
+          {
+            hint: `${isOurs ? 'its disk may hang: reboot this host' : 'restart the kubelet'}, then run the same command again`,
+          },
+        );
+      for (const pid of isOurs ? pids : []) {
+        if (!signaledMs.has(pid)) sendSignal(pid, 'SIGTERM');
+        else if (nowMs - signaledMs.get(pid)! > graceMs) sendSignal(pid, 'SIGKILL');
+        signaledMs.set(pid, signaledMs.get(pid) ?? nowMs);
+      }
+      await wait(POLL_MS, signal);
+    }
+  } finally {
+    if (isOurs) await controlKubelet('start', new AbortController().signal);
+  }
+}
+
+function sendSignal(pid: number, name: NodeJS.Signals): void {
+  try {
+    process.kill(pid, name);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
+}
+
+export async function startPods(pods: readonly string[], signal: AbortSignal): Promise<void> {
+  await moveManifests(pods, manifestOf);
+  if (await hasKubeletUnit(pods, signal)) await controlKubelet('start', signal);
+}
+
+/** Ends only processes in the host's network that have the identifying flag of their manifest. */
+export async function stopControlPlane(pods: readonly string[], signal: AbortSignal): Promise<void> {
+  const identify = (pod: string, argv: readonly string[]): string | undefined =>
+    basename(argv[0] ?? '') === pod
+      ? `${pod} ${valueOf({ settings: givenSettings(argv, []) }, IDENTIFYING_FLAGS[pod as (typeof CONTROL_PLANE)[number]])}`
+      : undefined;
+  const wanted = new Set<string>();
+  for (const pod of pods) {
+    const path = await locateManifest(pod);
+    const { containers } = await parsePod(path === undefined ? '' : await readFile(path, 'utf8'));
+    for (const container of containers) wanted.add(identify(pod, commandOf(container).argv) ?? pod);
+  }
+  const findPids = async (): Promise<number[]> => {
+    const found = (await listProcesses('/', signal)).filter(({ argv }) => pods.some((pod) => wanted.has(identify(pod, argv) ?? '')));
+    const isOwn = await Promise.all(found.map(({ pid }) => isInOwnNetwork(pid, '/')));
+    return found.filter((_, index) => isOwn[index]).map(({ pid }) => pid);
+  };
+  await stopPods(pods, findPids, CONTROL_PLANE_GRACE_MS, signal);
+}
+
+/** @param dataDir identifies the process; defaults to that of the manifest */
+export function staticPodService(unit: string, dataDir?: string): EtcdService {
+  const [manifest, held] = [manifestOf(unit), heldPathOf(unit)];
+  async function launchIn(text: string): Promise<Launch> {
+    const [launch, another] = await readPodLaunches(text, '/');
+    if (launch !== undefined && another === undefined) return launch;
+    throw new WardenError('refused', `${manifest} does not have exactly one container that runs etcd`);
+  }
+  const readLaunch = async (): Promise<Launch> => launchIn((await readManifest(unit)).text);
+  async function findPids(signal: AbortSignal): Promise<number[]> {
+    const wanted = dataDir ?? (await readLaunch()).dataDir ?? '';
+    const running = await listRunningInstances(signal);
+    const isOwn = await Promise.all(running.map(async ({ effective: own }) => own.dataDir && isSameFile('/', own.dataDir, wanted)));
+    return running.flatMap(({ pid }, index) => (isOwn[index] === true && pid !== undefined ? [pid] : []));
+  }
+  async function readLogSince(sinceMs: number): Promise<PodLog | undefined> {
+    const found = await readManifest(unit).catch(() => undefined);
+    const log = found && (await readPodLog(found.text));
+    return log !== undefined && log.writtenMs >= sinceMs ? log : undefined;
+  }
+  async function findExit(sinceMs: number, signal: AbortSignal): Promise<string | undefined> {
+    if (!(await exists(manifest))) return 'was moved out of its directory';
+    if ((await findPids(signal)).length > 0) return undefined;
+    const log = await readLogSince(sinceMs);
+    const hasEnded = log !== undefined && Date.now() - log.writtenMs > EXITED_AFTER_MS[log.lines.length > 0 ? 'logged' : 'empty'];
+    return hasEnded ? 'has exited, and the kubelet keeps restarting it' : undefined;
+  }
+  const stop = (signal: AbortSignal): Promise<void> => stopPods([unit], () => findPids(signal), ETCD_GRACE_MS, signal);
+  return {
+    name: `the static pod ${manifest}`,
+    commands: { stop: command('mv', manifest, held), start: command('mv', held, manifest), log: POD_LOG },
+    findObstacle: () => findMoveObstacle(unit),
+    isStarted: () => exists(manifest),
+    readLaunch,
+    async planEdits(changes) {
+      const { path, text: before } = await readManifest(unit);
+      const text = changes.reduce(withPodFlag, before);
+      const launch = await launchIn(text);
+      const failed = changes.find((change) => !isApplied(launch, change));
+      if (failed !== undefined) throw cannotSetError(manifest, failed);
+      return text === before ? [] : [{ path, text }];
+    },
+    stop,
+    async start(signal) {
+      // The kubelet would sit out its back-off, which lasts up to five minutes.
+      if ((await exists(manifest)) && (await findExit(0, signal)) !== undefined) await stop(signal);
+      await startPods([unit], signal);
+    },
+    findExit,
+    readLog: async (_, sinceMs = 0) => (await readLogSince(sinceMs))?.lines ?? [],
+  };
+}
