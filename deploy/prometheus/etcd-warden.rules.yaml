@@ -541,6 +541,33 @@ groups:
           summary: '{{ $labels.cluster }}: host clocks are out of sync'
           description: Host clocks are out of sync. Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.
           runbook: docs/findings.md#clock-skew
+      - alert: EtcdDoctorForceNewClusterSet
+        expr: max by (cluster) (etcd_warden_finding{code="force-new-cluster-set"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member will start with --force-new-cluster'
+          description: A member will start with --force-new-cluster. At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.
+          runbook: docs/findings.md#force-new-cluster-set
+      - alert: EtcdDoctorDataDirChanges
+        expr: max by (cluster) (etcd_warden_finding{code="data-dir-changes"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member will use a different data directory after a restart'
+          description: A member will use a different data directory after a restart. If that directory is empty or old, the member fails to start, or starts without its current data.
+          runbook: docs/findings.md#data-dir-changes
+      - alert: EtcdDoctorFileLimitNear
+        expr: max by (cluster) (etcd_warden_finding{code="file-limit-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.cluster }}: a member is close to its limit of open files'
+          description: A member is close to its limit of open files. At the limit, etcd accepts no new client connections.
+          runbook: docs/findings.md#file-limit-near
       - alert: EtcdDoctorClusterSuperseded
         expr: max by (cluster) (etcd_warden_finding{code="cluster-superseded"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 0m

@@ -58,7 +58,8 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
 const URGENT: readonly (readonly FindingCode[])[] = [
   // Certificate problems can be the reason why members cannot connect to each other.
   ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'],
-  ['no-quorum'],
+  // The steps for an outage start or restart members.
+  ['force-new-cluster-set', 'no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree'],
   ['no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],

@@ -1,6 +1,8 @@
 /** Plans a rolling change of etcd settings without an outage: one member at a time, the leader last. */
 import type { Step } from '../step.ts';
 import type { NewSetting } from '../platform/settings.ts';
+import { findLocalMembers } from './local-members.ts';
+import { restartHazards, withPrecautions } from './members/next-restart.ts';
 import { detectHostSetup } from './rolling/host-setup.ts';
 import { rollingSteps } from './rolling/steps.ts';
 import type { CheckContext } from './types.ts';
@@ -13,5 +15,6 @@ export type { NewSetting as Setting } from '../platform/settings.ts';
  */
 export async function planRollout(checkContext: CheckContext, rounds: readonly (readonly NewSetting[])[]): Promise<readonly Step[]> {
   const { cluster, context, view } = checkContext;
-  return rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds });
+  const steps = rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds });
+  return withPrecautions(steps, restartHazards(await findLocalMembers(cluster, view, context.signal)));
 }

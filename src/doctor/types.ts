@@ -56,8 +56,8 @@ export interface CheckReport {
   readonly expiries?: Readonly<Partial<Record<CertificateKind, number>>>;
 }
 
-/** `server` certificates are presented on client ports. `client` is the certificate that etcd-warden uses. */
-export type CertificateKind = 'server' | 'peer' | 'ca' | 'client';
+/** `server` certificates are presented on client ports. `client` is the certificate that etcd-warden uses. `apiserver` are those of the API server on this host. */
+export type CertificateKind = 'server' | 'peer' | 'ca' | 'client' | 'apiserver';
 
 export interface DoctorRun {
   readonly cluster: string;

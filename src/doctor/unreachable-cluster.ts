@@ -5,6 +5,8 @@ import { isCutOff } from '../etcd/error-causes.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { checkConfiguredCertificates } from './checks/certificates.ts';
+import { findLocalMembers } from './local-members.ts';
+import { restartHazards } from './members/next-restart.ts';
 import { CUT_OFF } from './members/presence.ts';
 import { reportOf } from './report.ts';
 import type { Check, CheckReport, Finding, CheckContext } from './types.ts';
@@ -66,7 +68,8 @@ export async function diagnoseProbeError(
 ): Promise<readonly Finding[]> {
   if (isClusterDown(error)) return [outageFinding(cluster, error)];
   const isTlsFailure = error instanceof WardenError && error.code === 'tls-failed';
-  return isTlsFailure ? (await checkConfiguredCertificates(cluster, context)).findings : [];
+  const certificates = isTlsFailure ? await checkConfiguredCertificates(cluster, context) : undefined;
+  return certificates?.locksOut === true ? certificates.findings : [];
 }
 
 /**
@@ -76,18 +79,18 @@ export async function diagnoseProbeError(
 export async function checkUnreachableCluster(checkContext: CheckContext, error: Error, checks: readonly Check[]): Promise<CheckReport[]> {
   const code = error instanceof WardenError ? error.code : '';
   if (!isClusterDown(error) && code !== 'tls-failed') throw error;
-  const certificates = await checkConfiguredCertificates(checkContext.cluster, checkContext.context);
+  const { locksOut, ...certificates } = await checkConfiguredCertificates(checkContext.cluster, checkContext.context);
   // If etcd-warden's own CA or certificate file is wrong, the members may be healthy.
-  if (code === 'tls-failed' && certificates.verdict !== 'bad') throw error;
+  if (code === 'tls-failed' && !locksOut) throw error;
   return Promise.all(
     checks.map(async (check): Promise<CheckReport> => {
       if (check.name === 'certificates') return certificates;
       if (check.name === 'backups') return check.run(checkContext);
       // With a bad certificate, the health of the members cannot be determined.
-      const hasBadCertificate = certificates.verdict === 'bad';
-      const measured = hasBadCertificate ? 'no member can be queried with these certificates' : outageSummary(error);
-      if (check.name !== 'members' || hasBadCertificate) return reportOf(check.name, { measured, findings: [], gaps: [measured] });
-      return reportOf('members', { measured, findings: [outageFinding(checkContext.cluster, error)] });
+      const measured = locksOut ? 'no member can be queried with these certificates' : outageSummary(error);
+      if (check.name !== 'members' || locksOut) return reportOf(check.name, { measured, findings: [], gaps: [measured] });
+      const hazards = restartHazards(await findLocalMembers(checkContext.cluster, undefined, checkContext.context.signal));
+      return reportOf('members', { measured, findings: [outageFinding(checkContext.cluster, error), ...hazards] });
     }),
   );
 }

@@ -40,6 +40,7 @@ test('the configuration file is found in the working directory of the process', 
     'file advertise-client-urls=http://10.0.0.1:2379',
     'file enable-v2=true',
     'file peer-transport-security=',
+    'file peer-debug=1',
     'flag config-file=etcd.yaml',
   ]);
 });

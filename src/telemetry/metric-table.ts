@@ -236,7 +236,7 @@ export const METRICS = {
   etcd_warden_certificate_expires_timestamp_seconds: gauge(
     'Earliest expiry time among the certificates of this kind.',
     ['cluster', 'certificate'],
-    "certificate: server (presented by members to clients), peer (between members), ca, client (etcd-warden's own)",
+    "certificate: server (presented by members to clients), peer (between members), ca, client (etcd-warden's own), apiserver (of the API server on the same host)",
   ),
 
   etcd_warden_maintenance_rounds_total: counter(

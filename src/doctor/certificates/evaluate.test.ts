@@ -87,6 +87,32 @@ test('certificates with the same problem form one finding, ordered by expiry and
 
 describe('the remedy fits the platform that the certificates indicate', () => {
   const kubeadm = { issuer: 'etcd-ca', subject: 'cp-1' };
+  const RENEW_ALL = ['kubeadm certs renew all', expect.stringContaining('kube-apiserver')];
+  const inFile = (path: string, flag: string) => ({ place: path, file: { path, flag, ofApiServer: !flag.includes('etcd') } });
+  const apiServer = (path: string, flag: string) => seen(365 * DAY, -DAY, { kind: 'apiserver', member: undefined, ...inFile(path, flag) });
+
+  test("kubeadm's certificates of etcd, of the API server and of etcd-warden are one finding with one step", () => {
+    const findings = evaluate(
+      seen(365 * DAY, -DAY, { ...kubeadm, file: inFile('/etc/kubernetes/pki/etcd/server.crt', 'cert-file').file }),
+      seen(365 * DAY, -DAY, { ...kubeadm, kind: 'client', member: undefined, place: '/etc/kubernetes/pki/etcd/healthcheck-client.crt' }),
+      apiServer('/etc/kubernetes/pki/apiserver-etcd-client.crt', 'etcd-certfile'),
+    );
+    expect(findings).toMatchObject([
+      { evidence: { length: 2 }, steps: [{ where: 'm1 (10.0.0.1)', commands: RENEW_ALL, notes: { length: 1 } }] },
+    ]);
+  });
+
+  test("kubeadm cannot renew the API server's certificate for an external etcd", () => {
+    const [finding] = evaluate(apiServer('/etc/kubernetes/pki/apiserver-etcd-client.crt', 'etcd-certfile'));
+    expect(finding?.steps?.[0]?.notes).toContainEqual(expect.stringContaining('external etcd'));
+  });
+
+  test('files that no platform renews are listed in one remedy, with the restart of the API server', () => {
+    const peer = seen(365 * DAY, -DAY, { kind: 'peer', ...inFile('/ssl/peer.pem', 'peer-cert-file') });
+    expect(evaluate(peer, apiServer('/ssl/kubernetes.pem', 'etcd-certfile'))).toMatchObject([
+      { remedy: expect.stringMatching(/^Replace \/ssl\/peer.pem, \/ssl\/kubernetes.pem and their keys. Then restart the API server/) },
+    ]);
+  });
 
   test('kubeadm renews the certificates on each host, without an etcd restart', () => {
     const [finding] = evaluate(
@@ -95,8 +121,8 @@ describe('the remedy fits the platform that the certificates indicate', () => {
       seen(365 * DAY, -DAY, { ...kubeadm, kind: 'peer', member: 'm2', place: 'https://[fd00::2]:2380' }),
     );
     expect(finding?.steps).toEqual([
-      expect.objectContaining({ where: 'm1 (10.0.0.1)', commands: ['kubeadm certs renew etcd-server', 'kubeadm certs renew etcd-peer'] }),
-      expect.objectContaining({ where: 'm2 ([fd00::2])', commands: ['kubeadm certs renew etcd-peer'] }),
+      expect.objectContaining({ where: 'm1 (10.0.0.1)', commands: RENEW_ALL }),
+      expect.objectContaining({ where: 'm2 ([fd00::2])', commands: RENEW_ALL }),
     ]);
   });
 
@@ -117,7 +143,7 @@ describe('the remedy fits the platform that the certificates indicate', () => {
     const [finding] = evaluate(seen(365 * DAY, DAY, { ...own, place: '/etc/kubernetes/pki/etcd/healthcheck-client.crt' }));
     expect(finding).toMatchObject({
       subject: '/etc/kubernetes/pki/etcd/healthcheck-client.crt',
-      steps: [{ commands: ['kubeadm certs renew etcd-healthcheck-client'] }],
+      steps: [{ commands: RENEW_ALL }],
     });
     expect(evaluate(seen(365 * DAY, DAY, { ...own, place: '/etc/warden.crt' }))[0]?.remedy).toMatch(
       /^Replace \/etc\/warden\.crt and its key/,

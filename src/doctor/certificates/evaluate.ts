@@ -2,7 +2,7 @@
 import { formatDurationShort } from '../../util/units.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { CertificateKind, Finding } from '../types.ts';
-import { platformOf, renewalOf } from './renewal.ts';
+import { ownerOf, platformOf, renewalOf } from './renewal.ts';
 import type { ObservedCertificate } from './types.ts';
 
 const DAY_MS = 24 * 60 * 60_000;
@@ -21,8 +21,6 @@ const CA_EXPIRY_WARNING_MS = 180 * DAY_MS;
 const URGENT_FRACTION = 1 / 4;
 
 type Code = Extract<Finding['code'], `certificate-${string}`>;
-/** Problems with the same owner have the same remedy. */
-type Owner = 'members' | 'ca' | 'client';
 
 export function evaluateCertificates(
   seen: readonly ObservedCertificate[],
@@ -31,19 +29,20 @@ export function evaluateCertificates(
     files = [],
   }: { readonly nowMs: number; /** The configured TLS files. Their paths can indicate the platform. */ readonly files?: readonly string[] },
 ): Finding[] {
-  const platform = platformOf(seen, files);
+  const platform = platformOf(seen, [...files, ...seen.flatMap(({ file }) => file?.path ?? [])]);
+  const isStacked = seen.some(({ kind, file }) => kind === 'server' && file !== undefined);
   const problems = seen.flatMap((one) => {
     const code = problemOf(one, nowMs);
     return code === undefined ? [] : [{ code, one }];
   });
-  const groups = Map.groupBy(problems, ({ code, one }) => `${code} ${ownerOf(one)}`);
+  const groups = Map.groupBy(problems, ({ code, one }) => `${code} ${ownerOf(one, platform)}`);
   return [...groups.values()].map((group) => {
     const { code, one: first } = group[0]!;
     const certificates = group.map(({ one }) => one).toSorted((a, b) => a.untilMs - b.untilMs);
     const [measured = '', ...evidence] = sentencesOf(code, certificates, nowMs);
     const isExpiry = code !== 'certificate-unfit' && code !== 'certificate-not-yet-valid';
     const renewal = isExpiry
-      ? renewalOf(ownerOf(first), certificates, platform, nowMs)
+      ? renewalOf(ownerOf(first, platform), certificates, { platform, isStacked }, nowMs)
       : isRejectedOnlyLocally(code, certificates)
         ? TLS_SETTINGS_REMEDY
         : {};
@@ -77,12 +76,15 @@ function problemOf({ kind, fromMs, untilMs, unfit }: ObservedCertificate, nowMs:
   return leftMs < soonMs ? 'certificate-expires-soon' : undefined;
 }
 
-function ownerOf({ kind }: ObservedCertificate): Owner {
-  return kind === 'ca' || kind === 'client' ? kind : 'members';
-}
-
 function subjectOf(certificates: readonly ObservedCertificate[]): string {
-  return [...new Set(certificates.map(({ kind, member, subject, place: location }) => member ?? (kind === 'ca' ? subject : location)))]
+  return [
+    ...new Set(
+      certificates.map(
+        ({ kind, member, subject, place: location }) =>
+          member ?? (kind === 'ca' ? subject : kind === 'apiserver' ? 'the API server' : location),
+      ),
+    ),
+  ]
     .toSorted()
     .join(', ');
 }
@@ -104,9 +106,10 @@ function sentencesOf(code: Code, certificates: readonly ObservedCertificate[], n
 }
 
 function describeCertificate(occurrences: readonly ObservedCertificate[]): string {
-  const { kind, subject, place: location } = occurrences[0]!;
+  const { kind, subject, place: location, file, member } = occurrences[0]!;
   if (kind === 'ca') return `the CA ${subject} (${location})`;
   if (kind === 'client') return `the etcd-warden client certificate ${location}`;
+  if (file?.path === location) return `the certificate ${location} (--${file.flag} of ${member ?? 'the API server'})`;
   const ports = Map.groupBy(occurrences, (one) => (one.kind === 'peer' ? 'peer port' : 'client port'));
   const owners = [...ports].map(([port, ones]) => `${ones.map(({ member, place: address }) => member ?? address).join(', ')} (${port})`);
   return `the certificate of ${owners.join(' and ')}`;

@@ -74,7 +74,7 @@ function portLabel({ member, endpoint }: Port): string {
   return member === undefined ? endpoint.url : `of ${member} (${endpoint.url})`;
 }
 
-function factsOf(kind: CertificateKind, certificate: X509Certificate, location: string): ObservedCertificate {
+export function factsOf(kind: CertificateKind, certificate: X509Certificate, location: string): ObservedCertificate {
   return {
     kind,
     place: location,

@@ -4,7 +4,7 @@
  */
 import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { command } from '../../util/quote.ts';
-import type { Step } from '../../step.ts';
+import { memberLocation, type Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import type { ObservedCertificate } from './types.ts';
@@ -25,45 +25,102 @@ export function platformOf(seen: readonly Pick<ObservedCertificate, 'issuer' | '
   return seen.some(({ issuer, subject }) => issuer === 'etcd-ca' && !subject.startsWith('etcd-')) ? 'kubeadm' : undefined;
 }
 
+/** Certificates with the same owner have one remedy. */
+type Owner = 'platform' | 'operator' | 'ca' | 'kubernetes-ca';
+
+/** The files that `kubeadm certs renew` writes. */
+const KUBEADM_FILE =
+  /\/pki\/(?:etcd\/(?:server|peer|healthcheck-client)|apiserver(?:-etcd-client|-kubelet-client)?|front-proxy-client)\.crt$/;
+
+export function ownerOf({ kind, place, file }: ObservedCertificate, platform: Issuer): Owner {
+  if (kind === 'ca') return file?.ofApiServer === true ? 'kubernetes-ca' : 'ca';
+  const path = kind === 'client' ? place : file?.path;
+  const isManaged = path === undefined ? platform !== undefined : KUBEADM_FILE.test(path) || /\/rancher\/(?:rke2|k3s)\//.test(path);
+  return isManaged ? 'platform' : 'operator';
+}
+
+interface Installation {
+  readonly platform: Issuer;
+  /** Whether this host runs a member. */
+  readonly isStacked: boolean;
+}
+
+/** The kubelet starts the containers again. Unlike moving the manifests, an interruption leaves nothing stopped. */
+const RESTART_CONTROL_PLANE = 'pidof kube-apiserver kube-controller-manager kube-scheduler | xargs -r kill';
+
 /** @param certificates ordered by expiry, the earliest first */
 export function renewalOf(
-  owner: 'members' | 'ca' | 'client',
+  owner: Owner,
   certificates: readonly ObservedCertificate[],
-  platform: Issuer,
+  { platform, isStacked }: Installation,
   nowMs: number,
 ): Remedy {
   const { untilMs = 0 } = certificates[0] ?? {};
   const when = untilMs > nowMs ? ` before ${new Date(untilMs).toISOString().slice(0, 10)}` : '';
+  if (owner === 'kubernetes-ca') return { remedy: `Rotate this CA of Kubernetes${when}. kubeadm does not renew CAs.` };
   if (owner === 'ca') return caRemedy(platform, when);
-  if (owner === 'client') return clientCertificateRemedy(certificates, platform, when);
-  const hosts = Map.groupBy(certificates, ({ member, place: location }) => member ?? location);
-  const steps = (title: string, commandsOf: (ports: readonly ObservedCertificate[]) => readonly string[]): Step[] =>
-    [...hosts].map(([member, ports]) => ({ title, where: whereOf(member, ports), commands: commandsOf(ports) }));
-  if (platform === 'kubeadm')
-    return {
-      ...remedyWithNote(
-        `Renew the certificates with kubeadm${when}.`,
-        'etcd needs no restart, because it reads the files for each new connection.',
-      ),
-      steps: steps('renew the etcd certificates', (ports) =>
-        [...new Set(ports.map(({ kind }) => kind))].map((kind) => `kubeadm certs renew ${kind === 'peer' ? 'etcd-peer' : 'etcd-server'}`),
-      ),
-    };
-  if (platform !== undefined)
+  if (owner === 'operator') return replacementRemedy(certificates, when);
+  const hosts = hostsOf(certificates);
+  if (platform !== undefined && platform !== 'kubeadm')
     return {
       ...remedyWithNote(
         `Restart ${productOf(platform)} on one server at a time${when}.`,
         'At startup it renews the certificates that expire within 90 days.',
       ),
-      steps: steps('restart the server, and wait until its member responds again', () => restartOf(platform)),
+      steps: hosts.map((where) => ({
+        title: 'restart the server, and wait until its member responds again',
+        where,
+        commands: restartOf(platform),
+      })),
     };
-  const flags = [
-    ...new Set(certificates.map(({ kind }) => (kind === 'peer' ? '--peer-cert-file and --peer-key-file' : '--cert-file and --key-file'))),
+  const notes = [
+    'the other control plane nodes usually need the same, and so do copies of /etc/kubernetes/admin.conf, such as ~/.kube/config',
+    ...(certificates.some(({ file }) => file?.flag === 'etcd-certfile') && !isStacked ? [EXTERNAL_ETCD_NOTE] : []),
   ];
-  return remedyWithNote(
-    `Replace the files of ${flags.join(', and of ')} on ${[...hosts.keys()].join(', ')}${when}.`,
-    'etcd needs no restart, because it reads them for each new connection.',
+  return {
+    ...remedyWithNote(
+      `Renew all of kubeadm's certificates${when}, and restart the control plane pods, on one node at a time.`,
+      'kubeadm issues them together, so they expire together. etcd needs no restart, because it reads the files for each new connection.',
+    ),
+    steps: hosts.map((where): Step => ({
+      title: "renew all of kubeadm's certificates, and restart the control plane pods",
+      where,
+      commands: ['kubeadm certs renew all', RESTART_CONTROL_PLANE],
+      notes,
+    })),
+  };
+}
+
+const EXTERNAL_ETCD_NOTE = "with an external etcd, renew apiserver-etcd-client on a host that has the key of etcd's CA, and copy it here";
+
+/** Returns each host once. Undefined stands for this host, if no member's port names it. */
+function hostsOf(certificates: readonly ObservedCertificate[]): (string | undefined)[] {
+  const isLocal = ({ kind, file }: ObservedCertificate): boolean => kind === 'client' || file !== undefined;
+  const hosts = Map.groupBy(certificates, (one) => (isLocal(one) ? '' : (one.member ?? one.place)));
+  return [...hosts].map(([name, ones]) => {
+    const { member, place } = ones.find((one) => one.member !== undefined && URL.canParse(one.place)) ?? {};
+    return member === undefined ? name || undefined : memberLocation(member, new URL(place!).hostname);
+  });
+}
+
+function replacementRemedy(certificates: readonly ObservedCertificate[], when: string): Remedy {
+  const distinct = (values: readonly string[]): string[] => [...new Set(values)];
+  const ports = certificates.filter(({ kind, file }) => kind !== 'client' && file === undefined);
+  const paths = distinct(certificates.filter((one) => !ports.includes(one)).map(({ file, place }) => file?.path ?? place));
+  const flags = distinct(
+    ports.map(({ kind }) => (kind === 'peer' ? '--peer-cert-file and --peer-key-file' : '--cert-file and --key-file')),
   );
+  const members = distinct(ports.map(({ member, place }) => member ?? place));
+  const what = [
+    ...(paths.length === 0 ? [] : [`${paths.join(', ')} and ${paths.length === 1 ? 'its key' : 'their keys'}`]),
+    ...(ports.length === 0 ? [] : [`the files of ${flags.join(', and of ')} on ${members.join(', ')}`]),
+  ];
+  const has = (...kinds: readonly ObservedCertificate['kind'][]): boolean => certificates.some(({ kind }) => kinds.includes(kind));
+  const reload = has('server', 'peer')
+    ? 'etcd needs no restart, because it reads them for each new connection.'
+    : has('client') && 'etcd-warden needs no restart, because it reads the file for each new connection.';
+  const restart = has('apiserver') && 'Then restart the API server.';
+  return remedyWithNote(`Replace ${what.join(', and ')}${when}.`, [restart, reload].filter(Boolean).join(' '));
 }
 
 /** The certificates do not show whether the platform is RKE2 or k3s. */
@@ -89,34 +146,4 @@ function caRemedy(platform: Issuer, when: string): Remedy {
     `Rotate the CA${when}.`,
     `${kubeadm}Add the new CA to the files of --trusted-ca-file and --peer-trusted-ca-file, and to the CA files of all clients. etcd reads these files only at startup, so restart the members one at a time. Then renew all certificates, and finally remove the old CA.`,
   );
-}
-
-/** Maps kubeadm's files in /etc/kubernetes/pki to their names in `kubeadm certs renew`. */
-const KUBEADM_FILES = {
-  '/etcd/healthcheck-client.crt': 'etcd-healthcheck-client',
-  '/apiserver-etcd-client.crt': 'apiserver-etcd-client',
-  '/etcd/server.crt': 'etcd-server',
-  '/etcd/peer.crt': 'etcd-peer',
-} as const;
-
-function clientCertificateRemedy([certificate]: readonly ObservedCertificate[], platform: Issuer, when: string): Remedy {
-  const file = certificate?.place ?? '';
-  const reload = 'etcd-warden needs no restart, because it reads the file for each new connection.';
-  const [, name] = Object.entries(KUBEADM_FILES).find(([end]) => file.endsWith(`/pki${end}`)) ?? [];
-  if (name !== undefined)
-    return {
-      ...remedyWithNote(`Renew the certificate with kubeadm${when}.`, reload),
-      steps: [{ title: 'renew the etcd-warden client certificate', commands: [`kubeadm certs renew ${name}`] }],
-    };
-  if ((platform === 'rke2' || platform === 'k3s') && file.includes(`/rancher/${platform}/`))
-    return {
-      ...remedyWithNote(`Restart ${productOf(platform)}${when}: it renews the certificate at startup.`, reload),
-      steps: [{ title: 'restart the server', commands: restartOf(platform) }],
-    };
-  return remedyWithNote(`Replace ${file} and its key${when}.`, reload);
-}
-
-function whereOf(member: string, [port]: readonly ObservedCertificate[]): string {
-  const host = URL.parse(port?.place ?? '')?.hostname;
-  return host === undefined || member === port?.place ? member : `${member} (${host})`;
 }

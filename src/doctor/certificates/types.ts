@@ -7,6 +7,8 @@ export interface ObservedCertificate {
   readonly member?: string | undefined;
   /** The location: an address or a file path. The field keeps its name, because the daemon passes it between jobs. */
   readonly place: string;
+  /** Set if the etcd or the API server of this host names the certificate. `ofApiServer`: it has nothing to do with etcd. */
+  readonly file?: { readonly path: string; readonly flag: string; readonly ofApiServer: boolean } | undefined;
   /** The subject and issuer are common names, if the certificate has them. */
   readonly subject: string;
   readonly issuer: string;

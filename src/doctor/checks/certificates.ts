@@ -1,4 +1,4 @@
-/** Checks when the certificates of a cluster expire: those of its members, their CAs, and etcd-warden's client certificate. */
+/** Checks when the certificates of a cluster expire: those of its members, their CAs, etcd-warden, and this host's API server. */
 import { accessOf } from '../../etcd/client/access.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -9,6 +9,9 @@ import { gatherCertificates, type GatheredCertificates } from '../certificates/g
 import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
 import { portsOf } from '../certificates/ports.ts';
 import { cachedCertificates, cacheCertificates } from '../certificates/cache.ts';
+import { type LocalCertificates, readLocalCertificates, usedCertificatesOf, withFiles } from '../certificates/files.ts';
+import type { ObservedCertificate } from '../certificates/types.ts';
+import { findLocalMembers } from '../local-members.ts';
 import { reportOf } from '../report.ts';
 import type { Check, CheckReport } from '../types.ts';
 
@@ -19,20 +22,26 @@ export const certificates: Check = {
     const nowMs = context.now().getTime();
     const known = cachedCertificates(checkContext, nowMs);
     if (known !== undefined && evaluateCertificates(known, { nowMs }).length === 0)
-      return report(cluster, { seen: known, gaps: [] }, nowMs);
+      return report(cluster, view, { seen: known, gaps: [] }, context);
     const gathered = await gather(cluster, view, context);
     cacheCertificates(checkContext, gathered, nowMs);
-    return report(cluster, gathered, nowMs);
+    return report(cluster, view, gathered, context);
   },
 };
 
 /**
- * Checks the configured endpoints. This works even if no member responds, for example because all certificates expired
- * on the same day.
+ * Checks the configured endpoints and the files of this host. This works even if no member responds, for example
+ * because all certificates expired on the same day.
+ * @returns `locksOut`: whether a bad certificate keeps etcd-warden from connecting
  * @throws only when the signal aborts
  */
-export async function checkConfiguredCertificates(cluster: ClusterConfig, context: JobContext): Promise<CheckReport> {
-  return report(cluster, await gather(cluster, undefined, context), context.now().getTime());
+export async function checkConfiguredCertificates(
+  cluster: ClusterConfig,
+  context: JobContext,
+): Promise<CheckReport & { readonly locksOut: boolean }> {
+  const gathered = await gather(cluster, undefined, context);
+  const locksOut = evaluateCertificates(gathered.seen, { nowMs: context.now().getTime() }).some(({ code }) => !code.includes('-expires-'));
+  return { ...(await report(cluster, undefined, gathered, context)), locksOut };
 }
 
 async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { signal }: JobContext): Promise<GatheredCertificates> {
@@ -42,20 +51,44 @@ async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { s
   return { seen, gaps: [...skipped, ...gaps] };
 }
 
-function report({ tls }: ClusterConfig, { seen, gaps }: GatheredCertificates, nowMs: number): CheckReport {
-  const files = [tls.caFile, tls.certFile].filter((file) => file !== undefined);
+async function report(
+  cluster: ClusterConfig,
+  view: ClusterView | undefined,
+  ports: GatheredCertificates,
+  { now, signal }: JobContext,
+): Promise<CheckReport> {
+  const nowMs = now().getTime();
+  const host = await findLocalMembers(cluster, view, signal);
+  const members = view?.members ?? [];
+  const local = await readLocalCertificates(host, [...cluster.endpoints, ...members.flatMap(({ clientUrls }) => clientUrls)]);
+  const seen = withFiles(ports.seen, local.seen);
+  const files = [cluster.tls.caFile, cluster.tls.certFile].filter((file) => file !== undefined);
   const findings = evaluateCertificates(seen, { nowMs, files });
-  const [first] = seen.toSorted((a, b) => a.untilMs - b.untilMs);
+  const gaps = [...ports.gaps, ...local.gaps];
+  const done = (measured: string): CheckReport => ({
+    ...reportOf('certificates', { measured, findings, gaps }),
+    expiries: expiriesOf(seen),
+  });
+  if (seen.length > 0) return done(`${expiryText(seen, nowMs)}; ${scopeText(local)}`);
+  if (gaps.length === 0 && members.length > 0) return done('the cluster does not use TLS');
+  const isPlain = host.members.some(({ instance: { effective } }) => effective.complete && usedCertificatesOf(effective).length === 0);
+  if (gaps.length === 0 && isPlain) return done('the etcd of this host names no certificate; the other members were not checked');
+  if (gaps.length === 0) gaps.push('no member responds, and this host shows no certificate of etcd');
+  return done('no certificate was found');
+}
+
+function expiryText(seen: readonly ObservedCertificate[], nowMs: number): string {
+  const untilMs = Math.min(...seen.map((one) => one.untilMs));
   const count = new Set(seen.map(({ fingerprint }) => fingerprint)).size;
-  const measured =
-    first === undefined
-      ? gaps.length === 0
-        ? 'the cluster does not use TLS'
-        : 'no certificate was found'
-      : `${count} ${count === 1 ? 'certificate' : 'certificates'}, ${
-          first.untilMs > nowMs
-            ? `the first expires on ${timeText(first.untilMs)}, in ${formatDurationShort(first.untilMs - nowMs)}`
-            : `the first expired on ${timeText(first.untilMs)}`
-        }`;
-  return { ...reportOf('certificates', { measured, findings, gaps }), expiries: expiriesOf(seen) };
+  const first =
+    untilMs > nowMs ? `expires on ${timeText(untilMs)}, in ${formatDurationShort(untilMs - nowMs)}` : `expired on ${timeText(untilMs)}`;
+  return `${count} ${count === 1 ? 'certificate' : 'certificates'}, the first ${first}`;
+}
+
+/** Clients' certificates are only in their files, so an `ok` must not be taken for them. */
+function scopeText({ seen, hidden }: LocalCertificates): string {
+  if (hidden.length > 0) return `not checked: ${hidden.join(', ')}, which this user may not read`;
+  return seen.some(({ kind }) => kind === 'apiserver')
+    ? "not checked: the certificates of clients other than this host's API server"
+    : 'not checked: the certificates of other clients, such as API servers';
 }

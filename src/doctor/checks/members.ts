@@ -7,6 +7,8 @@ import { conditionsOf } from '../members/evaluate.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { respondingText } from '../members/presence.ts';
 import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
+import { findLocalMembers, type LocalMembers } from '../local-members.ts';
+import { restartHazards } from '../members/next-restart.ts';
 import { reportOf } from '../report.ts';
 import { planRollout } from '../rolling.ts';
 import type { Check, Finding, CheckContext } from '../types.ts';
@@ -29,7 +31,9 @@ export const members: Check = {
       ),
     );
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
-    return reportOf('members', { measured: measuredOf(view), findings: [...recoveries, ...findings], gaps: gapsOf(view) });
+    const local = await findLocalMembers(cluster, view, context.signal);
+    const measured = [measuredOf(view), ...unreadSettingsText(view, local)].join('; ');
+    return reportOf('members', { measured, findings: [...recoveries, ...findings, ...restartHazards(local)], gaps: gapsOf(view) });
   },
 };
 
@@ -41,6 +45,13 @@ function measuredOf(view: CheckContext['view']): string {
     ...(learners === 0 ? [] : [`${learners} ${learners === 1 ? 'learner' : 'learners'}`]),
     ...(versions.size === 0 ? [] : [`etcd ${[...versions].toSorted().join(' and ')}`]),
   ].join('; ');
+}
+
+/** Only the host of a member shows its settings. */
+function unreadSettingsText({ members: all }: ClusterView, local: LocalMembers): string[] {
+  const read = local.members.filter(({ instance }) => instance.effective.complete).map(({ name }) => name);
+  if (all.every(({ name }) => read.includes(name))) return [];
+  return [read.length === 0 ? 'settings not checked from this host' : `settings checked only for ${read.join(', ')}`];
 }
 
 function gapsOf(view: ClusterView): string[] {

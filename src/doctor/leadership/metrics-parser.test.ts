@@ -37,6 +37,7 @@ test('a metrics page is parsed into plain JSON', () => {
   expect(sample).toEqual({
     memberId: 'a6058577ef85115b',
     quotaBytes: 2 * 1024 ** 3,
+    openFiles: 12,
     leads: 1,
     leaderChanges: 5,
     lateHeartbeats: 2,

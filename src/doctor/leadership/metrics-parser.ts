@@ -8,6 +8,8 @@ const COUNTERS = {
   etcd_server_quota_backend_bytes: 'quotaBytes',
   process_start_time_seconds: 'startedSeconds',
   process_cpu_seconds_total: 'cpuSeconds',
+  process_open_fds: 'openFiles',
+  process_max_fds: 'maxFiles',
   etcd_server_is_leader: 'leads',
   // Incremented whenever the member learns of a leader, including after it starts and after it lost contact.
   etcd_server_leader_changes_seen_total: 'leaderChanges',
@@ -61,7 +63,7 @@ export function metricsParser(): MetricsParser<ParsedMetrics & { readonly member
   }
 
   return createMetricsParser({
-    wanted: /^(?:etcd_(?:server|disk|network)_|process_(?:start|cpu))/,
+    wanted: /^(?:etcd_(?:server|disk|network)_|process_(?:start|cpu|open_fds|max_fds))/,
     series(name, labels, value) {
       if (name === 'etcd_server_id') memberId = serverIdIn(labels);
       const [, base = name, part = ''] = /^(.+)_(bucket|sum|count)$/.exec(name) ?? [];

@@ -271,6 +271,71 @@ describe('findings', () => {
   });
 });
 
+describe('the journal of a host', () => {
+  const start = (seconds: number) => line(seconds, 'starting an etcd server', { 'etcd-version': '3.6.16', name: 'm1' });
+  const run = (seconds: number, term: number) => [
+    start(seconds),
+    line(seconds, `newRaft ${A} [`),
+    leads(seconds, term, A, A),
+    line(seconds, 'ready to serve client requests'),
+  ];
+  /** The host is nine hours ahead of UTC. */
+  const journal = (seconds: number, writer: string, text: string) =>
+    `Dec 21 ${new Date(START + (seconds + 9 * 3600) * 1000).toISOString().slice(11, 19)} host ${writer}: ${text}`;
+  const running = (seconds: number, term: number) => run(seconds, term).map((text) => journal(seconds, 'etcd[7]', text));
+  const killed = (seconds: number) => journal(seconds, 'kernel', 'Out of memory: Killed process 7 (etcd) total-vm:9kB, anon-rss:8kB');
+  const loop = [0, 1, 2, 3, 4, 5].flatMap((index) => [...running(index * 60, index + 2), killed(index * 60 + 30)]);
+
+  it('blames memory, and not the leader, for a member that is killed again and again', async () => {
+    for (const lines of [loop, loop.toReversed()])
+      expect((await read(...lines)).findings).toMatchObject([
+        {
+          code: 'out-of-memory',
+          subject: 'm1',
+          measured: expect.stringMatching(/^etcd exited 6 times, the last time at 2026-12-21T05:05:30/),
+        },
+      ]);
+  });
+
+  it('only warns once etcd runs again, although systemd logs local time and etcd logs UTC', async () => {
+    const report = await read(...loop, ...running(400, 9));
+    expect(report).toMatchObject({ verdict: 'warn', findings: [{ code: 'exited-earlier', remedy: expect.stringContaining('memory') }] });
+  });
+
+  it('has failures of other services, which do not count', async () => {
+    const others = [
+      journal(9, 'dockerd[8]', 'panic: runtime error: index out of range'),
+      journal(9, 'dockerd[8]', 'time="2026-12-21T05:00:09Z" level=fatal msg="failed to start daemon"'),
+      journal(9, 'exporter[9]', 'flag provided but not defined: -x'),
+      journal(9, 'app[9]', '{"level":"fatal","ts":"2026-12-21T05:00:09Z","caller":"app/main.go:1","msg":"no config"}'),
+      journal(9, 'systemd[1]', 'etcd-warden.service: Main process exited, code=exited, status=1/FAILURE'),
+      journal(9, 'kernel', 'Out of memory: Killed process 9 (etcd-warden) total-vm:9kB'),
+    ];
+    expect((await read(...running(0, 2), ...others)).findings).toEqual([]);
+  });
+
+  it('lists different earlier exits with the last one', async () => {
+    const { findings } = await read(...loop, journal(400, 'etcd[7]', 'flag provided but not defined: -enable-v2'));
+    expect(findings).toMatchObject([
+      { code: 'start-failed', evidence: [expect.stringMatching(/^earlier, etcd exited 6 times.*Out of memory/)] },
+    ]);
+  });
+});
+
+it('a TLS error names the member whose certificate is bad, instead of a partition', async () => {
+  const probe = (seconds: number, error: string) => line(seconds, 'prober detected unhealthy status', { 'remote-peer-id': B, error });
+  const campaigns = [0, 5].map((seconds) => line(seconds, `${A} is starting a new election at term 2`));
+  const found = async (...lines: readonly string[]) =>
+    (await read(...campaigns, ...lines)).findings.map(({ code, subject }) => [code, subject]);
+  expect(await found(probe(6, 'x509: certificate signed by unknown authority'))).toEqual([['peer-tls-failed', B]]);
+  expect(await found(probe(6, 'remote error: tls: expired certificate'))).toEqual([['peer-tls-failed', A]]);
+  // Only a sample of these lines is parsed.
+  const rejected = Array.from({ length: 200 }, () =>
+    line(6, 'rejected connection on peer endpoint', { error: 'remote error: tls: bad certificate' }),
+  );
+  expect(await found(...Array.from({ length: 60 }, () => probe(6, 'EOF')), ...rejected)).toEqual([['peer-tls-failed', A]]);
+});
+
 it('keeps a bounded number of elections, and counts all', async () => {
   const extra = 500;
   const many = Array.from({ length: MAX_KEPT_ELECTIONS + extra }, (_, index) =>

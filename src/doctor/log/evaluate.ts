@@ -289,7 +289,7 @@ function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {
 
 function leaderChanges({ elections: { kept, losses }, members, names }: ParsedLog): Finding[] {
   // A member that keeps exiting has its own finding, with the cause.
-  const exiting = new Set(members.filter(({ exits }) => (exits.last?.times ?? 0) > 1).map(({ id }) => id));
+  const exiting = new Set(members.filter(({ exits }) => exits.list().some(({ times }) => times > 1)).map(({ id }) => id));
   const unplanned = kept.filter((election) => !isPlanned(election) && !(exiting.has(election.from) && causeOf(election) === 'restarted'));
   const worst = busiest(unplanned);
   if (worst.length < ELECTION_THRESHOLD.elections) return [];

@@ -19,6 +19,8 @@ interface Stream {
   mixed: boolean;
   /** Whether the process has logged its name, but not yet its ID. */
   starting: boolean;
+  /** The member of the previous process. */
+  previous?: History;
 }
 
 export class Members {
@@ -76,6 +78,8 @@ export class Members {
     }
     // Every process reports its version first.
     if (event.kind === 'settings' && event.version !== undefined) this.#start(stream);
+    // etcd 3.4 can fail before it logs its name.
+    if (event.kind === 'fault' && id === '' && name === '' && stream.previous !== undefined) this.#become(stream, stream.previous);
     const { history } = stream;
     if (event.kind === 'settings') {
       history.learn(event);
@@ -108,6 +112,7 @@ export class Members {
     stream.starting = true;
     // A process that failed before it logged its name is taken for the same member.
     if (history.id === '' && history.name === '') return;
+    stream.previous = history;
     stream.history = this.#history();
     stream.seen.add(stream.history);
   }

@@ -3,6 +3,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { Finding } from '../types.ts';
 import { clocks, lags, quotas, versions } from './differences.ts';
+import { nearLimits } from './next-restart.ts';
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import type { Condition, MembersObservation } from './types.ts';
 
@@ -32,6 +33,7 @@ export function conditionsOf(view: ClusterView, part: Partial<Omit<MembersObserv
         ...versions(observation),
         ...quotas(observation),
         ...clocks(observation),
+        ...nearLimits(observation),
       ]
     : urgent;
 }

@@ -1,13 +1,13 @@
 import type { ClusterView } from '../../etcd/types.ts';
 import type { MetricsSample } from '../metrics-sample.ts';
-import type { Setting } from '../rolling.ts';
+import type { NewSetting } from '../../platform/settings.ts';
 import type { Finding } from '../types.ts';
 
 /** The input for evaluating the members. */
 export interface MembersObservation {
   readonly view: ClusterView;
   /** Metrics samples by hex member ID. Members without a sample are omitted. */
-  readonly samples: ReadonlyMap<string, Pick<MetricsSample, 'quotaBytes' | 'clockAheadMs'>>;
+  readonly samples: ReadonlyMap<string, Pick<MetricsSample, 'quotaBytes' | 'clockAheadMs' | 'openFiles' | 'maxFiles'>>;
 }
 
 export interface Condition {
@@ -22,7 +22,7 @@ export interface Condition {
   /** Set if only its duration distinguishes the condition from a change in progress. A single probe does not report it. */
   readonly needsTime?: true;
   /** The etcd settings that fix the condition. */
-  readonly settings?: readonly Setting[];
+  readonly settings?: readonly NewSetting[];
 }
 
 const MINUTE_MS = 60_000;

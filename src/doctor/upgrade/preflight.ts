@@ -1,6 +1,8 @@
 /** Implements `doctor --upgrade`. */
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Step } from '../../step.ts';
+import { findLocalMembers } from '../local-members.ts';
+import { restartHazards, withPrecautions } from '../members/next-restart.ts';
 import { reportOf } from '../report.ts';
 import { detectHostSetup } from '../rolling/host-setup.ts';
 import type { CheckReport, CheckContext } from '../types.ts';
@@ -43,6 +45,8 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
   ]);
   const facts: UpgradeFacts = { view, target, settings, v2, stored: lists.stored, auth: lists.auth || access.user !== undefined };
   const stages = stagesOf(view, target);
+  // The `members` check reports these.
+  const hazards = restartHazards(await findLocalMembers(checkContext.cluster, view, checkContext.context.signal));
   const findings = [
     evaluateHealth(view),
     evaluateRunningReleases(view),
@@ -60,9 +64,17 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
     commandTarget: checkContext,
   };
   const clear =
-    findings.length === 0 && lists.gaps.length === 0 ? `; nothing was found that prevents an upgrade to etcd 3.${target.minor}` : '';
-  const result = stages.length === 0 ? ', so no member needs this upgrade' : `${listsText(facts)}${clear}`;
-  return { ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps: lists.gaps }), steps: upgradeSteps(plan) };
+    findings.length + hazards.length === 0 && lists.gaps.length === 0
+      ? `; nothing was found that prevents an upgrade to etcd 3.${target.minor}`
+      : '';
+  const result =
+    stages.length === 0
+      ? ', so no member needs this upgrade'
+      : `${listsText(facts)}${clear}${plan.unread ? '; the settings of members on other hosts were not checked' : ''}`;
+  return {
+    ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps: lists.gaps }),
+    steps: withPrecautions(upgradeSteps(plan), hazards),
+  };
 }
 
 function listsText({ stored, view }: UpgradeFacts): string {

@@ -29,6 +29,8 @@ export class EventReader {
   #zoneMs = 0;
   /** The previous line, if it had no level. */
   #bareLine = '';
+  /** `journalctl -o cat` shows only the messages of etcd 3.4. */
+  #hasBareLines = false;
 
   /** @param isOwnUnit whether every line is known to be from etcd's unit or pod */
   constructor(nowMs: number, isOwnUnit = false) {
@@ -109,7 +111,8 @@ export class EventReader {
     }
     if (!this.#isOwnUnit && !this.#writers.has(envelope.executable)) return undefined;
     if (message.trim() !== '') this.#bareLine = message;
-    const isFromEtcd = this.#isOwnUnit || envelope.executable === 'etcd';
+    this.#hasBareLines ||= message.startsWith('etcd Version: ');
+    const isFromEtcd = this.#isOwnUnit || envelope.executable === 'etcd' || this.#hasBareLines;
     this.isEtcdLog ||= isFromEtcd || /^go\.etcd\.io\/|^ *etcd \[flags\]$/.test(message);
     if (!isFromEtcd && !isExitLine(message)) return undefined;
     const event = eventOf(entry);

@@ -1,9 +1,12 @@
-/** Determines whether the Kubernetes API server of this host uses a given etcd. */
-import { basename } from 'node:path';
-import { givenSettings, valueOf } from '../settings.ts';
+/** Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates. */
+import { basename, join } from 'node:path';
+import { givenSettings, type UsedSettings, valueOf } from '../settings.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
-import { commandOf, parsePod, readManifestFiles } from './pods.ts';
-import type { EtcdInstance } from './types.ts';
+import { viewThrough, WHOLE_HOST } from './files.ts';
+import { tlsFilesOf } from './launch.ts';
+import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './pods.ts';
+import type { EtcdInstance, FileView } from './types.ts';
+import { readUnitFiles } from './unit-files.ts';
 
 /** The API server is a static pod of this host. */
 export interface LocalApiServer {
@@ -23,28 +26,77 @@ export async function findLocalApiServer(
   urls: readonly string[],
   root = '/',
 ): Promise<LocalApiServer | undefined> {
-  const servers = await readEtcdServers(root);
+  const servers = (await readApiServerPods(root)).flatMap(etcdServersOf);
   const stacked = instances.find(({ platform, unit }) => platform === 'kubeadm' && unit === 'etcd');
   // RKE2, k3s and OpenShift have API servers of their own too.
   const builtIn = stacked ?? instances.find(({ platform, identity }) => identity && ['rke2', 'k3s', 'openshift'].includes(platform));
   if (servers.length === 0) return builtIn && { usesThisEtcd: own.includes(builtIn), uses: builtIn.label };
+  return { usesThisEtcd: await reachesCluster(servers, { instances, own, urls }, root), uses: servers.join(', ') };
+}
+
+export type TlsFile = readonly [flag: string, path: string];
+
+const CERTIFICATE_FLAGS = [
+  'etcd-certfile',
+  'etcd-cafile',
+  'tls-cert-file',
+  'kubelet-client-certificate',
+  'client-ca-file',
+  'proxy-client-cert-file',
+  'requestheader-client-ca-file',
+];
+
+/** Returns the certificate files of the static pod or unit of the API server, if it uses this cluster. */
+export async function readApiServerCertificates(
+  instances: readonly EtcdInstance[],
+  own: readonly EtcdInstance[],
+  urls: readonly string[],
+  root = '/',
+): Promise<TlsFile[]> {
+  const argv = (await readUnitFiles('kube-apiserver.service', root))?.service.argv ?? [];
+  const unit = { settings: givenSettings(argv, []), view: viewThrough([WHOLE_HOST], undefined, root) };
+  // RKE2 and k3s keep the API server's certificate next to those of etcd.
+  const files = own.flatMap(({ platform, effective }): TlsFile[] => {
+    const path = effective.tlsFiles?.['cert-file'];
+    return path !== undefined && (platform === 'rke2' || platform === 'k3s') ? [['etcd-certfile', join(path, '../client.crt')]] : [];
+  });
+  for (const server of [...(await readApiServerPods(root)), unit])
+    if (await reachesCluster(etcdServersOf(server), { instances, own, urls }, root))
+      files.push(...Object.entries(tlsFilesOf(CERTIFICATE_FLAGS, (flag) => valueOf(server, flag), server.view)));
+  return files;
+}
+
+async function reachesCluster(
+  servers: readonly string[],
+  { instances, own, urls }: Readonly<Record<'instances' | 'own', readonly EtcdInstance[]>> & { readonly urls: readonly string[] },
+  root: string,
+): Promise<boolean> {
+  if (servers.length === 0) return false;
   const hostOf = (url: string): string => (URL.canParse(url) && new URL(url).host) || url;
   const isLoopback = (url: string): boolean => /^(?:localhost|127\.|\[::1\])/.test(hostOf(url));
   const serving = await Promise.all(instances.map(async (each) => (await findInstancesBehindEndpoints([each], servers, root)).size > 0));
   const behind = instances.filter((_, index) => serving[index]);
   const isListed = servers.some((server) => (!isLoopback(server) || behind.length === 0) && urls.map(hostOf).includes(hostOf(server)));
-  return { usesThisEtcd: isListed || behind.some((instance) => own.includes(instance)), uses: servers.join(', ') };
+  return isListed || behind.some((instance) => own.includes(instance));
 }
 
-async function readEtcdServers(root: string): Promise<string[]> {
+interface ApiServer extends Pick<UsedSettings, 'settings'> {
+  readonly view: FileView;
+}
+
+async function readApiServerPods(root: string): Promise<ApiServer[]> {
   const manifests = (await readManifestFiles(root)).filter(({ manifest }) => basename(manifest) === 'kube-apiserver.yaml');
   const pods = await Promise.all(manifests.map(({ text = '' }) => parsePod(text)));
-  return pods
-    .flatMap(({ containers }) => containers)
-    .flatMap((container) => {
-      const used = { settings: givenSettings(commandOf(container).argv, []) };
-      // An override has the form GROUP/RESOURCE#URL;URL.
-      const overrides = (valueOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
-      return [...(valueOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
-    });
+  return pods.flatMap(({ containers, volumes }) =>
+    containers.map((container) => ({
+      settings: givenSettings(commandOf(container).argv, []),
+      view: viewOfContainer(container, volumes, root),
+    })),
+  );
+}
+
+function etcdServersOf(used: ApiServer): string[] {
+  // An override has the form GROUP/RESOURCE#URL;URL.
+  const overrides = (valueOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
+  return [...(valueOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
 }

@@ -40,7 +40,7 @@ export async function readLaunch(command: EtcdCommand): Promise<Launch> {
     listenClientUrls: urls('listen-client-urls'),
     ...(opaque === undefined ? directoriesOf(used, view, gap) : unknownDirectories(opaque)),
     certificates: certificatesOf(value, command),
-    tlsFiles: tlsFilesOf(value, view),
+    tlsFiles: tlsFilesOf(ETCD_TLS_FLAGS, value, view),
     binary: command.binary,
     image: command.image,
   };
@@ -93,9 +93,10 @@ function absoluteIn({ cwd }: FileView, path: string, convert: (path: string) => 
 }
 
 const TLS_FILE_FLAGS = ['cert-file', 'key-file', 'trusted-ca-file', 'client-cert-file', 'client-key-file'];
+const ETCD_TLS_FLAGS = [...TLS_FILE_FLAGS, ...TLS_FILE_FLAGS.map((flag) => `peer-${flag}`)];
 
-function tlsFilesOf(value: (name: string) => string | undefined, view: FileView): Record<string, string> {
-  const found = [...TLS_FILE_FLAGS, ...TLS_FILE_FLAGS.map((flag) => `peer-${flag}`)].flatMap((flag): [string, string][] => {
+export function tlsFilesOf(flags: readonly string[], value: (name: string) => string | undefined, view: FileView): Record<string, string> {
+  const found = flags.flatMap((flag): [string, string][] => {
     const written = value(flag);
     const path = written && absoluteIn(view, written, view.toHost);
     // systemd provides credentials only while the unit runs.

@@ -91,4 +91,22 @@ export const MEMBER_FINDINGS = {
     why: 'Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.',
     act: 'Fix time synchronization on the host (chrony, systemd-timesyncd).',
   },
+  'force-new-cluster-set': {
+    verdict: 'warn',
+    title: 'a member will start with --force-new-cluster',
+    why: 'At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.',
+    act: 'Remove the flag, or the variable ETCD_FORCE_NEW_CLUSTER, before etcd restarts.',
+  },
+  'data-dir-changes': {
+    verdict: 'warn',
+    title: 'a member will use a different data directory after a restart',
+    why: 'If that directory is empty or old, the member fails to start, or starts without its current data.',
+    act: 'Correct the settings, or move the data while etcd is stopped.',
+  },
+  'file-limit-near': {
+    verdict: 'warn',
+    title: 'a member is close to its limit of open files',
+    why: 'At the limit, etcd accepts no new client connections.',
+    act: 'Look for a client that leaks connections (`ss -tn` on the host of the member). Otherwise raise the limit (`LimitNOFILE=` of the unit, or of the container runtime), and restart etcd.',
+  },
 } as const satisfies Readonly<Record<string, FindingText>>;

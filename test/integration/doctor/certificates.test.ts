@@ -93,7 +93,7 @@ describe('three members with TLS', () => {
           code: 'certificate-expired',
           subject: 'm2',
           measured: expect.stringMatching(/^the certificate of m2 \(client port\) expired on .* UTC, 1h ago$/),
-          remedy: expect.stringContaining('Replace the files of --cert-file and --key-file on m2.'),
+          remedy: expect.stringContaining('expired.crt and its key. etcd needs no restart'),
         },
         {
           code: 'certificate-unfit',
@@ -151,7 +151,7 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
   test('is reported even when no client can reach it', async () => {
     const { config, context } = configured([endpoint]);
     const report: CheckReport = await checkConfiguredCertificates(config.clusters['main']!, context());
-    expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'certificate-expired', subject: endpoint }] });
+    expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'certificate-expired', subject: 'm1' }] });
   });
 });
 
@@ -164,4 +164,10 @@ test('without TLS there is nothing to check', async () => {
     context(),
   );
   expect(checks).toMatchObject([{ verdict: 'ok', measured: 'the cluster does not use TLS', gaps: [] }]);
+});
+
+test('without a member and without settings, nothing is known about TLS', async () => {
+  const [port] = await freePorts(1);
+  const { report } = await runCheck(product({ directory, cluster: { endpoints: [`http://127.0.0.1:${port}`] } }));
+  expect(report).toMatchObject({ verdict: 'unknown', measured: 'no certificate was found' });
 });

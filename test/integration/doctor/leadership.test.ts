@@ -153,6 +153,8 @@ test.each(minorsUnderTest())('etcd %s exposes all series that the doctor compare
   expect(sample).toEqual({
     atMs: counter,
     busyMs: counter,
+    openFiles: counter,
+    maxFiles: counter,
     clockAheadMs: 0,
     startedSeconds: counter,
     quotaBytes: 2 * 1024 ** 3,

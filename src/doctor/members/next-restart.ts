@@ -1,0 +1,61 @@
+/** Warns of settings that do no harm until etcd restarts, and of limits that a member will soon reach. Pure. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { configFileOf, valueOf } from '../../platform/settings.ts';
+import type { Step } from '../../step.ts';
+import type { LocalMembers } from '../local-members.ts';
+import type { Finding } from '../types.ts';
+import type { Condition, MembersObservation } from './types.ts';
+
+/** What Go's flags and YAML 1.1 take for true. */
+const TRUE = /^(?:1|t|true|y|yes|on)$/i;
+
+export function restartHazards({ members }: Pick<LocalMembers, 'members'>): Finding[] {
+  return members.flatMap(({ name, instance }): Finding[] => {
+    const { conflict, next, effective, platform } = instance;
+    // RKE2 and k3s rewrite etcd's settings at each start, and `--cluster-reset` leaves the flag there until then.
+    const isRegenerated = PLATFORM_TABLE[platform].rancher !== undefined;
+    const isForced = !isRegenerated && TRUE.test(valueOf(next?.complete === true ? next : effective, 'force-new-cluster') ?? '');
+    return [...(isForced ? [forcedFinding(name, instance)] : []), ...(conflict === undefined ? [] : [movedFinding(name, conflict)])];
+  });
+}
+
+/** Puts what must be fixed first before steps that restart members. */
+export function withPrecautions(steps: readonly Step[], hazards: readonly Finding[]): Step[] {
+  return steps.length === 0 ? [] : [...hazards.flatMap((hazard) => hazard.steps ?? []), ...steps];
+}
+
+function movedFinding(name: string, measured: string): Finding {
+  const step = { title: 'correct the data directory in the settings, before etcd restarts', where: name, commands: [], decision: true };
+  return { code: 'data-dir-changes', subject: name, measured, steps: [step] };
+}
+
+function forcedFinding(name: string, { label, next, effective, files = [], manifest, platform }: EtcdInstance): Finding {
+  const paths = files.filter(({ text }) => /force.new.cluster/i.test(text)).map(({ path }) => path.replace(/^\/?/, '/'));
+  const definition = next === undefined ? `the command that started ${label}` : label;
+  const source = paths.join(' and ') || (configFileOf((next ?? effective).settings) ?? manifest ?? definition);
+  const step = {
+    title: `remove force-new-cluster from ${source}, before etcd restarts for any reason`,
+    where: name,
+    commands: platform === 'systemd' ? ['systemctl daemon-reload  # after the edit; etcd needs no restart'] : [],
+    notes: manifest === undefined ? [] : ['the kubelet then restarts etcd once, without the flag'],
+    decision: true,
+  };
+  return { code: 'force-new-cluster-set', subject: name, measured: `force-new-cluster is set in ${source}`, steps: [step] };
+}
+
+/** etcd keeps this many file descriptors for itself, and accepts no client connection beyond the rest (embed/etcd.go). */
+const RESERVED_FILES = 150;
+const NEAR_FRACTION = 0.8;
+
+export function nearLimits({ view, samples }: MembersObservation): Condition[] {
+  return view.members.flatMap((member): Condition[] => {
+    const { openFiles = 0, maxFiles = Infinity } = samples.get(hex(member.id)) ?? {};
+    if (openFiles < NEAR_FRACTION * (maxFiles - RESERVED_FILES)) return [];
+    const subject = labelOf(member);
+    const measured = `${subject} has ${openFiles} open files and connections. With its limit of ${maxFiles}, it accepts ${maxFiles - RESERVED_FILES} client connections`;
+    return [{ key: `files ${hex(member.id)}`, graceMs: 0, finding: { code: 'file-limit-near', subject, measured } }];
+  });
+}
