@@ -54,6 +54,11 @@ export function valueOf({ settings }: Pick<UsedSettings, 'settings'>, name: stri
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
 
+/** Reads a Boolean setting, which Go accepts as `1`, `t` or `true` in several cases. */
+export function isSet(used: Pick<UsedSettings, 'settings'>, name: string): boolean {
+  return /^[1t]/i.test(valueOf(used, name) ?? '');
+}
+
 export function configFileOf(settings: readonly Setting[]): string | undefined {
   return latest(settings, 'config-file') || undefined;
 }

@@ -125,7 +125,7 @@ export async function proposeRebuild(
     const planned = await planner?.plan(member, source, request.controlPlane!);
     const { summary, request: built, survivor } = prepared;
     const entries = survivor?.lostEntries ?? 0;
-    const login = await checkLogin(summary, accessOf(cluster), { mayChange: (survivor?.log?.unapplied ?? 0) > entries });
+    const login = await checkLogin(summary, accessOf(cluster), { ...member, mayChange: (survivor?.log?.unapplied ?? 0) > entries });
     const clusters = await listSuperseded(situation, prepared);
     const bytes = built.source.databaseBytes;
     const appliesLog = source.kind === 'disk' && survivor?.noEtcd === undefined;

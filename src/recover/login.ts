@@ -27,12 +27,17 @@ const NAMED_USERS = 5;
 export async function checkLogin(
   summary: Pick<SnapshotSummary, 'auth' | 'rootUsers'> | undefined,
   login: Login,
-  { mayChange }: { readonly mayChange: boolean },
+  { mayChange, ignoresCommonName = false }: { readonly mayChange: boolean; readonly ignoresCommonName?: boolean | undefined },
 ): Promise<string[]> {
   if (summary?.auth !== true) return [];
   const { user, tls } = login;
   if (user === undefined && tls?.certFile === undefined)
     throw refused('the data has authentication enabled, so the new member could not be verified', 'add --user root and --password-file');
+  if (user === undefined && ignoresCommonName)
+    throw refused(
+      'the data has authentication enabled, and without client-cert-auth etcd takes no user from a certificate, so the new member could not be verified',
+      'add --user root and --password-file',
+    );
   const { rootUsers } = summary;
   const mismatch = user === undefined ? compareCertificate(rootUsers, tls!.certFile!) : await comparePassword(rootUsers, user, login);
   if (mismatch === undefined) return [];

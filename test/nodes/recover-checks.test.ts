@@ -156,6 +156,15 @@ describe('a running member', () => {
     expect(await recover(host, FROM_STORE)).not.toContain('after a reboot');
     expect(await victim.read(host, 'key')).toBe('saved');
   });
+
+  test('is not stopped if its data needs a user, and etcd takes none from the certificate', async () => {
+    const users = ['root', host.name].flatMap((user) => [`user add ${user} --no-password`, `user grant-role ${user} root`]);
+    for (const args of [...users, 'auth enable', 'snapshot save /var/tmp/auth.db']) await victim.etcd.etcdctl(host, ...args.split(' '));
+    await host.sh(`${setting('ETCD_CLIENT_CERT_AUTH=false')[0]}; systemctl reset-failed etcd; systemctl restart etcd`);
+    await expect(victim.read(host, 'key')).rejects.toThrow('user name is empty');
+    pid = await host.property('etcd', 'MainPID');
+    await expectRefusal(['/var/tmp/auth.db'], 'without client-cert-auth');
+  });
 });
 
 describe("etcd as Debian installs it, with etcd's default URLs", () => {

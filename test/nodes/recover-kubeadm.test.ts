@@ -47,6 +47,13 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     expect(await recover(n1, FROM, { env })).toContain('nothing is broken');
   });
 
+  test('a node whose container runtime is down is not touched', async () => {
+    await n1.sh('systemctl stop containerd');
+    const refusal = await warden(n1, ['recover', '--yes', '--latest', ...FROM], { env });
+    await n1.sh('systemctl start containerd; until ctr version; do sleep 0.2; done');
+    expect(refusal).toMatchObject({ code: 14, output: expect.stringContaining('the container runtime does not listen') });
+  });
+
   test('a node that is cut off is not recovered without --lost', async () => {
     const heal = await partition([n2], [n1, n3]);
     await until(async () => (await warden(n2, ['status'])).output.includes('NO QUORUM'), 'n2 kept its quorum', WAIT);

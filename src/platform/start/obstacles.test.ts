@@ -85,6 +85,11 @@ describe('the obstacles to a start of etcd', () => {
       { systemd: { startsAtBoot: false }, data: { manualMount: '/var/lib' } },
       ['disk-not-mounted-at-boot (boot)', 'unit-disabled (boot)'],
     ],
+    [
+      'a static pod needs its container runtime, and after a reboot the kubelet',
+      { service: undefined, kubelet: { isDisabled: true, deadRuntime: '/run/crio/crio.sock' } },
+      ['runtime-down', 'unit-disabled (boot)'],
+    ],
     ['systemd gives its state directory to the user', { systemd: { stateDirectories: [DATA.path] }, data: { isDenied: true } }, []],
     ['an earlier command may correct the owner', { systemd: { prepares: true }, data: { isDenied: true } }, ['directory-denied (maybe)']],
     ['the owner of the files matters for the present data', { data: { deniedFile: 'db' } }, ['data-denied']],

@@ -4,7 +4,7 @@ import { isWithin } from '../../local-data/mounts.ts';
 import { WAL_FILE_BYTES } from '../../local-data/wal.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
-import { configFileOf, type UsedSettings, valueOf, variableOf } from '../settings.ts';
+import { configFileOf, isSet, type UsedSettings, valueOf, variableOf } from '../settings.ts';
 import type { DirectoryFacts, NewData, StartFacts, StartObstacle, StartObstacleCode, TlsFileFacts } from './types.ts';
 
 /** The directories and files of a new member, with room for its first snapshots. */
@@ -30,6 +30,7 @@ export function findStartObstacles(facts: StartFacts, newData?: NewData): StartO
   const found = [
     ...facts.directories.flatMap(mountObstacles),
     ...unitObstacles(facts),
+    ...kubeletObstacles(facts),
     ...settingObstacles(facts),
     ...facts.directories.flatMap((directory) => directoryObstacles(directory, facts, newData)),
     ...listenerObstacles(facts),
@@ -45,7 +46,7 @@ function mountObstacles({ unmounted, manualMount }: DirectoryFacts): Found[] {
       obstacle(
         'disk-not-mounted',
         `${path} is not mounted, although ${source} names it, and etcd's data belongs there`,
-        `mount it, and start etcd: that may be all it needs. If that disk is permanently gone, remove ${source === '/etc/fstab' ? 'its line' : 'the mount unit'}`,
+        `mount it. If that disk is permanently gone, remove ${source === '/etc/fstab' ? 'its line' : 'the mount unit'}`,
       ),
     ),
     manualMount !== undefined &&
@@ -86,13 +87,20 @@ function unitObstacles({ service, directories }: StartFacts): Found[] {
   ];
 }
 
+function kubeletObstacles({ kubelet }: StartFacts): Found[] {
+  const { isDisabled = false, deadRuntime } = kubelet ?? {};
+  return [
+    deadRuntime !== undefined && obstacle('runtime-down', `the container runtime does not listen at ${deadRuntime}`, 'start it'),
+    isDisabled && obstacle('unit-disabled', 'the kubelet does not start after a reboot', run('systemctl', 'enable', 'kubelet'), 'boot'),
+  ];
+}
+
 function settingObstacles({ label, next, binary, service }: StartFacts): Found[] {
   const hasFile = configFileOf(next.settings) !== undefined;
   const isFlag = (flag: string): boolean => next.settings.some(({ name, source }) => name === flag && source === 'flag');
   const twice = hasFile ? undefined : next.settings.find(({ name, source }) => source === 'variable' && isFlag(name))?.name;
   const lacks = (flag: string): boolean => next.complete && !valueOf(next, flag);
-  const lacksCertificate = (prefix: string): boolean =>
-    lacks(`${prefix}cert-file`) && !/^[1t]/i.test(valueOf(next, `${prefix}auto-tls`) ?? '');
+  const lacksCertificate = (prefix: string): boolean => lacks(`${prefix}cert-file`) && !isSet(next, `${prefix}auto-tls`);
   const missing = [
     !hasFile && !lacks('listen-client-urls') && lacks('advertise-client-urls') && ['listen-client-urls', 'advertise-client-urls'],
     usesTls(next, 'client') && lacksCertificate('') && ['https in listen-client-urls', 'cert-file'],
@@ -122,7 +130,7 @@ function directoryObstacles(directory: DirectoryFacts, facts: StartFacts, newDat
   const denied = (code: StartObstacleCode, what: string, hint: string): Found =>
     !stateDirectories.includes(path) &&
     obstacle(code, `${facts.label} runs as ${account?.name}, who may not ${what}`, hint, prepares ? 'maybe' : 'start');
-  const chown = `${run('chown', '-R', `${account?.name}:`, real)}, and check the directories above it. Then start etcd: that may be all it needs`;
+  const chown = `${run('chown', '-R', `${account?.name}:`, real)}, and check the directories above it`;
   const createsWal = role === 'wal' && newData?.joins === true;
   return [
     writablePaths !== undefined &&
@@ -153,7 +161,7 @@ function spaceObstacle(
   const [data, wal = data!] = directories;
   const walFiles = newData === undefined ? Number(!wal.hasSpareWal) : 2;
   const needed = (device === data!.device ? (newData?.databaseBytes ?? 0) : 0) + (device === wal.device ? walFiles * WAL_FILE_BYTES : 0);
-  const hint = `free up space${newData === undefined ? '' : ': the old data stays on this disk. If the full disk was the only problem, start etcd instead, which keeps its data'}`;
+  const hint = `free up space${newData === undefined ? '' : ', because the old data stays on this disk'}`;
   if (freeBytes !== undefined && (freeBytes < needed || freeBytes === 0))
     return obstacle(
       'disk-full',
@@ -173,9 +181,9 @@ function listenerObstacles({ label, listeners }: StartFacts): Found[] {
   });
 }
 
-export function tlsFileObstacle(
+function tlsFileObstacle(
   { flag, path, state, validity, peerFault }: TlsFileFacts,
-  { platform, nowMs, next, service }: Pick<StartFacts, 'platform' | 'nowMs' | 'next' | 'service'>,
+  { platform, nowMs, next, service }: StartFacts,
 ): StartObstacle | undefined {
   const renewLeaf = platform === 'kubeadm' ? `renew it with \`${command('kubeadm', 'certs', 'renew', 'all')}\`` : 'renew it';
   const renew = flag.endsWith('ca-file') ? 'rotate the CA' : renewLeaf;
@@ -197,12 +205,7 @@ export function tlsFileObstacle(
       state === 'denied' && service?.prepares ? 'maybe' : 'start',
     );
   const { fromMs = nowMs, toMs = nowMs } = validity ?? {};
-  if (toMs < nowMs)
-    return obstacle(
-      'certificate-expired',
-      `the certificate ${path} expired at ${new Date(toMs).toISOString()}`,
-      `${renew}, and restart etcd: that may be all it needs`,
-    );
+  if (toMs < nowMs) return obstacle('certificate-expired', `the certificate ${path} expired at ${new Date(toMs).toISOString()}`, renew);
   if (fromMs > nowMs)
     return obstacle(
       'certificate-not-yet-valid',

@@ -11,6 +11,8 @@ export interface StartFacts extends StartSubject {
   readonly nowMs: number;
   /** Undefined unless systemd runs etcd. */
   readonly service: UnitFacts | undefined;
+  /** `readStartFacts` leaves it out, because it also runs in pods. */
+  readonly kubelet?: KubeletFacts | undefined;
   readonly binary: BinaryFacts | undefined;
   /** The data directory comes first. */
   readonly directories: readonly DirectoryFacts[];
@@ -47,6 +49,12 @@ export interface UnitFacts {
   readonly writablePaths: readonly string[] | undefined;
   /** An `ExecStartPre=` command may create directories, or change their owner. */
   readonly prepares: boolean;
+}
+
+export interface KubeletFacts {
+  readonly isDisabled: boolean;
+  /** The socket of its container runtime, if nothing listens there. */
+  readonly deadRuntime: string | undefined;
 }
 
 export interface BinaryFacts {
@@ -112,6 +120,7 @@ export type StartObstacleCode =
   | 'unit-user-missing'
   | 'unit-path-missing'
   | 'unit-disabled'
+  | 'runtime-down'
   | 'binary-unusable'
   | 'flag-unknown'
   | 'flag-conflict'

@@ -9,7 +9,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { ALLOW_PARTIAL_CHAIN } from '../../net/ca-certificates.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { Launch } from '../../platform/instances/types.ts';
-import { valueOf } from '../../platform/settings.ts';
+import { isSet, valueOf } from '../../platform/settings.ts';
 import { refused } from '../../restore/errors.ts';
 
 type Tls = NonNullable<ClusterAccess['tls']>;
@@ -36,7 +36,7 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   };
   const { 'cert-file': certFile, 'trusted-ca-file': caFile } = launch.tlsFiles ?? {};
   const clientHint = `set --cert and --key (tls.certFile, tls.keyFile) to a valid client certificate${caFile === undefined ? '' : ` that is signed by ${caFile}`}`;
-  const needsCertificate = Boolean(valueOf(launch, 'trusted-ca-file')) || /^[1t]/i.test(valueOf(launch, 'client-cert-auth') ?? '');
+  const needsCertificate = Boolean(valueOf(launch, 'trusted-ca-file')) || isSet(launch, 'client-cert-auth');
   if (needsCertificate && tls.certFile === undefined) fail('etcd requires a client certificate, and none was given', clientHint);
   const server = await createStandIn(launch);
   if (server === undefined) return;

@@ -12,7 +12,9 @@ import { isSameFile } from '../../platform/instances/files.ts';
 import { describeInstance } from '../../platform/instances/list.ts';
 import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
+import { isSet } from '../../platform/settings.ts';
 import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
+import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { readTlsFile } from '../../platform/start/tls-files.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
@@ -147,6 +149,7 @@ export async function readLocalMember(
     hasData: await hasData(dataDir),
     owner: platform === 'systemd' && !(await exists(dataDir)) ? await readUnitUser(unit, signal) : undefined,
     etcdVersion: platform === 'systemd' ? await readEtcdVersion(instance, signal) : undefined,
+    ignoresCommonName: !localUrl.startsWith('https:') || !isSet(next, 'client-cert-auth'),
     identity,
     pods: hasApiServer ? CONTROL_PLANE.filter((_, index) => manifests[index] !== undefined) : [],
     dependents: platform === 'systemd' ? await listDependents(unit, signal) : [],
@@ -191,12 +194,17 @@ export async function checkHost(
     (member.pods.length === 0 ? [] : API_SERVER_CERTIFICATES).map((path) => readTlsFile('cert-file', path)),
   );
   const tlsFiles = [...facts.tlsFiles, ...clients.filter((each) => each !== undefined)];
-  const found = findStartObstacles({ ...facts, tlsFiles }, isResumed ? undefined : { databaseBytes, joins })
+  const kubelet = member.platform === 'kubeadm' ? await readKubeletFacts(signal) : undefined;
+  const found = findStartObstacles({ ...facts, tlsFiles, kubelet }, isResumed ? undefined : { databaseBytes, joins })
     // A symlink dangles while its target is being replaced.
     .filter(({ code }) => !REMOVED.includes(code) && !(isResumed && code === 'link-dangling'));
   const [first, ...more] = found.filter(({ blocks }) => blocks === 'start' || (blocks === 'peers' && joins));
   if (first !== undefined) {
-    const hint = [first.hint, ...more.map(({ message }) => message)].join('. Also, ');
+    const fixes = [first.hint, ...more.map(({ message }) => message)].join('. Also, ');
+    // Only a diagnosis can tell whether a start is safe: the member may be empty, or superseded.
+    const hint = isResumed
+      ? fixes
+      : `${fixes}. If etcd is down for this reason, it may need no recovery: \`etcd-warden doctor\` shows that`;
     throw new WardenError(first.code === 'disk-full' && !joins ? 'disk-full' : 'refused', first.message, { hint });
   }
   // A member that joins is reached at its advertised address, like the one that it joins.

@@ -18,6 +18,8 @@ export interface LocalMember extends DataPaths {
   readonly owner: string | undefined;
   /** The release of the binary that the unit starts, if it can be run here. */
   readonly etcdVersion?: string | undefined;
+  /** Without TLS and `client-cert-auth`, a client certificate does not log a user in. */
+  readonly ignoresCommonName?: boolean;
   /** From its WAL, in hex. */
   readonly identity: { readonly clusterId: string; readonly memberId: string } | undefined;
   /** The static pods of a control plane that keeps its data in this etcd. */
