@@ -7,6 +7,7 @@
  *     <id>.r<revision>.json                               the manifest, written last, deleted first
  *     checks/<id>/<UTC>-<kind>[-<random>].json            later facts about a backup
  *     checks/generations/<UTC>-<kind>[-<random>].json     facts about generations
+ *     checks/claims/<cluster ID>-<serial>.json            claims of recoveries
  *     changes/                                            reserved
  *
  * An object whose key {@link parseKey} does not recognize is foreign: etcd-warden never reads, counts
@@ -23,7 +24,8 @@ export type ParsedKey =
   | { readonly type: 'manifest'; readonly cluster: string; readonly id: string; readonly revision: string }
   | { readonly type: 'check'; readonly cluster: string; readonly id: string; readonly timeMs: number; readonly kind: CheckKind }
   | { readonly type: 'acceptance'; readonly cluster: string; readonly timeMs: number; readonly kind: Acceptance['kind'] }
-  | { readonly type: 'changes'; readonly cluster: string };
+  | { readonly type: 'changes'; readonly cluster: string }
+  | { readonly type: 'claim'; readonly cluster: string };
 
 /** The name of a cluster or store must be safe in paths, object keys and metric labels. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
@@ -60,6 +62,10 @@ export function checkKey(cluster: string, id: string, time: Date, kind: CheckKin
 
 export function acceptanceKey(cluster: string, time: Date, kind: Acceptance['kind'], random: RandomBytes): string {
   return `${checksPrefix(cluster, 'generations')}${stampOf(time)}-${kind}-${newSuffix(random)}.json`;
+}
+
+export function claimKey(cluster: string, successor: string, serial: number): string {
+  return `${checksPrefix(cluster, 'claims')}${successor}-${serial}.json`;
 }
 
 /** The slash distinguishes `prod` from `prod-2`. */
@@ -105,6 +111,7 @@ function parseBackupObject({
 }
 
 function parseFact(cluster: string, subject: string, name: string): ParsedKey | undefined {
+  if (subject === 'claims') return /^[0-9a-f]{1,16}-\d{1,9}\.json$/.test(name) ? { type: 'claim', cluster } : undefined;
   const [, stamp = '', kindName, suffix] = /^([^-]+)-([a-z]+)(?:-([^-]+))?\.json$/.exec(name) ?? [];
   const timeMs = timeOfStamp(stamp);
   if (timeMs === undefined || (suffix !== undefined && !isSuffix(suffix))) return undefined;

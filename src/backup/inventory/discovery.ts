@@ -193,7 +193,7 @@ function isCloser(other: Store, store: Store, view: Store): boolean {
 /** Check results and dismissals that exist only on this host must not hide an empty bucket or an unmounted disk. */
 function hasOnlyFacts(objects: readonly ObjectInfo[]): boolean {
   // The listing does not include the change log.
-  return objects.length > 0 && objects.every(({ key }) => ['check', 'acceptance'].includes(parseKey(key)?.type ?? ''));
+  return objects.length > 0 && objects.every(({ key }) => ['check', 'acceptance', 'claim'].includes(parseKey(key)?.type ?? ''));
 }
 
 function reasonOf(error: Error): string {
